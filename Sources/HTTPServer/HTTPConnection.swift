@@ -28,9 +28,6 @@ struct ConnectionSetup: Sendable {
 actor HTTPConnection {
   /// Answers joined into one write; a longer body is written by itself and not copied.
   private static let joinedBytes = 16 * 1024
-  /// What is read and thrown away after the last request before the connection is given up: the rest of any request that
-  /// was refused, so that its sender comes to read the answer.
-  private var maxDiscardedBytes: Int { max(1024 * 1024, setup.configuration.maxRequestBytes) }
 
   nonisolated let setup: ConnectionSetup
   nonisolated var unownedExecutor: UnownedSerialExecutor { setup.loop.asUnownedSerialExecutor() }
@@ -150,7 +147,7 @@ actor HTTPConnection {
 
   private var isBetweenRequests: Bool { parser.phase == .boundary && unparsed == nil }
 
-  private var isReading: Bool { unparsed == nil && discardedBytes <= maxDiscardedBytes }
+  private var isReading: Bool { unparsed == nil && discardedBytes <= setup.configuration.maxDiscardedBytes }
 
   private func startReading() {
     stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
@@ -308,7 +305,7 @@ actor HTTPConnection {
   /// Bytes behind the last request are read only so that the peer can send them and then see our answer.
   private func discard(_ count: Int) {
     discardedBytes += count
-    guard discardedBytes > maxDiscardedBytes else { return }
+    guard discardedBytes > setup.configuration.maxDiscardedBytes else { return }
     if isLingering { close() } else { stream.stopReading() }
   }
 

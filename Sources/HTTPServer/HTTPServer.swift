@@ -51,8 +51,7 @@ public actor HTTPServer {
     self.loop = loop
     self.configuration = configuration
     timeouts = TimeoutsInMilliseconds(configuration)
-    handshakes = TLSHandshakes(
-      loop: loop, timeouts: timeouts, maximumBytes: configuration.maxHandshakeBytes)
+    handshakes = TLSHandshakes(loop: loop, configuration: configuration)
     awaitingLastClose = Waiters(on: loop)
     let (limit, strangers) = (configuration.maxBufferedBytes, configuration.maxStrangerBytes)
     requestBudget = SharedBudget(limit: limit, strangerLimit: strangers)

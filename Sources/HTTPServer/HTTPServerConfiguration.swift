@@ -46,6 +46,9 @@ public struct HTTPServerConfiguration: Sendable {
   public var halfCloseGrace: Duration = .seconds(1)
   /// How long the server reads on after its last answer, so that the client can read that answer before a reset.
   public var lingerTimeout: Duration = .seconds(2)
+  /// How many bytes of a refused client are read and dropped during that time: the largest request, and room for its head
+  /// and the framing of TLS. Many clients read nothing before they have sent all, and report only the reset otherwise.
+  var maxDiscardedBytes: Int { maxRequestBytes + 1024 * 1024 }
   /// Names in `Host` that are served (`HostAuthority`), with or without port; `*` serves all. Loopback names
   /// (`localhost`, `127.0.0.0/8`, `[::1]`) are always served. Empty: these only on a loopback listener, all on any other.
   /// Others are answered 403:

@@ -30,12 +30,13 @@ final class TLSHandshakes {
   private(set) var counters = TLSHandshakeStatistics()
 
   /// What is read and thrown away of a peer that was told why it was refused.
-  private static let maxDiscardedBytes = 65_536
+  private let maxDiscardedBytes: Int
 
-  init(loop: EventLoop, timeouts: TimeoutsInMilliseconds, maximumBytes: Int) {
+  init(loop: EventLoop, configuration: HTTPServerConfiguration) {
     self.loop = loop
-    self.timeouts = timeouts
-    budget = SharedBudget(limit: maximumBytes, strangerLimit: maximumBytes)
+    timeouts = TimeoutsInMilliseconds(configuration)
+    maxDiscardedBytes = configuration.maxDiscardedBytes
+    budget = SharedBudget(limit: configuration.maxHandshakeBytes, strangerLimit: configuration.maxHandshakeBytes)
   }
 
   /// Bytes held for those under way.
@@ -122,7 +123,7 @@ final class TLSHandshakes {
 
   private func discard(_ bytes: Int, of id: UInt64) -> Bool {
     entries[id]?.discardedBytes += bytes
-    return (entries[id]?.discardedBytes ?? .max) <= Self.maxDiscardedBytes
+    return (entries[id]?.discardedBytes ?? .max) <= maxDiscardedBytes
   }
 
   private func remove(_ id: UInt64) {

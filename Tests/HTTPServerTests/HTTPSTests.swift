@@ -192,6 +192,23 @@ struct HTTPSTests {
     }
   }
 
+  @Test("lets a refused client send a whole request, so that it gets to read the reason, and no more than that")
+  func refusedWhileSending() async throws {
+    var patient = HTTPServerConfiguration()
+    patient.lingerTimeout = .seconds(600)
+    // More than the kernel's buffers hold.
+    let body = [UInt8](repeating: 0x61, count: patient.maxRequestBytes)
+    try await ServerFixture.run(patient, tls: authority.server()) { fixture in
+      let client = try fixture.client()
+      await client.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: \(body.count)\r\n\r\n")
+      #expect(await client.send(body))
+      #expect(try await client.answer().status == 400)
+      var further = 0
+      while further < 10, await client.send(body) { further += 1 }
+      #expect(further < 10)
+    }
+  }
+
   @Test("ends connections of those who speak nothing known, cut at any place")
   func garbage() async throws {
     try await ServerFixture.run(tls: authority.server()) { fixture in

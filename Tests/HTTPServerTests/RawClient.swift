@@ -76,7 +76,9 @@ final class RawClient {
   }
 
   /// Sends all bytes; a server that has closed is no failure here, since its answer is what tests look at.
-  func send(_ bytes: [UInt8]) async {
+  /// - Returns: whether the connection took them all.
+  @discardableResult
+  func send(_ bytes: [UInt8]) async -> Bool {
     var offset = 0
     while offset < bytes.count {
       let sent = bytes[offset...].withUnsafeBytes {
@@ -85,9 +87,10 @@ final class RawClient {
       if sent > 0 {
         offset += sent
       } else {
-        guard errno == EAGAIN, await isReady(for: POLLOUT) else { return }
+        guard errno == EAGAIN, await isReady(for: POLLOUT) else { return false }
       }
     }
+    return true
   }
 
   func send(_ text: String) async { await send(Array(text.utf8)) }
