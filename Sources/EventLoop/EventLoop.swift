@@ -44,6 +44,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private let thread = Atomic<UInt>(0)
 
   private var ready = Deque<Work>()
+  /// Work that becomes ready in libuv's next turn.
+  private var deferred: [Work] = []
   /// The job in `run`, by its address, and whether it has enqueued itself.
   private var running: UInt?
   private var isSwitching = false
@@ -233,6 +235,12 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// Runs a body on the loop, soon, but not within the call. From any thread.
   public func execute(_ body: @escaping @Sendable () -> Void) { enqueue(.body(body)) }
 
+  /// Runs a body in libuv's next turn, so that input is read between two such bodies. On the loop.
+  func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
+    deferred.append(.body(body))
+    setIdling(true)
+  }
+
   public func checkIsolated() { preconditionCurrent() }
   public func isIsolatingCurrentContext() -> Bool? { isCurrent }
 
@@ -279,7 +287,12 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
       case .body(let body): body()
       }
     }
-    setIdling(!ready.isEmpty)
+    setIdling(!ready.isEmpty || !deferred.isEmpty)
+  }
+
+  private func takeDeferred() {
+    ready.append(contentsOf: deferred)
+    deferred.removeAll()
   }
 
   /// Runs a job until it suspends.
@@ -319,7 +332,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     guard isIdling != self.isIdling else { return }
     self.isIdling = isIdling
     if isIdling {
-      uv_idle_start(idle) { EventLoop.of($0!.pointee.loop).inside { $0.runReady() } }
+      uv_idle_start(idle) { EventLoop.of($0!.pointee.loop).inside { $0.takeDeferred() } }
     } else {
       uv_idle_stop(idle)
     }

@@ -61,7 +61,7 @@ extension Duration {
 }
 
 extension EventLoop {
-  /// Returns after a time. From any task.
+  /// Returns after a time; after no time, in the next turn of the loop. From any task.
   /// - Throws: `CancellationError` at once when the task is cancelled.
   public func sleep(for time: Duration) async throws(CancellationError) {
     let sleep = Sleep()
@@ -82,21 +82,24 @@ extension EventLoop {
   private final class Sleep: @unchecked Sendable {
     // @unchecked: touched on the loop's thread, and by the sleeper after it was resumed.
     private(set) var isCancelled = false
+    private var hasEnded = false
     private var timer: Timer?
     private var continuation: CheckedContinuation<Void, Never>?
 
     func begin(_ time: Duration, _ continuation: CheckedContinuation<Void, Never>, on loop: EventLoop) {
       guard !isCancelled else { return continuation.resume() }
       self.continuation = continuation
+      // libuv runs a timer of no time that another timer has started in the same turn, before it looks for input.
+      guard time > .zero else { return loop.executeInNextTurn { self.end(isCancelled: false) } }
       timer = Timer(on: loop)
       timer!.schedule(after: time) { self.end(isCancelled: false) }
     }
 
     func end(isCancelled: Bool) {
-      let continuation = self.continuation
-      self.continuation = nil
       // A cancellation that comes too late changes nothing.
-      if isCancelled && (continuation != nil || timer == nil) { self.isCancelled = true }
+      guard !hasEnded else { return }
+      hasEnded = true
+      self.isCancelled = isCancelled
       timer?.close()
       continuation?.resume()
     }

@@ -171,7 +171,7 @@ public actor ProcessGuard {
         loop.reapOrphan(pid)
         killed.insert(pid)
       }
-      // Others have the loop meanwhile, which a sleep of no time would not let them.
+      // Killed processes need a moment to die.
       try? await loop.sleep(for: .milliseconds(1))
     }
     guard !killed.isEmpty else { return }

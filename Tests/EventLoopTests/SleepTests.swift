@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import TestKit
 import Testing
 
@@ -30,6 +31,22 @@ struct SleepTests {
       try await loop.sleep(for: .zero)
       try await loop.sleep(for: .seconds(-1))
       #expect(await eventually { loop.liveHandles.isEmpty })
+    }
+  }
+
+  @Test("input is read between sleeps of no time")
+  func noTimeLetsInputIn() async throws {
+    try await withLoop { loop in
+      let (ours, theirs) = try PipeStream.make(ourEnd: 0, on: loop)
+      defer { ours.close() }
+      let wasRead = Shared(false)
+      ours.startReading { _ in wasRead.value = true }
+      try await loop.sleep(for: .zero)
+      // A byte, not the end alone: a child of another test may hold a copy of the descriptor for a moment.
+      #expect(write(theirs, "x", 1) == 1)
+      close(theirs)
+      for _ in 0..<2 { try await loop.sleep(for: .zero) }
+      #expect(wasRead.value)
     }
   }
 
