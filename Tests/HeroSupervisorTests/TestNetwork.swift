@@ -1,4 +1,5 @@
 import Foundation
+import Supervisor
 import Synchronization
 import Testing
 
@@ -8,6 +9,7 @@ final class TestNetwork: Sendable {
   private static let made = Atomic<Int>(0)
   private let prefix: String
   private let subnet: String
+  private let reservation: FileLock
   private let names: [String]
 
   /// Whether this process may make one: with CAP_NET_ADMIN and the programs ip(8) and nft(8).
@@ -25,7 +27,7 @@ final class TestNetwork: Sendable {
     // The system takes its time to remove the interfaces of a network before.
     let number = Self.made.add(1, ordering: .relaxed).newValue
     prefix = "h\(getpid())n\(number)"
-    subnet = "198.18.\((Int(getpid()) + number) % 250)"
+    (subnet, reservation) = Self.reserveSubnet(from: Int(getpid()) + number)
     let bridge = "\(prefix)br"
     Self.must(["ip", "link", "add", bridge, "type", "bridge"])
     Self.must(["ip", "addr", "add", "\(subnet).254/24", "dev", bridge])
@@ -46,6 +48,17 @@ final class TestNetwork: Sendable {
   deinit {
     for name in names { _ = Self.run(["ip", "netns", "del", space(name)]) }
     _ = Self.run(["ip", "link", "del", "\(prefix)br"])
+    reservation.release()
+  }
+
+  /// Finds a subnet that no other test uses. Test processes run side by side and share one routing table: with the same
+  /// subnet, the clients of one test would reach the nodes of the other.
+  private static func reserveSubnet(from first: Int) -> (String, FileLock) {
+    for number in first..<first + 250 {
+      let subnet = "198.18.\(number % 250)"
+      if let lock = try? FileLock(path: "/run/hero-test-subnet-\(subnet)") { return (subnet, lock) }
+    }
+    preconditionFailure("all subnets for tests are in use")
   }
 
   /// Those of test processes that were killed.
