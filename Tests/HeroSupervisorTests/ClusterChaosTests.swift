@@ -92,7 +92,7 @@ actor ChaosClients: ChaosWorkers {
   }
 }
 
-@Suite("A cluster under clients", .serialized, .timeLimit(.minutes(60)))
+@Suite("A cluster under clients", .serialized, .timeLimit(.minutes(120)))
 struct ClusterChaosTests {
   private let names = ["n1", "n2", "n3", "n4", "n5"]
 

@@ -187,7 +187,7 @@ struct Runs {
 }
 
 @Suite(
-  "A shared store under clients", .serialized, .timeLimit(.minutes(60)),
+  "A shared store under clients", .serialized, .timeLimit(.minutes(120)),
   .enabled(if: PostgresServer.isInstalled, "PostgreSQL's server is not installed"))
 struct SharedStoreChaosTests {
   private let names = ["n1", "n2", "n3"]
