@@ -17,6 +17,9 @@ public actor RecordKeeper {
   private let date: @Sendable () -> UInt64
   private var believed: BelievedDate
   private var map: RecordMap
+  /// For each subject whose change is being written: the record before it, and those that peers have sent since. One of
+  /// them is back in force if the write fails.
+  private var fallbacks: [Record.Subject: [Record]] = [:]
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
   private var changes: UInt64 = 0
@@ -73,6 +76,8 @@ public actor RecordKeeper {
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
+    // No change builds on one that may still be rolled back.
+    await ends.wait(while: { fallbacks[subject] != nil })
     let change: Change?
     do throws(Refusal) { change = try decide(map[subject], map) } catch { return .failure(error) }
     guard let change else {
@@ -85,18 +90,36 @@ public actor RecordKeeper {
     case .state(let body): record = next(subject, body, isRemoved: false)
     case .remove(let body): record = next(subject, body, isRemoved: true)
     }
-    guard learn(record) else { throw RecordsUnwritable(reason: "there are as many records as a node keeps") }
-    do throws(RecordsUnwritable) { try await write() } catch {
-      if record.isRemoved {
-        await cluster?.announce([record])
-        planWrite()
-      } else if map[subject] == record {
-        learn(next(subject, record.body, isRemoved: true))
-      }
+    do throws(RecordsUnwritable) { try await commit(record) } catch {
+      if map[subject] == record { await cluster?.announce([record]) }
       throw error
     }
     await cluster?.announce([record])
     return .success(record)
+  }
+
+  /// Puts a record in force and writes it. If the write fails, it is rolled back unless it is a removal.
+  private func commit(_ record: Record) async throws(RecordsUnwritable) {
+    let subject = record.subject
+    fallbacks[subject] = map[subject].map { [$0] } ?? []
+    defer {
+      fallbacks[subject] = nil
+      ends.resumeAll()
+    }
+    guard learn(record) else { throw RecordsUnwritable(reason: "there are as many records as a node keeps") }
+    do throws(RecordsUnwritable) { try await write() } catch {
+      if !record.isRemoved, map[subject] == record { rollBack(record) }
+      planWrite()
+      throw error
+    }
+  }
+
+  /// Restores the former record with its own version: a newer one would override what peers have changed meanwhile.
+  private func rollBack(_ record: Record) {
+    var former = fallbacks[record.subject] ?? []
+    if former.isEmpty { former = [next(record.subject, record.body, isRemoved: true)] }
+    map.remove(record.subject)
+    for candidate in former { learn(candidate) }
   }
 
   private func next(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
@@ -112,6 +135,7 @@ public actor RecordKeeper {
 
   /// The cluster said something.
   func learned(_ record: Record) {
+    fallbacks[record.subject]?.append(record)
     if learn(record) { planWrite() }
   }
 

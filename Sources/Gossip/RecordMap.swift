@@ -59,13 +59,16 @@ public struct RecordMap: Sendable {
         over.removeAll { $0 == newest }
       }
     }
-    for record in over {
-      entries[record.subject] = nil
-      counts[record.kind]! -= 1
-      if !rules.knows(record.kind) { unknown -= 1 }
-      digest &-= Self.hash(record)
-    }
+    for record in over { remove(record.subject) }
     return over
+  }
+
+  /// Drops the record of a subject without leaving a tombstone, so that any record of it can be merged again.
+  public mutating func remove(_ subject: Record.Subject) {
+    guard let record = entries.removeValue(forKey: subject) else { return }
+    counts[record.kind]! -= 1
+    if !rules.knows(record.kind) { unknown -= 1 }
+    digest &-= Self.hash(record)
   }
 
   private static func hash(_ record: Record) -> UInt64 {

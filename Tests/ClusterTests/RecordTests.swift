@@ -123,6 +123,28 @@ struct RecordTests {
     }
   }
 
+  @Test func `updates that cannot be written leave the record as it was`() async throws {
+    try await withDirectory { directory in
+      try await withLoop { loop in
+        let place = "\(directory)/place"
+        try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: true)
+        let keeper = try keeper(place, on: loop)
+        try await set("r", [1], at: keeper)
+        let written = await keeper.records
+        try FileManager.default.removeItem(atPath: place)
+        await withDiscardingTaskGroup { group in
+          for byte: UInt8 in 2...5 {
+            group.addTask(executorPreference: loop) {
+              _ = await #expect(throws: RecordsUnwritable.self) { try await set("r", [byte], at: keeper) }
+            }
+          }
+        }
+        #expect(await keeper.records == written)
+        await keeper.close()
+      }
+    }
+  }
+
   @Test func `a change for which there is no room is an error`() async throws {
     try await withDirectory { directory in
       try await withLoop { loop in
