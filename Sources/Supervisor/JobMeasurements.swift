@@ -10,6 +10,8 @@ public final class JobMeasurements: Sendable {
   public let running = Histogram(.long)
   /// From the start on disk until there is a process: workspace, control group and launcher.
   public let launching = Histogram(.short)
+  /// The times of schedules that this node has handled.
+  public let firings = Tally<FiringOutcome>()
   /// Starts of jobs that had been started before. On the loop.
   private let retries = Atomic<UInt64>(0)
   private let exhaustions = Atomic<UInt64>(0)

@@ -54,6 +54,10 @@ public final class Metrics: Sendable {
       self.histograms = histograms.map { ($0.labels, $0.times.reading) }
     }
     public init(_ name: String, _ help: String, _ times: Histogram) { self.init(name, help, [([], times)]) }
+    /// Counters with the label `outcome`.
+    init<Outcome: RawRepresentable<String>>(_ name: String, _ help: String, outcomes: Tally<Outcome>) {
+      self.init(name, "counter", help, outcomes.all.map { ([("outcome", $0.label.rawValue)], Double($0.count)) })
+    }
   }
 
   /// - Parameter methods: the names under which calls are counted.
@@ -104,6 +108,7 @@ public final class Metrics: Sendable {
       Family(
         "hero_job_launch_seconds", "From the start of jobs on disk until they have a process.", jobs.launching),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
+      Family("hero_schedule_firings_total", "Times of schedules, by what became of them.", outcomes: jobs.firings),
       Family(
         "hero_jobs_exhausted_total", "counter", "Jobs that did not complete, though they were started more than once.",
         Double(jobs.exhausted)),

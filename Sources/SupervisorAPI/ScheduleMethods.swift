@@ -241,8 +241,8 @@ extension JSON {
     object["last"] =
       last.map {
         [
-          "at": .time(Timestamp(milliseconds: $0.time * 1000)),
-          "job_id": .string(Schedule.id(of: schedule.name, at: $0.time).rawValue),
+          "at": .time(Timestamp(milliseconds: $0.jobTime * 1000)),
+          "job_id": .string(Schedule.id(of: schedule.name, at: $0.jobTime).rawValue),
         ]
       } ?? .null
     let job = schedule.job

@@ -164,6 +164,11 @@ public struct Firing: Hashable, Sendable {
   public var isDone: Bool
   /// Firings that other nodes announced, and whose jobs nobody has seen: each node makes its own when it is back.
   public var owed: [Owed] = []
+  /// While this firing has no job (it was skipped, missed, refused, or is only announced): the time of the last that has.
+  private var formerJobTime: Int64?
+
+  /// The time of the schedule's latest job, in seconds since 1970; that of this firing if it never had one.
+  public var jobTime: Int64 { formerJobTime ?? time }
 
   public struct Owed: Hashable, Sendable {
     public let node: String
@@ -173,7 +178,8 @@ public struct Firing: Hashable, Sendable {
   /// What has room in a record.
   private static let maximumOwed = 6
 
-  public init(time: Int64, isDone: Bool) {
+  public init(time: Int64, isDone: Bool, formerJobTime: Int64? = nil) {
+    self.formerJobTime = formerJobTime
     self.time = time
     self.isDone = isDone
   }
@@ -197,7 +203,8 @@ public struct Firing: Hashable, Sendable {
     var writer = WireWriter()
     writer.addInteger(time)
     writer.add(isDone)
-    for owed in owed {
+    // No node has an empty name, so that older versions can read the record.
+    for owed in owed + (formerJobTime.map { [Owed(node: "", time: $0)] } ?? []) {
       writer.add(owed.node)
       writer.addInteger(owed.time)
     }
@@ -210,7 +217,7 @@ public struct Firing: Hashable, Sendable {
     self.init(time: time, isDone: isDone)
     while reader.remaining > 0 {
       guard let node = try? reader.value(String.self), let time = try? reader.integer(Int64.self) else { return nil }
-      owed.append(Owed(node: node, time: time))
+      if node.isEmpty { formerJobTime = time } else { owed.append(Owed(node: node, time: time)) }
     }
   }
 }

@@ -107,7 +107,7 @@ public actor Scheduler {
     making.insert(schedule.name)
     makers[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
-        try await self.makeJob(at: owed.time, schedule, before: nil)
+        _ = try await self.makeJob(at: owed.time, schedule, after: nil)
         try await self.change(schedule.name) { (known, _) in
           var firing = known
           firing?.owed.removeAll { $0 == owed }
@@ -132,10 +132,12 @@ public actor Scheduler {
       let before = directory[schedule.name]?.last
       // Without a job there is nothing that this node could owe.
       if makesJob, before?.time != time || before?.isDone == true {
-        try await note(Firing(time: time, isDone: false), schedule.name)
+        try await note(Firing(time: time, isDone: false, formerJobTime: before?.jobTime), schedule.name)
       }
-      if makesJob { try await makeJob(at: time, schedule, before: before) }
-      try await note(Firing(time: time, isDone: true), schedule.name)
+      let outcome = makesJob ? try await makeJob(at: time, schedule, after: before?.jobTime) : .missed
+      let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : before?.jobTime)
+      try await note(done, schedule.name)
+      registry.measurements.firings.add(outcome)
       return true
     } catch {
       logger.warning(
@@ -145,28 +147,39 @@ public actor Scheduler {
     }
   }
 
-  private func makeJob(at time: Int64, _ schedule: Schedule, before: Firing?) async throws {
-    if let before, before.time != time, schedule.overlap != .queue {
-      let former = Schedule.id(of: schedule.name, at: before.time)
-      if let summary = try? await registry.summary(former), !summary.status.isFinal {
+  /// - Parameter formerTime: the time of the schedule's latest job, to which the overlap policy applies.
+  /// - Throws: an error that may pass; the firing is then tried again.
+  private func makeJob(at time: Int64, _ schedule: Schedule, after formerTime: Int64?) async throws -> FiringOutcome {
+    if let formerTime, formerTime != time, schedule.overlap != .queue {
+      let former = Schedule.id(of: schedule.name, at: formerTime)
+      if try await isUnfinished(former) {
         guard schedule.overlap == .replace else {
-          return logger.info(
+          logger.info(
             "a schedule skips a firing, since the job before has not ended",
             metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
+          return .skipped
         }
         try? await registry.stop(former)
       }
     }
     let job = schedule.job(at: time)
     if let error = await registry.submit([job], starts: true)[0] {
-      // What can never be made is no reason to try for ever.
-      guard error.isPassing else {
-        return logger.error(
-          "a schedule's job was refused", metadata: ["schedule": "\(schedule.name)", "reason": "\(error)"])
-      }
-      throw error
+      if error.isPassing { throw error }
+      logger.error("a schedule's job was refused", metadata: ["schedule": "\(schedule.name)", "reason": "\(error)"])
+      return .refused
     }
     logger.info("schedule fired", metadata: ["schedule": "\(schedule.name)", "job": "\(job.id)"])
+    return .fired
+  }
+
+  /// A job on the disk of a dead node counts as finished: the schedule must not stop until that node returns.
+  private func isUnfinished(_ id: JobID) async throws(SupervisorError) -> Bool {
+    do { return try await !registry.summary(id).status.isFinal } catch {
+      switch error {
+      case .store(.unavailable), .moving: throw error
+      default: return false
+      }
+    }
   }
 
   private func note(_ firing: Firing, _ name: ScheduleName) async throws {
@@ -184,6 +197,18 @@ public actor Scheduler {
       return decide(present, known?.author).map { .state(body: $0.body) }
     }
   }
+}
+
+/// What became of one time of a schedule.
+public enum FiringOutcome: String, CaseIterable, Sendable {
+  /// Its job was queued.
+  case fired
+  /// The job before had not ended (`Schedule.Overlap.skip`).
+  case skipped
+  /// No owner was there in time, and it is not caught up. Several in a row count as one.
+  case missed
+  /// The runner does not accept its job.
+  case refused
 }
 
 extension RunnerRegistry {
