@@ -69,6 +69,32 @@ async def concurrent_calls():
         assert answers[6] is None and answers[2] == answers[3] == {"error": "stopped"}, answers
 
 
+async def steering():
+    async with connect(key=keys[0]) as client, connect(key=keys[0]) as watcher:
+        await ask(watcher, 1, "cluster.subscribe")
+        for method, event, name, fields in (
+                ("runner.pause", "runner.paused", "r", {}), ("runner.update", "runner.updated", "r", {"concurrency": 2}),
+                ("runner.resume", "runner.resumed", "r", {}),
+                ("schedule.create", "schedule.created", "s", {"cron": "@yearly", "job": {"runner": "r", "payload": ""}}),
+                ("schedule.pause", "schedule.paused", "s", {}),
+                ("schedule.update", "schedule.updated", "s", {"overlap": "skip"}),
+                ("schedule.resume", "schedule.resumed", "s", {}), ("schedule.delete", "schedule.deleted", "s", {})):
+            assert "result" in await ask(client, 1, method, {"name": name, **fields})
+            told = (await receive(watcher))["params"]["result"]
+            assert told["event"] == event and told[event.split(".")[0]] == name, told
+
+
+async def work():
+    async with connect(key=keys[0]) as client, connect(key=keys[0]) as worker:
+        await ask(client, 1, "runner.update", {"name": "r", "workers": "remote"})
+        await worker.send(json.dumps(request(1, "work.fetch", {"runner": "r", "worker": "w", "wait_seconds": 60})))
+        await client.send(json.dumps(request(2, "job.run", job(1, "payload"))))
+        [leased] = (await receive(worker))["result"]
+        assert "result" in await ask(worker, 2, "work.renew", {"leases": [leased["lease"]]})
+        assert "result" in await ask(worker, 3, "work.finish", {"lease": leased["lease"], "success": "done"})
+        assert (await receive(client))["result"] == {"success": "done"}
+
+
 async def too_many_calls():
     async with connect(key=keys[1]) as client:
         await client.send(json.dumps(request(0, "jobs.create", job(0, "true"))))

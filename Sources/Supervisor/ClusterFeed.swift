@@ -1,4 +1,3 @@
-import EventLoop
 import Gossip
 
 /// A change of the cluster, as one node sees it.
@@ -13,6 +12,14 @@ public struct ClusterChange: Hashable, Sendable {
     case runnerStarted = "runner.started"
     case runnerStopped = "runner.stopped"
     case runnerMoved = "runner.moved"
+    case runnerPaused = "runner.paused"
+    case runnerResumed = "runner.resumed"
+    case runnerUpdated = "runner.updated"
+    case scheduleCreated = "schedule.created"
+    case schedulePaused = "schedule.paused"
+    case scheduleResumed = "schedule.resumed"
+    case scheduleUpdated = "schedule.updated"
+    case scheduleDeleted = "schedule.deleted"
   }
 
   public let kind: Kind
@@ -21,6 +28,8 @@ public struct ClusterChange: Hashable, Sendable {
   public var runner: RunnerName?
   /// The owner before.
   public var former: NodeName?
+  /// The schedule that it is about.
+  public var schedule: ScheduleName?
 }
 
 /// Members and runners at one instant.
@@ -34,8 +43,13 @@ struct ClusterSnapshot: Hashable, Sendable {
 
   var nodes: [NodeName: NodeState] = [:]
   var runners: [RunnerName: Runner] = [:]
+  private var settings: [RunnerName: RunnerOverrides] = [:]
+  private var schedules: [ScheduleName: Schedule] = [:]
 
-  init(_ ownership: Ownership) {
+  init(_ registry: RunnerRegistry) {
+    let ownership = registry.view.ownership
+    settings = registry.context.overrides.all
+    schedules = registry.context.schedules.definitions
     for member in ownership.members.values {
       let state: NodeState =
         if !member.isPresent { member.state == .left ? .left : .failed } else {
@@ -82,31 +96,61 @@ struct ClusterSnapshot: Hashable, Sendable {
           ClusterChange(kind: now.isStopped ? .runnerStopped : .runnerStarted, node: now.owner, runner: name))
       }
     }
-    return changes
+    return changes + settingChanges(since: before) + scheduleChanges(since: before)
+  }
+
+  private func settingChanges(since before: ClusterSnapshot) -> [ClusterChange] {
+    guard settings != before.settings else { return [] }
+    return runners.sorted { $0.key < $1.key }.flatMap { name, runner in
+      let now = settings[name] ?? RunnerOverrides()
+      var then = before.settings[name] ?? RunnerOverrides()
+      var kinds: [ClusterChange.Kind] =
+        now.isPaused == then.isPaused ? [] : [now.isPaused ? .runnerPaused : .runnerResumed]
+      then.isPaused = now.isPaused
+      if now != then { kinds.append(.runnerUpdated) }
+      return kinds.map { ClusterChange(kind: $0, node: runner.owner, runner: name) }
+    }
+  }
+
+  private func scheduleChanges(since before: ClusterSnapshot) -> [ClusterChange] {
+    guard schedules != before.schedules else { return [] }
+    return Set(schedules.keys).union(before.schedules.keys).sorted().flatMap { name in
+      Self.kinds(from: before.schedules[name], to: schedules[name]).map {
+        ClusterChange(kind: $0, node: nil, schedule: name)
+      }
+    }
+  }
+
+  private static func kinds(from then: Schedule?, to now: Schedule?) -> [ClusterChange.Kind] {
+    guard let now else { return [.scheduleDeleted] }
+    guard var then else { return [.scheduleCreated] }
+    let pause: [ClusterChange.Kind] =
+      now.isPaused == then.isPaused ? [] : [now.isPaused ? .schedulePaused : .scheduleResumed]
+    then.isPaused = now.isPaused
+    return now == then ? pause : pause + [.scheduleUpdated]
   }
 }
 
 /// The changes of members and runners from now on, as a node hears of them.
 public actor ClusterFeed {
-  private let view: ClusterView
-  private let loop: EventLoop
-  public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private nonisolated let registry: RunnerRegistry
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
   private var last: ClusterSnapshot
   private var changes: [ClusterChange] = []
 
   public init(_ registry: RunnerRegistry) {
-    view = registry.view
-    loop = registry.context.loop
-    last = ClusterSnapshot(view.ownership)
+    self.registry = registry
+    last = ClusterSnapshot(registry)
   }
 
   /// Waits for the next change; `nil` when the task is cancelled, or the node ends.
   public func next() async -> ClusterChange? {
     while changes.isEmpty {
-      guard await view.change(within: .seconds(60)) else { return nil }
-      let now = ClusterSnapshot(view.ownership)
+      // Compares before it waits: something may have changed while the last event was being sent.
+      let now = ClusterSnapshot(registry)
       changes = now.changes(since: last)
       last = now
+      if changes.isEmpty, await !registry.view.change(within: .seconds(60)) { return nil }
     }
     return changes.removeFirst()
   }

@@ -12,6 +12,8 @@ public final class JobMeasurements: Sendable {
   public let launching = Histogram(.short)
   /// The times of schedules that this node has handled.
   public let firings = Tally<FiringOutcome>()
+  /// The leases of remote workers that have ended at this node.
+  public let leases = Tally<LeaseOutcome>()
   /// Starts of jobs that had been started before. On the loop.
   private let retries = Atomic<UInt64>(0)
   private let exhaustions = Atomic<UInt64>(0)
@@ -75,6 +77,9 @@ public final class JobMeasurements: Sendable {
 extension RunnerRegistry {
   /// Of the jobs of this node.
   public nonisolated var measurements: JobMeasurements { context.measurements }
+
+  /// How many runners of the cluster are paused.
+  public nonisolated var pausedRunners: Int { context.overrides.all.values.count(where: \.isPaused) }
 
   /// Since when the job waits that was created first of all that stand at the head of a queue of this node; `nil` when none
   /// waits.

@@ -17,6 +17,9 @@ struct LeasedWork {
   var outputBytes = 0
 }
 
+/// How the lease of a remote worker ended.
+public enum LeaseOutcome: String, CaseIterable, Sendable { case finished, released, expired }
+
 extension Runner {
   /// Jobs for a worker, recorded as started; none when there was none in time.
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
@@ -106,6 +109,8 @@ extension Runner {
       return context.logger.warning(
         "the end of a lease was not recorded", metadata: ["job": "\(id)", "reason": "\(error)"])
     }
+    context.measurements.leases.add(
+      hold.ending == .expired ? .expired : hold.ending == .released ? .released : .finished)
     let worker = hold.lease.worker
     if written.status.isFinal {
       var exitStatus: Int64?

@@ -126,6 +126,9 @@ public final class RunnerDirectory: Sendable {
   /// The runners of which something was said.
   var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
 
+  /// The settings of every runner that has some.
+  var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
+
   /// Learns a record, of whatever kind.
   public func learn(_ record: Record) {
     guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }

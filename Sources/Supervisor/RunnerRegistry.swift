@@ -141,6 +141,7 @@ public actor RunnerRegistry {
     demand.required = overrides.required ?? demand.required
     demand.preferred = overrides.preferred ?? demand.preferred
     view.learn(demand, of: name, queue: settings?.queue)
+    view.changed()
     planReview()
   }
 

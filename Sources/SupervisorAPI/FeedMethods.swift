@@ -134,6 +134,7 @@ extension JSON {
     var object: JSONObject = ["event": .string(change.kind.rawValue), "at": .time(.now)]
     if let node = change.node { object["node"] = .string(node.rawValue) }
     if let runner = change.runner { object["runner"] = .string(runner.rawValue) }
+    if let schedule = change.schedule { object["schedule"] = .string(schedule.rawValue) }
     if let former = change.former { object["from"] = .string(former.rawValue) }
     return .object(object)
   }

@@ -108,6 +108,8 @@ public final class Metrics: Sendable {
       Family(
         "hero_job_launch_seconds", "From the start of jobs on disk until they have a process.", jobs.launching),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
+      Family("hero_work_leases_total", "Leases of remote workers, by how they ended.", outcomes: jobs.leases),
+      Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),
       Family("hero_schedule_firings_total", "Times of schedules, by what became of them.", outcomes: jobs.firings),
       Family(
         "hero_jobs_exhausted_total", "counter", "Jobs that did not complete, though they were started more than once.",

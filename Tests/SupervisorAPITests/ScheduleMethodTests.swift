@@ -111,6 +111,8 @@ struct ScheduleMethodTests {
       for id in ["a", "b"] { try await node.expect(id, becomes: "running") }
       #expect(try await node.status("c") == "queued")
       #expect(try await node.call("runner.pause", register([:])) == .null)
+      #expect(try await node.exchange("GET", "/metrics").text.contains("\nhero_runners_paused 1\n"))
+      _ = try await node.call("start_all")
       #expect(try await node.call("job.stop", node.secret(job: "a")) == .null)
       #expect(try await node.call("job.get", ["c"])["waiting"] == "runner r is paused")
       #expect(try await node.call("get_runner_status", ["r"])["paused"] == true)

@@ -35,6 +35,18 @@ struct WebSocketRPCTests {
     }
   }
 
+  @Test func `subscribers hear of pauses, settings and schedules`() async throws {
+    try await TestNode.run { node in try await check("steering", "\(node.endpoint)") }
+  }
+
+  @Test func `a worker fetches, renews and finishes, and its lease is counted`() async throws {
+    try await TestNode.run { node async throws in
+      try await check("work", "\(node.endpoint)")
+      #expect(
+        try await node.exchange("GET", "/metrics").text.contains("hero_work_leases_total{outcome=\"finished\"} 1\n"))
+    }
+  }
+
   @Test("a key comes with the connection, by header or subprotocol, or with a call")
   func keys() async throws {
     var options = TestNode.Options()

@@ -26,6 +26,10 @@ const clusterWords = {
   "runner.removed": ({runner}) => `${runner} was removed`, "runner.started": ({runner}) => `${runner} was started`,
   "runner.stopped": ({runner}) => `${runner} was stopped`,
   "runner.moved": ({runner, from, node}) => `${runner} moved ${from ? `from ${from} ` : ""}to ${node}`,
+  ...Object.fromEntries(["paused", "resumed", "updated"].map(
+    what => [`runner.${what}`, ({runner}) => `${runner} was ${what}`])),
+  ...Object.fromEntries(["created", "paused", "resumed", "updated", "deleted"].map(
+    what => [`schedule.${what}`, ({schedule}) => `the schedule ${schedule} was ${what}`])),
 };
 
 /** One event as an item of a list. */

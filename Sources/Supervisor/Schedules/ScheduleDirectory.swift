@@ -30,6 +30,9 @@ public final class ScheduleDirectory: Sendable {
       .sorted { $0.schedule.name < $1.schedule.name }
   }
 
+  /// The schedules without their firings.
+  var definitions: [ScheduleName: Schedule] { state.withLock { $0.schedules } }
+
   private static func entry(_ schedule: Schedule, _ state: State) -> Entry {
     let last = state.firings[schedule.name]
     return Entry(schedule: schedule, last: last?.firing, author: last?.author)
