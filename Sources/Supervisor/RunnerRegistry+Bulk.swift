@@ -56,17 +56,38 @@ extension RunnerRegistry {
   /// As `submit`, all of them or none: they are queued once all are there. If one is refused, those that were made by this call
   /// are forgotten again.
   public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    let missing = await each(jobs.map(\.id)) { (id) async throws(SupervisorError) in _ = try await self.summary(id) }
-    let errors = await submit(jobs, starts: false)
-    guard errors.contains(where: { $0 != nil }) else {
-      return starts ? await carryOut(.start, with: jobs) : errors
+    let lookups = await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
+      _ = try await self.askStore(of: job) { try await $0.summary(job.id) }
     }
-    // Also one of which nobody knows whether it was written.
-    let new = zip(jobs, missing).filter { $0.1 != nil }.map(\.0.id)
-    _ = await each(new) { (id) async throws(SupervisorError) in
-      if try await self.summary(id).status == .created { try await self.delete(id, of: .all) }
+    // Nothing is created unless it is known which jobs are new: a rollback must delete no others.
+    var errors = lookups.map { $0?.isJobNotFound == true ? nil : $0 }
+    if errors.allSatisfy({ $0 == nil }) {
+      errors = await submit(jobs, starts: false)
+      if errors.allSatisfy({ $0 == nil }) { return starts ? await carryOut(.start, with: jobs) : errors }
+      let new = jobs.indices.filter { lookups[$0] != nil }
+      for (place, failure) in zip(new, await rollBack(new.map { jobs[$0] })) where failure?.isJobNotFound == false {
+        errors[place] = errors[place] ?? failure
+      }
     }
     return errors.map { $0 ?? Self.refusedWithOthers }
+  }
+
+  /// Deletes jobs that nobody has started, and returns for each why that failed.
+  private func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
+    await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
+      try await self.askStore(of: job) {
+        guard try await $0.summary(job.id).status == .created else { return }
+        try await $0.delete(job.id, of: JobScope(runners: [job.runner]))
+      }
+    }
+  }
+
+  /// Asks a node that has the store in which this job would be created. Unlike a search by id, it needs no other member.
+  private func askStore<Value: Sendable>(
+    of job: Job, _ body: (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    if context.shared != nil { return try await ask(node, "", body) }
+    return try await askOwner(of: job.runner, waits: false, body)
   }
 
   public static var refusedWithOthers: SupervisorError {
@@ -112,4 +133,8 @@ extension RunnerRegistry {
   ) async -> [SupervisorError?] {
     await failures(of: ids, atOnce: Self.callsAtOnce, body)
   }
+}
+
+extension SupervisorError {
+  fileprivate var isJobNotFound: Bool { if case .store(.notFound) = self { true } else { false } }
 }

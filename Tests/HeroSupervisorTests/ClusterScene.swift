@@ -1,6 +1,7 @@
 import EventLoop
 import Foundation
 import JSONRPC
+import PostgresServer
 import SupervisorClient
 import TestKit
 import Testing
@@ -67,6 +68,13 @@ actor ClusterScene {
        "store": \(store)}
       """, to: "cluster.json")
     directory.write("\(Self.key(0))\n", to: "keys")
+  }
+
+  /// The section `store` for nodes with a database each, or with a new one in PostgreSQL. Skips the test without that.
+  static func store(isShared: Bool) throws -> String {
+    guard isShared else { return #"{"sqlite": {}}"# }
+    guard PostgresServer.isInstalled else { try Test.cancel("PostgreSQL's server is not installed") }
+    return #"{"postgres": {"url": "\#(try PostgresServer.shared.get().makeDatabase())"}}"#
   }
 
   /// A key for tests, as it stands in a file.
