@@ -43,6 +43,8 @@ struct KeyCreate: AsyncParsableCommand {
   var scope: [String]
   @Option(help: "A runner that it is limited to; may be repeated. (default: all)", completion: .runnerName)
   var runner: [String] = []
+  @Option(help: "The only caller_id that its jobs may have, whose limits then hold for the key. (default: any)")
+  var callerID: String?
   @Option(help: ArgumentHelp("When it expires, as RFC 3339. (default: never)", valueName: "time")) var expiresAt:
     String?
   @Option(
@@ -69,6 +71,7 @@ struct KeyCreate: AsyncParsableCommand {
   func run() async throws {
     var params: JSONObject = ["name": .string(name), "scopes": .array(scope.map(JSON.string))]
     if !runner.isEmpty { params["runners"] = .array(runner.map(JSON.string)) }
+    if let callerID { params["caller_id"] = .string(callerID) }
     if let expiresAt { params["expires_at"] = .string(expiresAt) }
     if let time = expiresIn.flatMap(Self.milliseconds) {
       params["expires_at"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + time))")

@@ -52,6 +52,7 @@ struct ConfigurationSchema {
     let register = auth.value("register_secrets", .secrets("secrets"), default: [])
     let open = auth.value("open_methods", .openMethods, default: .automatic)
     let calls = auth.optional("max_calls_per_second", .int(1...1_000_000))
+    let callerCalls = auth.optional("max_calls_per_second_per_caller", .int(1...1_000_000))
     auth.finish()
     let store = StoreReading(root.section("store"))
     let executors = root.entries("executors", what: "executors by name").compactMap(ExecutorReading.init)
@@ -65,7 +66,8 @@ struct ConfigurationSchema {
     return Reading(
       cluster: cluster, clusterKeys: clusterKeys, api: api,
       auth: AuthConfiguration(
-        adminSecrets: [], userSecrets: [], registerSecrets: [], openMethods: open, maxCallsPerSecond: calls),
+        adminSecrets: [], userSecrets: [], registerSecrets: [], openMethods: open, maxCallsPerSecond: calls,
+        maxCallsPerSecondPerCaller: callerCalls),
       adminSecrets: admin, userSecrets: user, registerSecrets: register, store: store, executors: executors,
       runners: runners, jobs: jobs, retention: retention, log: log, webhooks: webhooks,
       schedules: schedules)

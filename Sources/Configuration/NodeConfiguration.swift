@@ -98,6 +98,8 @@ package struct AuthConfiguration: Sendable {
   package var openMethods: OpenMethods.Setting
   /// Of each key but those of the scope admin.
   package var maxCallsPerSecond: Int?
+  /// Bounds the calls that create jobs of one `caller_id`.
+  package var maxCallsPerSecondPerCaller: Int?
 
   /// Whether a key of any scope is configured.
   package var hasKeys: Bool { !(adminSecrets.isEmpty && userSecrets.isEmpty && registerSecrets.isEmpty) }

@@ -37,7 +37,7 @@ extension Node {
     return Authenticator(
       keys: keys.flatMap { scope, secrets in secrets.map { (scope: scope, secret: $0.reveal()) } },
       created: createdKeys, guesses: GuessDelay(on: loop), openMethods: try openMethods(executors),
-      callsPerSecond: auth.maxCallsPerSecond, logger: logger)
+      callsPerSecond: auth.maxCallsPerSecond, callsPerSecondPerCaller: auth.maxCallsPerSecondPerCaller, logger: logger)
   }
 
   /// Reads the file `records`. The node must have locked its data directory before.

@@ -1,4 +1,5 @@
 import COpenSSL
+import ExactText
 import HTTPServer
 import JSONRPC
 import Logging
@@ -33,18 +34,24 @@ public struct Authenticator: Sendable {
   private let decision: OpenMethods
   private let proxied: ProxiedRequests
   let guesses: GuessDelay
-  private let rates: CallRates?
+  private let rates: CallRates<Standing.Label>?
+  /// By the hash of the `caller_id`, which may be long.
+  private let callerRates: CallRates<Int>?
 
   /// - Parameters:
   ///   - keys: those of the configuration.
   ///   - created: those that were made at run time.
   ///   - guesses: where wrong keys are counted.
   ///   - callsPerSecond: of each key but those of the scope admin; `nil` for no bound.
+  ///   - callsPerSecondPerCaller: bounds the calls that create jobs of one `caller_id`; `nil` for no bound.
   public init(
     keys: [(scope: Scope, secret: String)], created: KeyDirectory, guesses: GuessDelay, openMethods: OpenMethods,
-    callsPerSecond: Int? = nil, logger: Logger
+    callsPerSecond: Int? = nil, callsPerSecondPerCaller: Int? = nil, logger: Logger
   ) {
-    rates = callsPerSecond.map { CallRates(perSecond: $0) }
+    rates = callsPerSecond.map { CallRates(perSecond: $0, of: "key", setting: "auth.max_calls_per_second") }
+    callerRates = callsPerSecondPerCaller.map {
+      CallRates(perSecond: $0, of: "caller_id", setting: "auth.max_calls_per_second_per_caller")
+    }
     self.keys = keys.map { ($0.scope, Array($0.secret.utf8)) }
     self.created = created
     self.guesses = guesses
@@ -79,6 +86,13 @@ public struct Authenticator: Sendable {
     _ scopes: [Scope], _ params: Params, _ call: APICall, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
     try admit(scopes, secret: try params.optionalString("secret"), call, isNew: isNew)
+  }
+
+  /// Counts a call that creates these jobs, once for each of their callers.
+  /// - Throws: -32009 if one of them is over its rate.
+  func countCall(creating jobs: some Sequence<Job>) throws(JSONRPCError) {
+    guard let callerRates else { return }
+    for caller in Set(jobs.lazy.map { ExactText($0.callerID).hashValue }) { try callerRates.take(caller) }
   }
 
   /// The metrics, for operators: open as those methods are, or with a key that may read of all runners.
@@ -215,7 +229,7 @@ public struct Authenticator: Sendable {
     if let label { return .valid(scopes, .everything, label: label) }
     switch created.find(secret) {
     case .valid(let name, let key):
-      return .valid(key.scopes, Grant(runners: key.runners.map { Set($0) }), label: .created(name))
+      return .valid(key.scopes, Grant(runners: key.runners.map { Set($0) }, caller: key.caller), label: .created(name))
     case .expired(let name): return .expired(name)
     case .revoked(let name): return .revoked(name)
     case nil: return .unknown

@@ -24,13 +24,14 @@ extension SupervisorAPI {
               throw .invalidParams(field: params.field("jobs[\(place)]"), expected: "an object", got: element)
             }
             let job = try Params(object, path: params.field("jobs[\(place)]")).asJob().traced(by: call.trace)
-            try grant.require(job.runner)
+            try grant.require(job)
             jobs.append(job)
             places.append(place)
           } catch {
             answers[place] = .refused(element["id"], error)
           }
         }
+        try authenticator.countCall(creating: jobs)
         let (accepted, isWhole) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await named(grant) {
           if !isAtomic { return await registry.submit(accepted, starts: starts) }

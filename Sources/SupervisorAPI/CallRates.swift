@@ -1,30 +1,41 @@
 import JSONRPC
 import Synchronization
 
-/// Bounds how often each key may call this node, so that one client leaves something of it to the others. Calls of a batch count
-/// each; keys of the scope admin have no bound.
-final class CallRates: Sendable {
-  /// What a key has left, as it was at a time: a second's calls at most, which come back evenly.
+/// A token bucket for each key or caller, so that one client cannot take all of a node. Each call of a batch counts.
+final class CallRates<Client: Hashable & Sendable>: Sendable {
+  /// What a client has left, as it was at a time: a second's calls at most, which come back evenly.
   private struct Allowance {
     var calls: Double
     var time: ContinuousClock.Instant
   }
 
   private let perSecond: Double
-  private let allowances = Mutex<[Authenticator.Standing.Label: Allowance]>([:])
+  private let refusal: String
+  private let allowances = Mutex<[Client: Allowance]>([:])
   private let now: @Sendable () -> ContinuousClock.Instant
 
-  /// - Parameter now: for tests.
-  init(perSecond: Int, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now }) {
+  /// - Parameters:
+  ///   - kind: what a refusal calls the client.
+  ///   - setting: the setting that a refusal names.
+  ///   - now: for tests.
+  init(
+    perSecond: Int, of kind: String, setting: String, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
+  ) {
     self.perSecond = Double(perSecond)
+    refusal = "this \(kind) has made \(perSecond) calls in a second, as many as it may (\(setting))"
     self.now = now
   }
 
   /// A call was made.
   /// - Throws: -32009 if it is one too many, with the time until there is room for one.
-  func take(_ key: Authenticator.Standing.Label) throws(JSONRPCError) {
+  func take(_ key: Client) throws(JSONRPCError) {
     let time = now()
     let missing = allowances.withLock { allowances -> Double in
+      // Clients choose their names. A bucket that has rested for a second is full, and need not be kept.
+      if allowances[key] == nil, allowances.count == allowances.capacity {
+        allowances = allowances.filter { time - $0.value.time < .seconds(1) }
+        allowances.reserveCapacity(2 * allowances.count)
+      }
       var allowance = allowances[key] ?? Allowance(calls: perSecond, time: time)
       let back = allowance.time.duration(to: time) / .seconds(1) * perSecond
       allowance = Allowance(calls: min(perSecond, allowance.calls + max(0, back)), time: time)
@@ -34,8 +45,6 @@ final class CallRates: Sendable {
       return 0
     }
     guard missing > 0 else { return }
-    throw .unavailable(
-      "this key has made \(Int(perSecond)) calls in a second, as many as it may (auth.max_calls_per_second)",
-      retryAfterMilliseconds: max(1, Int(missing / perSecond * 1000)))
+    throw .unavailable(refusal, retryAfterMilliseconds: max(1, Int(missing / perSecond * 1000)))
   }
 }

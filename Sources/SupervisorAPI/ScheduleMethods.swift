@@ -16,7 +16,7 @@ extension SupervisorAPI {
         let (grant, name) = try changing(params, call)
         try params.refuseOthers(than: ["secret", "name", "job"] + Schedule.fields)
         let schedule = try params.schedule(named: name, over: nil)
-        try grant.require(schedule.job.runner)
+        try grant.require(schedule.job)
         guard registry.isKnown(schedule.job.runner) else {
           throw .notFound("runner", schedule.job.runner.rawValue)
         }
@@ -37,7 +37,7 @@ extension SupervisorAPI {
         _ = try schedule(name, grant)
         try await change(name) { present throws(JSONRPCError) in
           let schedule = try params.schedule(named: name, over: present)
-          try grant.require(schedule.job.runner)
+          try grant.require(schedule.job)
           return schedule
         }
         let entry = try schedule(name, grant)
@@ -60,6 +60,7 @@ extension SupervisorAPI {
         let (grant, name) = try changing(params, call)
         try params.refuseOthers(than: ["secret", "name"])
         var schedule = try schedule(name, grant).schedule
+        try grant.require(schedule.job)
         schedule.jitterSeconds = 0
         let job = schedule.job(at: Timestamp.now.milliseconds / 1000)
         if let error = await named(grant, { await registry.submit([job], starts: true) })[0] {

@@ -12,10 +12,12 @@ struct FairnessTests {
   @Test("a key may make so many calls in a second, which come back evenly; another key has its own")
   func rates() throws {
     let time = Mutex(ContinuousClock.now)
-    let rates = CallRates(perSecond: 4) { time.withLock { $0 } }
+    let rates = CallRates<Authenticator.Standing.Label>(perSecond: 4, of: "key", setting: "") { time.withLock { $0 } }
     func isAllowed(_ number: Int = 1) -> Bool { (try? rates.take(.configured(.user, number: number))) != nil }
     #expect((0..<6).map { _ in isAllowed() } == [true, true, true, true, false, false])
     #expect(isAllowed(2))
+    // Making room for other clients forgets no bucket that is in use.
+    #expect((3..<1000).allSatisfy { isAllowed($0) })
     #expect(throws: JSONRPCError.self) { try rates.take(.configured(.user, number: 1)) }
     time.withLock { $0 += .milliseconds(500) }
     #expect((0..<3).map { _ in isAllowed() } == [true, true, false])
@@ -62,6 +64,54 @@ struct FairnessTests {
       _ = try await node.call("job.delete", ["secret": .string(Key.user), "job_id": "a"])
       // It may take a moment until that is noticed.
       #expect(await eventually { (try? await node.create(job("e"))) != nil })
+    }
+  }
+
+  @Test func `a key that is bound to a caller cannot escape its limits by naming another`() async throws {
+    var options = TestNode.Options()
+    options.maxWaitingPerCaller = 1
+    try await TestNode.run(options) { node async throws in
+      let made = try await node.call(
+        "key.create", ["secret": .string(Key.admin), "name": "shop", "scopes": ["user"], "caller_id": "caller"])
+      let key = try #require(made["key"])
+      #expect(try await node.call("key.list", ["secret": .string(Key.admin)])[0]?["caller_id"] == "caller")
+      #expect(try await node.call("jobs.create", ["secret": key, "job": job("a")]) == "a")
+      #expect(try await node.error("jobs.create", ["secret": key, "job": job("b")]).code == -32009)
+      let other = job("b").with("caller_id", value: "another")
+      for method in ["jobs.create", "job.run"] {
+        #expect(try await node.error(method, ["secret": key, "job": other]).code == -32001)
+      }
+      #expect(try await node.call("jobs.submit", ["secret": key, "jobs": [other]])[0]?["error"]?["code"] == -32001)
+      let schedule: JSON = ["secret": key, "name": "s", "cron": "@yearly", "job": ["runner": "r", "payload": ""]]
+      #expect(try await node.error("schedule.create", schedule).code == -32001)
+      _ = try await node.call("schedule.create", schedule.with("secret", value: .string(Key.user)))
+      for method in ["schedule.update", "schedule.trigger"] {
+        #expect(try await node.error(method, ["secret": key, "name": "s"]).code == -32001)
+      }
+    }
+  }
+
+  @Test(arguments: ["jobs.create", "job.run", "jobs.submit"])
+  func `a caller that calls too often is refused, and others with the same key are not`(method: String) async throws {
+    var options = TestNode.Options()
+    options.callsPerSecondPerCaller = 1
+    try await TestNode.run(options) { node async throws in
+      func errors(_ caller: (Int) -> String) async throws -> [JSON] {
+        let calls = (0..<50).map { number -> JSON in
+          let job = job("\(caller(number))-\(number)", executor: "echo").with(
+            "caller_id", value: .string(caller(number)))
+          let params: JSON = method == "jobs.submit" ? ["jobs": [job]] : ["job": job]
+          return [
+            "jsonrpc": "2.0", "id": 1, "method": .string(method),
+            "params": params.with("secret", value: .string(Key.user)),
+          ]
+        }
+        return try #require(try await node.post(JSON.array(calls).text).json().arrayValue).compactMap { $0["error"] }
+      }
+      let refused = try await errors { _ in "one" }
+      #expect((1..<50).contains(refused.count))
+      #expect(refused.allSatisfy { $0["code"] == -32009 && $0["data"]?["retry_after_ms"] != nil })
+      #expect(try await errors { "caller \($0)" } == [])
     }
   }
 

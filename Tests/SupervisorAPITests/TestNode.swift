@@ -32,6 +32,7 @@ struct TestNode {
     var maxBatch = 1000
     var http = HTTPServerConfiguration()
     var callsPerSecond: Int?
+    var callsPerSecondPerCaller: Int?
     var maxWaitingPerCaller: Int?
     var maxWaitingBytesPerCaller: Int?
     var maxRunningPerCaller: Int?
@@ -137,6 +138,7 @@ struct TestNode {
     let authenticator = Authenticator(
       keys: options.keys, created: keys, guesses: GuessDelay(on: loop, burst: options.wrongKeys, now: { start }),
       openMethods: options.openMethods, callsPerSecond: options.callsPerSecond,
+      callsPerSecondPerCaller: options.callsPerSecondPerCaller,
       logger: .silent)
     let api = SupervisorAPI(
       registry: registry, authenticator: authenticator, records: records,

@@ -9,6 +9,12 @@ public struct KeyName: Name {
   public init(trusted: String) { rawValue = trusted }
 }
 
+/// A `caller_id` to which a key can be bound.
+struct CallerName: Name {
+  let rawValue: String
+  init(trusted: String) { rawValue = trusted }
+}
+
 /// A key that was made at run time, as every node of the cluster knows it: never the key itself.
 struct CreatedKey: Hashable, Sendable {
   /// The kind of its record.
@@ -23,6 +29,8 @@ struct CreatedKey: Hashable, Sendable {
   let runners: [RunnerName]?
   let createdAt: Timestamp
   let expiresAt: Timestamp?
+  /// The only `caller_id` that its jobs may have, so that the limits of a caller are those of the key; `nil` for any.
+  var caller: CallerName?
 
   /// A key is gone for good by then, whatever a node's clock says: its record, and that of its revocation, need not be kept.
   var forgottenAt: Timestamp? { expiresAt.map { Timestamp(milliseconds: $0.milliseconds + Self.keptAfterExpiry) } }
@@ -46,15 +54,17 @@ struct CreatedKey: Hashable, Sendable {
 //
 //   format (1)  SHA-256 (32)  scopes (1)  made at (8)  expires at, or 0 (8)  count of runners (1)  runners, each: length (1), name
 //
+// A key with a caller has format 2, which older versions refuse, and the caller at its end: length (1), name.
 // Times are milliseconds since 1970, numbers are big-endian.
 
 extension CreatedKey {
   private static let format: UInt8 = 1
+  private static let formatWithCaller: UInt8 = 2
   private static let hashBytes = SHA256.digestBytes
   private static let fixedBytes = 1 + hashBytes + 1 + 8 + 8 + 1
 
   var body: [UInt8] {
-    var bytes = [Self.format] + hash
+    var bytes = [caller == nil ? Self.format : Self.formatWithCaller] + hash
     bytes.append(scopes.reduce(0) { $0 | $1.bit })
     for time in [createdAt.milliseconds, expiresAt?.milliseconds ?? 0] {
       withUnsafeBytes(of: time.bigEndian) { bytes.append(contentsOf: $0) }
@@ -64,12 +74,13 @@ extension CreatedKey {
       bytes.append(UInt8(runner.rawValue.utf8.count))
       bytes += runner.rawValue.utf8
     }
+    if let caller { bytes += [UInt8(caller.rawValue.utf8.count)] + caller.rawValue.utf8 }
     return bytes
   }
 
   /// - Returns: `nil` for what this program does not understand; such a record is kept all the same.
   init?(body: [UInt8]) {
-    guard body.count >= Self.fixedBytes, body[0] == Self.format else { return nil }
+    guard body.count >= Self.fixedBytes, [Self.format, Self.formatWithCaller].contains(body[0]) else { return nil }
     hash = Array(body[1...Self.hashBytes])
     let bits = body[1 + Self.hashBytes]
     scopes = Set(Scope.allCases.filter { bits & $0.bit != 0 })
@@ -82,14 +93,21 @@ extension CreatedKey {
     var rest = body[Self.fixedBytes...]
     var names: [RunnerName] = []
     for _ in 0..<body[Self.fixedBytes - 1] {
-      guard let count = rest.popFirst(), rest.count >= count,
-        let text = String(validating: rest.prefix(Int(count)), as: UTF8.self), let name = try? RunnerName(text)
-      else { return nil }
+      guard let name: RunnerName = Self.takeName(&rest) else { return nil }
       names.append(name)
-      rest = rest.dropFirst(Int(count))
+    }
+    if body[0] == Self.formatWithCaller {
+      guard let name: CallerName = Self.takeName(&rest) else { return nil }
+      caller = name
     }
     guard rest.isEmpty else { return nil }
     runners = names.isEmpty ? nil : names
+  }
+
+  private static func takeName<Taken: Name>(_ rest: inout ArraySlice<UInt8>) -> Taken? {
+    guard let count = rest.popFirst().map(Int.init), rest.count >= count else { return nil }
+    defer { rest = rest.dropFirst(count) }
+    return String(validating: rest.prefix(count), as: UTF8.self).flatMap { try? Taken($0) }
   }
 
   /// From 1970 to the year 9999, in milliseconds.

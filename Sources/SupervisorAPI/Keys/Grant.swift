@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import Supervisor
 
@@ -5,6 +6,8 @@ import Supervisor
 struct Grant: Hashable, Sendable {
   /// Whose jobs may be seen and touched; `nil` for all.
   let runners: Set<RunnerName>?
+  /// The `caller_id` that new jobs must have; `nil` for any.
+  var caller: CallerName?
   /// Of the key; `nil` without one.
   var label: Authenticator.Standing.Label?
 
@@ -19,6 +22,14 @@ struct Grant: Hashable, Sendable {
   /// For a call that names a runner. It is refused in the same words whether or not there is such a runner.
   func require(_ runner: RunnerName) throws(JSONRPCError) {
     if !allows(runner) { throw .unauthorized("the key is limited to other runners than \"\(runner)\"") }
+  }
+
+  /// Checks the runner and the caller of a job that is to be created.
+  func require(_ job: Job) throws(JSONRPCError) {
+    try require(job.runner)
+    if let caller, !job.callerID.isExactly(caller.rawValue) {
+      throw .unauthorized("the key is limited to jobs with the caller_id \"\(caller)\"")
+    }
   }
 
   /// A key for some runners registers them in queues of the same names only: who shares a queue with others moves with them.

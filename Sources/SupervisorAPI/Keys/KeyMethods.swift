@@ -17,7 +17,7 @@ extension SupervisorAPI {
     [
       "key.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "name", "scopes", "runners", "expires_at"])
+        try params.refuseOthers(than: ["secret", "name", "scopes", "runners", "expires_at", "caller_id"])
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
         let key = try params.createdKey(hash: CreatedKey.hash(of: secret))
@@ -96,6 +96,7 @@ extension CreatedKey {
   fileprivate func describe(in object: inout JSONObject) {
     object["scopes"] = .array(Scope.allCases.filter(scopes.contains).map { .string($0.rawValue) })
     object["runners"] = runners.map { .array($0.map { .string($0.rawValue) }) } ?? .null
+    if let caller { object["caller_id"] = .string(caller.rawValue) }
     object["created_at"] = JSON.time(createdAt)
     object["expires_at"] = JSON.time(expiresAt)
   }
@@ -125,7 +126,13 @@ extension Params {
     if let end, end <= now {
       throw .invalidParams(field: field("expires_at"), expected: "a time that is still to come")
     }
-    return CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
+    var key = CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
+    if optional("caller_id") != nil { key.caller = try name("caller_id") as CallerName }
+    guard key.body.count <= Record.maximumBodyBytes else {
+      throw .invalidParams(
+        field: field("caller_id"), expected: "at most \(CreatedKey.maximumRunnerBytes) bytes together with the runners")
+    }
+    return key
   }
 
   private func scopes() throws(JSONRPCError) -> Set<Scope> {

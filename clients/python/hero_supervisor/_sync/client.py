@@ -499,13 +499,16 @@ class Client:
         *,
         runners: Optional[Sequence[str]] = None,
         expires_at: Union[datetime, str, None] = None,
+        caller_id: Optional[str] = None,
     ) -> Key:
         """Makes a key; its `key` is answered this once.
 
         :param scopes: of `admin`, `user`, `register`, `read` and `worker`.
         :param runners: the runners whose jobs it may see and touch; else all.
+        :param caller_id: the only one that its jobs may have; else any.
         """
         limits = {"runners": None if runners is None else list(runners), "expires_at": write_time(expires_at)}
+        limits["caller_id"] = caller_id
         return Key.read(self.call("key.create", {"name": name, "scopes": list(scopes), **_given(limits)}))
 
     def list_keys(self) -> list[Key]:
