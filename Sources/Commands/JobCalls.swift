@@ -6,6 +6,8 @@ import Terminal
 struct JobCalls {
   let node: NodeConnection
   let printsJSON: Bool
+  /// Sent with each call, beside the id of its job.
+  var fields: JSONObject = [:]
 
   /// A job as `--dry-run` shows it.
   struct Subject: Sendable {
@@ -107,7 +109,8 @@ struct JobCalls {
           started += 1
           group.addTask {
             do throws(CommandFailure) {
-              return (index, .success(try await node.call(method, ["job_id": .string(id)])))
+              let params = JSONObject(members: [("job_id", .string(id))] + fields.members)
+              return (index, .success(try await node.call(method, .object(params))))
             } catch {
               return (index, .failure(error))
             }

@@ -44,13 +44,17 @@ struct JobStart: AsyncParsableCommand {
     discussion: """
       EXAMPLES
         hero-supervisor job start backup-1
+        hero-supervisor job start backup-1 --now
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The jobs.", completion: .jobID) var ids: [String]
+  @Flag(help: "Do not wait for its --run-at, or for the pause before its next attempt.") var now = false
 
   func run() async throws {
-    try await JobCalls(node: try NodeConnection.open(client), printsJSON: client.json).make(.start, for: ids)
+    let calls = JobCalls(
+      node: try NodeConnection.open(client), printsJSON: client.json, fields: now ? ["now": true] : [:])
+    try await calls.make(.start, for: ids)
   }
 }
 

@@ -28,15 +28,18 @@ struct RunnerRegister: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor runner register default
         hero-supervisor runner register nightly-2 --queue nightly
+        hero-supervisor runner register mails --concurrency 8 --rate 100/1m
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner's name.") var name: String
   @Option(help: "The queue that it drains. (default: the runner's name)") var queue: String?
+  @OptionGroup(title: "Settings") var settings: RunnerOptions
 
   func run() async throws {
-    let params: JSON = ["name": .string(name), "queue": .string(queue ?? name)]
-    let result = try await NodeConnection.open(client).call("register_runner", params)
+    var params: JSONObject = ["name": .string(name), "queue": .string(queue ?? name)]
+    settings.add(to: &params)
+    let result = try await NodeConnection.open(client).call("register_runner", .object(params))
     if client.json { StandardStreams.out(result.pretty()) } else { StandardStreams.out("registered \(name)\n") }
   }
 }

@@ -54,52 +54,13 @@ struct RunnerSet: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner.", completion: .runnerName) var name: String
-  @Option(help: "How many jobs at a time.") var concurrency: Int?
-  @Option(help: ArgumentHelp("Which executors it may use.", valueName: "name,…")) var executors: String?
-  @Option(help: ArgumentHelp("What becomes of jobs of a node that dies: requeue, fail.", valueName: "policy"))
-  var onNodeLoss: String?
-  @Option(help: "How often a job may be started in all.") var maxAttempts: Int?
-  @Option(
-    help: ArgumentHelp(
-      "Run a job again after these ends: failed, timeout, signal, exit statuses.", valueName: "end,…"))
-  var retryOn: String?
-  @Option(help: ArgumentHelp("For jobs without a timeout of their own; 0 is none.", valueName: "time"))
-  var defaultTimeout: TimeSpan?
-  @Option(help: ArgumentHelp("Who executes its jobs: local, remote, both.", valueName: "who")) var workers: String?
-  @Option(help: ArgumentHelp("How long a remote worker has a job without renewing it.", valueName: "time"))
-  var lease: TimeSpan?
-  @Option(help: ArgumentHelp("Start at most so many jobs in a time, such as 10/1m.", valueName: "number/time"))
-  var rate: String?
-  @Option(
-    help: ArgumentHelp("Live only on a node with these labels, such as gpu,arch=arm64,!spot.", valueName: "label,…"))
-  var require: String?
-  @Option(help: ArgumentHelp("Rather live on a node with these labels.", valueName: "label,…")) var prefer: String?
+  @OptionGroup(title: "Settings") var changes: RunnerOptions
   @Flag(help: "Take back what was set; the configuration holds again.") var reset = false
-
-  func validate() throws {
-    guard let rate, JobTiming.rate(rate) == nil else { return }
-    throw ValidationError("--rate: expected a number and a time, such as 10/1m, got \(quoted(rate))")
-  }
 
   func run() async throws {
     var params: JSONObject = ["name": .string(name)]
     if reset { params["reset"] = true }
-    if let concurrency { params["concurrency"] = .int(Int64(concurrency)) }
-    if let executors {
-      params["executors"] = .array(executors.split(separator: ",").map { .string(String($0)) })
-    }
-    if let onNodeLoss { params["on_node_loss"] = .string(onNodeLoss) }
-    if let maxAttempts { params["max_attempts"] = .int(Int64(maxAttempts)) }
-    if let retryOn { params["retry_on"] = JobTiming.conditions(retryOn) }
-    if let defaultTimeout { params["default_timeout_seconds"] = .double(defaultTimeout.seconds) }
-    if let workers { params["workers"] = .string(workers) }
-    if let lease { params["lease_seconds"] = .double(lease.seconds) }
-    for (name, labels) in [("require", require), ("prefer", prefer)] {
-      if let labels {
-        params[name] = .array(labels.utf8.split(separator: UInt8(ascii: ",")).map { .string(String(Substring($0))) })
-      }
-    }
-    if let rate = rate.flatMap(JobTiming.rate) { params["rate"] = rate }
+    changes.add(to: &params)
     let node = try NodeConnection.open(client)
     let settings =
       params.members.count > 1

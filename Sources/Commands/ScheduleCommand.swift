@@ -13,7 +13,8 @@ struct ScheduleCommand: ParsableCommand {
         hero-supervisor schedule trigger nightly
       """,
     subcommands: [
-      ScheduleCreate.self, ScheduleList.self, ScheduleShow.self, SchedulePause.self, ScheduleResume.self,
+      ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, SchedulePause.self,
+      ScheduleResume.self,
       ScheduleTrigger.self, ScheduleDelete.self,
     ])
 }
@@ -42,36 +43,44 @@ struct ScheduleCreate: AsyncParsableCommand {
   @Argument(help: "The schedule's name.") var name: String
   @Argument(help: "What to run.") var payload: String
   @Option(name: .shortAndLong, help: "The runner that is to run it.", completion: .runnerName) var runner: String
-  @Option(name: .shortAndLong, help: "How the payload is run.") var executor = "shell"
-  @Option(help: "When, as a cron expression.") var cron: String?
-  @Option(help: ArgumentHelp("Instead: how often.", valueName: "time")) var every: TimeSpan?
-  @Option(help: ArgumentHelp("By whose clock, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
-  var timeZone: String?
-  @Option(help: ArgumentHelp("Start each job up to so much later.", valueName: "time")) var jitter: TimeSpan?
-  @Option(help: "While the job before runs: queue, skip, replace. (default: queue)") var overlap: String?
-  @Option(help: "Of missed firings: none, one, all. (default: one)") var catchUp: String?
-  @Option(name: .shortAndLong, help: ArgumentHelp("After how long a job is stopped.", valueName: "time"))
-  var timeout: TimeSpan?
+  @OptionGroup var options: ScheduleOptions
 
   func validate() throws {
-    guard (cron == nil) != (every == nil) else { throw ValidationError("give either --cron or --every") }
+    guard (options.cron == nil) != (options.every == nil) else {
+      throw ValidationError("give either --cron or --every")
+    }
   }
 
   func run() async throws {
-    var job: JSONObject = [
-      "runner": .string(runner), "payload": .string(payload), "executor": .string(executor),
-    ]
-    if let timeout { job["timeout"] = .double(timeout.seconds) }
-    var params: JSONObject = ["name": .string(name), "job": .object(job)]
-    if let cron { params["cron"] = .string(cron) }
-    if let every { params["every_seconds"] = .int(Int64(every.seconds.rounded())) }
-    if let timeZone { params["time_zone"] = .string(timeZone) }
-    if let jitter { params["jitter_seconds"] = .int(Int64(jitter.seconds.rounded())) }
-    if let overlap { params["overlap"] = .string(overlap) }
-    if let catchUp { params["catch_up"] = .string(catchUp) }
-    let schedule = try await NodeConnection.open(client).call("schedule.create", .object(params))
-    if client.json { return StandardStreams.out(schedule.pretty()) }
-    StandardStreams.out("\(name) fires next at \(schedule["next"]?[0]?.cell ?? "-")\n")
+    let job: JSONObject = ["runner": .string(runner), "payload": .string(payload)]
+    try await options.send("schedule.create", name: name, job: job, client)
+  }
+}
+
+struct ScheduleUpdate: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "update", abstract: "Change a schedule.",
+    discussion: """
+      What is not given stays as it is; the defaults are those of `schedule create`.
+
+      EXAMPLES
+        hero-supervisor schedule update nightly --cron '0 4 * * *' --overlap skip
+        hero-supervisor schedule update nightly './backup.sh --full'
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The schedule.", completion: .scheduleName) var name: String
+  @Argument(help: "What to run.") var payload: String?
+  @Option(name: .shortAndLong, help: "The runner that is to run it.", completion: .runnerName) var runner: String?
+  @OptionGroup var options: ScheduleOptions
+
+  func run() async throws {
+    // The method replaces the job as a whole.
+    let present = try await NodeConnection.open(client).call("schedule.get", ["name": .string(name)])
+    var job = present["job"]?.objectValue ?? [:]
+    if let payload { job["payload"] = .string(payload) }
+    if let runner { job["runner"] = .string(runner) }
+    try await options.send("schedule.update", name: name, job: job, client)
   }
 }
 

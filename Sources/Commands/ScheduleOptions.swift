@@ -1,0 +1,37 @@
+import ArgumentParser
+import JSONRPC
+import Terminal
+
+/// The options that `schedule create` and `schedule update` share.
+struct ScheduleOptions: ParsableArguments {
+  @Option(name: .shortAndLong, help: "How the payload is run. (default: shell)") var executor: String?
+  @Option(help: "The caller of its jobs. (default: schedule:NAME)") var callerID: String?
+  @Option(help: "When, as a cron expression.") var cron: String?
+  @Option(help: ArgumentHelp("Instead: how often.", valueName: "time")) var every: TimeSpan?
+  @Option(help: ArgumentHelp("By whose clock, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
+  var timeZone: String?
+  @Option(help: ArgumentHelp("Start each job up to so much later.", valueName: "time")) var jitter: TimeSpan?
+  @Option(help: "While the job before runs: queue, skip, replace. (default: queue)") var overlap: String?
+  @Option(help: "Of missed firings: none, one, all. (default: one)") var catchUp: String?
+  @Option(name: .shortAndLong, help: ArgumentHelp("After how long a job is stopped.", valueName: "time"))
+  var timeout: TimeSpan?
+
+  /// Calls a method with the options that were given, and prints the schedule's next time.
+  /// - Parameter job: the fields of the job, which the options override.
+  func send(_ method: String, name: String, job: JSONObject, _ client: ClientOptions) async throws {
+    var job = job
+    if let executor { job["executor"] = .string(executor) }
+    if let callerID { job["caller_id"] = .string(callerID) }
+    if let timeout { job["timeout"] = .double(timeout.seconds) }
+    var params: JSONObject = ["name": .string(name), "job": .object(job)]
+    if let cron { params["cron"] = .string(cron) }
+    if let every { params["every_seconds"] = .int(Int64(every.seconds.rounded())) }
+    if let timeZone { params["time_zone"] = .string(timeZone) }
+    if let jitter { params["jitter_seconds"] = .int(Int64(jitter.seconds.rounded())) }
+    if let overlap { params["overlap"] = .string(overlap) }
+    if let catchUp { params["catch_up"] = .string(catchUp) }
+    let schedule = try await NodeConnection.open(client).call(method, .object(params))
+    if client.json { return StandardStreams.out(schedule.pretty()) }
+    StandardStreams.out("\(name) fires next at \(schedule["next"]?[0]?.cell ?? "-")\n")
+  }
+}
