@@ -184,15 +184,14 @@ enum Schema {
     """,
   ]
 
-  /// Brings a file to the present version, or refuses it. Within one transaction a migration.
+  /// Brings a file to the present version, or refuses it. All migrations share one transaction.
   static func migrate(_ database: Database) throws {
     let version = try version(of: database)
-    for number in version..<migrations.count {
-      try database.inTransaction(.immediate) {
-        try database.execute(sql: migrations[number])
-        try database.execute(sql: "PRAGMA application_id = \(applicationID); PRAGMA user_version = \(number + 1)")
-        return .commit
-      }
+    guard version < migrations.count else { return }
+    try database.inTransaction(.immediate) {
+      for migration in migrations[version...] { try database.execute(sql: migration) }
+      try database.execute(sql: "PRAGMA application_id = \(applicationID); PRAGMA user_version = \(migrations.count)")
+      return .commit
     }
   }
 
