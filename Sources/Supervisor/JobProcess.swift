@@ -111,7 +111,7 @@ actor JobProcess {
       clock.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
     if let input, !input.isEmpty { child.stdin?.write(input) }
-    Task(executorPreference: loop) { await self.endInput() }
+    if child.stdin != nil { Task(executorPreference: loop) { await self.endInput() } }
     let end = await child.exit()
     clock.cancel()
     child.stdin?.close()

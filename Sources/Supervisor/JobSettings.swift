@@ -61,7 +61,7 @@ public struct JobSettings: Sendable {
 }
 
 /// The parts that a runner works with, put together once by the composition root.
-public struct RunnerContext: Sendable {
+public final class RunnerContext: Sendable {
   public let loop: EventLoop
   public let store: any JobStore
   public let executors: Executors
@@ -85,7 +85,6 @@ public struct RunnerContext: Sendable {
   let dependencies: JobDependencies
   let gate: StartGate
   let measurements = JobMeasurements()
-  /// A copy of this context has the same.
   let callers = SharedCallerLoads()
 
   /// - Parameter groups: for the jobs; `nil` where the node may not make any.
