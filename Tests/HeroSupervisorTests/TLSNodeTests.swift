@@ -67,6 +67,21 @@ struct TLSNodeTests {
     return Int64(try #require(Double(line.split(separator: " ")[1])))
   }
 
+  @Test("serves a worker that has the authority's certificate, a key for one runner, and nothing else")
+  func worker() async throws {
+    let node = try await start()
+    let ca = ["HERO_CA_FILE": "\(files.path)/ca.pem"]
+    #expect(try await run(node, "runner", "register", "r", "--workers", "remote", environment: ca).status == 0)
+    let key = try await run(node, "key", "create", "w", "--scope", "worker", "--runner", "r", environment: ca).output
+    let worker = try CommandLineTool(
+      ["worker", "--runner", "r", "--name", "far", "--endpoint", "https://\(try await node.endpoint())"],
+      environment: ca.merging(["HERO_SECRET": key]) { $1 })
+    try worker.start()
+    #expect(try await run(node, "job", "run", "-r", "r", "echo $HERO_NODE", environment: ca).output == "far\n")
+    await stop(worker)
+    await stop(node)
+  }
+
   @Test("serves the command line, which checks who it is")
   func commands() async throws {
     let node = try await start(cluster: #"{"listen": "127.0.0.1:0"}"#)

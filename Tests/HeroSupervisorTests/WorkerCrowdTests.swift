@@ -5,7 +5,7 @@ import SupervisorClient
 import TestKit
 import Testing
 
-/// Many workers on several queues, while workers, owners and both at once die or stand still.
+/// Many workers on several queues, while workers and owners die or stand still, and the network drops their calls.
 @Suite("A crowd of workers", .serialized, .timeLimit(.minutes(20)))
 struct WorkerCrowdTests {
   private static let names = ["n1", "n2", "n3"]
@@ -14,14 +14,19 @@ struct WorkerCrowdTests {
     ProcessInfo.processInfo.environment[variable].flatMap(Int.init) ?? fallback
   }
 
-  @Test(.chaos) func `each job has one result, none runs beside itself, and a queue keeps its order`() async throws {
-    guard PostgresServer.isInstalled else { return print("not tried without PostgreSQL") }
+  @Test(.chaos, .needsNetworks, arguments: [false, true])
+  func `each job has one result, none runs beside itself, and a queue keeps its order`(isShared: Bool) async throws {
+    if isShared, !PostgresServer.isInstalled { try Test.cancel("PostgreSQL's server is not installed") }
     let workers = Self.number("HERO_WORKERS", default: 4)
     let queues = max(1, workers / 4)
     let jobs = Self.number("HERO_WORKER_JOBS", default: 15)
-    let url = try PostgresServer.shared.get().makeDatabase()
-    let store = #"{"postgres": {"url": "\#(url)", "lease_seconds": 5}}"#
-    try await ClusterScene.run(store: store) { scene async throws in
+    let network = await TestNetwork.make(Self.names)
+    let server =
+      isShared ? try await PostgresServer.aside { try PostgresServer(settings: ["listen_addresses = '*'"]) } : nil
+    defer { server?.remove() }
+    let url = try server?.makeDatabase().replacing("127.0.0.1", with: network.host)
+    let store = url.map { #"{"postgres": {"url": "\#($0)", "lease_seconds": 5}}"# } ?? #"{"sqlite": {}}"#
+    try await ClusterScene.run(network: network, store: store) { scene async throws in
       try await scene.start(Self.names)
       for queue in 0..<queues {
         try await scene.register("q\(queue)", at: Self.names[queue % 3])
@@ -48,7 +53,7 @@ struct WorkerCrowdTests {
         try await scene.loop.sleep(for: .milliseconds(Int.random(in: 300...1500, using: &dice)))
         let worker = Int.random(in: 0..<workers, using: &dice)
         let node = Self.names.randomElement(using: &dice)!
-        switch Int.random(in: 0..<5, using: &dice) {
+        switch Int.random(in: 0..<6, using: &dice) {
         case 0, 1:
           Chaos.current.note("worker \(worker) dies")
           crowd[worker]!.kill()
@@ -60,10 +65,15 @@ struct WorkerCrowdTests {
           try await scene.loop.sleep(for: .seconds(5))
           crowd[worker]!.resume()
         case 3:
-          // The others keep their addresses, which the workers know.
-          Chaos.current.note("n3 dies")
-          await scene.kill("n3")
-          try await scene.start("n3")
+          Chaos.current.note("\(node) dies")
+          await scene.kill(node)
+          try await scene.start(node)
+        case 4:
+          let isIncoming = Bool.random(using: &dice)
+          Chaos.current.note("all \(isIncoming ? "requests" : "answers") are lost, for longer than a lease")
+          await network.aside { for name in Self.names { $0.silence(name, incoming: isIncoming) } }
+          try await scene.loop.sleep(for: .seconds(4))
+          await network.aside { $0.heal() }
         default:
           Chaos.current.note("\(node) stands still")
           await scene.pause(node)
@@ -71,10 +81,13 @@ struct WorkerCrowdTests {
           await scene.resume(node)
         }
       }
-      for queue in 0..<queues {
-        for job in 0..<jobs {
-          #expect(try await scene.call("n1", "job.result", [.string("q\(queue)-\(job)")]) == ["success": ""])
-        }
+      let runs = scene.countRuns()
+      #expect(runs.count == jobs * queues)
+      try await scene.agree(Self.names)
+      for (id, count) in runs {
+        #expect(try await scene.call("n1", "job.result", [.string(id)]) == ["success": ""])
+        let attempts = try await scene.call("n1", "job.get", [.string(id)])["attempt"]?.intValue ?? 0
+        #expect(attempts >= count, "\(id)")
       }
       #expect((try? String(contentsOfFile: scene.runs + ".doubled", encoding: .utf8)) == nil)
       let starts = try String(contentsOfFile: scene.runs, encoding: .utf8).split(separator: "\n")
@@ -90,7 +103,7 @@ struct WorkerCrowdTests {
 
   private func start(_ number: Int, queue: Int, _ scene: ClusterScene) async throws -> CommandLineTool {
     var arguments = ["worker", "--runner", "q\(queue)", "--name", "w\(number)", "--concurrency", "2"]
-    for node in Self.names.prefix(2) { arguments += ["--endpoint", try #require(await scene.endpoints[node])] }
+    for node in Self.names { arguments += ["--endpoint", try #require(await scene.endpoints[node])] }
     let worker = try CommandLineTool(
       arguments,
       environment: [
