@@ -107,6 +107,40 @@ struct ClockTests {
     }
   }
 
+  @Test("a running job, its owner and all members stay while the clock of each node leaps", arguments: [false, true])
+  func leaps(isShared: Bool) async throws {
+    let names = ["n1", "n2", "n3"]
+    let times = ["+10d", "-10d", "+1h", "-1h", "+0d"]
+    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
+      for (name, time) in zip(names, times) {
+        try await scene.start(
+          name, environment: FakeTime.environment(file: scene.write("\(time)\n", to: "\(name).time")))
+      }
+      try await scene.register("r", at: "n1")
+      try await scene.register("slow", at: "n2")
+      try await scene.agree(names)
+      try await scene.start(
+        job: "long", on: "slow", "echo long >>$RUNS; until [ -e $RUNS.gate ]; do sleep 0.1; done", at: "n3")
+      var made = 0
+      for round in 1...times.count {
+        for (place, name) in names.enumerated() {
+          _ = scene.write("\(times[(place + round) % times.count])\n", to: "\(name).time")
+          try await run(&made, at: name, scene)
+        }
+        // Each setting lasts for a round of probes.
+        try await scene.loop.sleep(for: .seconds(1))
+      }
+      _ = scene.write("", to: "runs.gate")
+      #expect(try await scene.call("n1", "job.result", ["long"]) == ["success": ""])
+      #expect(scene.countRuns() == ["long": 1])
+      for name in names {
+        #expect(try await count(name, scene) == made + 1)
+        #expect(try await scene.owners(name) == ["r": "n1", "slow": "n2"])
+        #expect(await !scene.log(name).contains("member failed"))
+      }
+    }
+  }
+
   private func run(_ made: inout Int, at name: String, _ scene: ClusterScene) async throws {
     for _ in 0..<2 {
       #expect(try await scene.run("job-\(made)", on: "r", "echo ok", at: name) == ["success": "ok\n"])

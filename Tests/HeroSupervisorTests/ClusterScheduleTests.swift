@@ -1,6 +1,5 @@
 import Foundation
 import JSONRPC
-import PostgresServer
 import TestKit
 import Testing
 
@@ -14,11 +13,8 @@ struct ClusterScheduleTests {
   /// HERO_SCHEDULE_KILLS: how often an owner is killed; three times by itself.
   @Test("each firing runs once, however often the owner of the runner dies around it", arguments: [false, true])
   func owners(sharesStore: Bool) async throws {
-    if sharesStore, !PostgresServer.isInstalled { return print("not tried with PostgreSQL, which is not installed") }
     let kills = ProcessInfo.processInfo.environment["HERO_SCHEDULE_KILLS"].flatMap(Int.init) ?? 3
-    let store =
-      sharesStore ? #"{"postgres": {"url": "\#(try PostgresServer.shared.get().makeDatabase())"}}"# : #"{"sqlite": {}}"#
-    try await ClusterScene.run(store: store) { scene async throws in
+    try await ClusterScene.run(store: try ClusterScene.store(isShared: sharesStore)) { scene async throws in
       try await scene.start(names)
       try await scene.register("r", at: "n1")
       let schedule: JSONObject = [

@@ -39,9 +39,9 @@ struct HungNodeTests {
     #expect(ran.error == (isHeard ? "" : warning), "\(ran)")
   }
 
-  @Test("reads at the next one, and goes on to wait for a job there")
-  func stopped() async throws {
-    try await ClusterScene.run { scene async throws in
+  @Test("reads at the next one, and goes on to wait for a job there", arguments: [false, true])
+  func stopped(isShared: Bool) async throws {
+    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
       try await check(scene) { await scene.pause("n1") }
     }
   }
@@ -59,6 +59,22 @@ struct HungNodeTests {
     let network = await TestNetwork.make(["n1", "n2"])
     try await ClusterScene.run(network: network) { scene async throws in
       try await check(scene, isHeard: true) { await network.aside { $0.silence("n1", incoming: true) } }
+    }
+  }
+
+  @Test("follows a job of a shared store over the death of its node, to the peer that runs it again")
+  func killedOwnerOfSharedStore() async throws {
+    try await ClusterScene.run(store: try ClusterScene.store(isShared: true)) { scene async throws in
+      try await scene.start(["n1", "n2"])
+      try await scene.register("r", at: "n2")
+      let payload = "echo $HERO_NODE | tee -a \(scene.runs); [ $HERO_NODE = n1 ] || sleep 600"
+      let endpoints = await [scene.endpoints["n2"]!, scene.endpoints["n1"]!]
+      let job = try tool(["job", "run", "-r", "r", "--id", "j1", payload], at: endpoints, scene)
+      try await scene.eventually("it runs") { scene.countRuns() == ["n2": 1] }
+      await scene.kill("n2")
+      let ran = await job.outcome()
+      #expect(ran.status == 0 && ran.output.hasSuffix("n1\n") && ran.error.contains("waiting for job j1"), "\(ran)")
+      #expect(scene.countRuns() == ["n1": 1, "n2": 1])
     }
   }
 

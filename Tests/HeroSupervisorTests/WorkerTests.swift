@@ -69,7 +69,7 @@ struct WorkerTests {
   func `jobs survive their worker and the owner of their runner, and none runs twice at a time`(
     isShared: Bool
   ) async throws {
-    if isShared, !PostgresServer.isInstalled { return }
+    if isShared, !PostgresServer.isInstalled { try Test.cancel("PostgreSQL's server is not installed") }
     let url = isShared ? try PostgresServer.shared.get().makeDatabase() : ""
     let store = isShared ? #"{"postgres": {"url": "\#(url)", "lease_seconds": 5}}"# : #"{"sqlite": {}}"#
     try await ClusterScene.run(store: store) { scene async throws in
