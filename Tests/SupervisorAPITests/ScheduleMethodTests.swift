@@ -132,6 +132,17 @@ struct ScheduleMethodTests {
     }
   }
 
+  @Test func `register_runner names the fields that it ignores`() async throws {
+    try await TestNode.run { node async throws in
+      let fields: JSON = [
+        "secret": .string(Key.register), "name": "new", "queue": "new", "concurrency": 2, "colour": "red",
+      ]
+      let answer = try await node.post(#"{"jsonrpc":"2.0","id":1,"method":"register_runner","params":\#(fields.text)}"#)
+      #expect(answer.headers["hero-ignored"] == "colour")
+      #expect(try await node.call("runner.get", ["new"])["concurrency"] == 2)
+    }
+  }
+
   @Test func `many jobs are handed over at once, in their order, each answered for itself`() async throws {
     try await TestNode.run { node async throws in
       let all = (0..<300).map { job("j\($0)", "true") } + [job("bad", "true", runner: "nobody"), ["id": "worse"]]

@@ -6,7 +6,7 @@ import Supervisor
 import TestKit
 import Testing
 
-@Suite("Shortages of the machine", .timeLimit(.minutes(5)))
+@Suite("Shortages of the machine", .timeLimit(.minutes(15)))
 struct ShortageTests {
   /// What a node is short of, and how.
   enum Shortage: String, CaseIterable, CustomTestStringConvertible {
@@ -116,6 +116,7 @@ struct ShortageTests {
         return status["status"] == "queued" && status["on_hold"]?.stringValue?.contains(shortage.error) == true
       }
       #expect(onHold)
+      try await endure(node)
       try shortage.set(false, of: node.pid, library)
       for job in jobs { #expect(try await node.client.call("job.result", [job["id"]!]) == ["success": ""]) }
       #expect(node.directory.text("order") == "j0\nj1\nj2\nj3\n")
@@ -126,6 +127,18 @@ struct ShortageTests {
       #expect(log.contains("queues start jobs again"))
     }
     await shortage.remove()
+  }
+
+  /// Lets a shortage last for HERO_SHORTAGE_SECONDS, in which the node must not spin.
+  private func endure(_ node: NodeProcess) async throws {
+    guard let seconds = getenv("HERO_SHORTAGE_SECONDS").flatMap({ Int(String(cString: $0)) }) else { return }
+    for _ in 0..<seconds / 5 {
+      try await Task.sleep(for: .seconds(5))
+      #expect(try await node.client.call("job.status", ["j3"])["status"] == "queued")
+    }
+    var (clock, used) = (clockid_t(), timespec())
+    try #require(clock_getcpuclockid(node.pid, &clock) == 0 && clock_gettime(clock, &used) == 0)
+    #expect(used.tv_sec <= seconds / 50, "more than 2 % of a processor")
   }
 
   @Test(
