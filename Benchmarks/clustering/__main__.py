@@ -15,13 +15,14 @@ import time
 from measuring import processes
 from measuring.figures import Figures, add_options, finish_options
 
-from . import detection, forwarding, idle, many_runners, watching
+from . import detection, failover, forwarding, idle, many_runners, watching
 from .hosts import Hosts
 
 PARTS = {
     "forwarding": forwarding.measure,
     "idle": idle.measure,
     "runners": many_runners.measure,
+    "failover": failover.measure,
     "detection": detection.measure,
     "watching": watching.measure,
     "silence": detection.measure_silence,

@@ -20,7 +20,7 @@ def free_port():
 
 
 def wait_for(port, process):
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 120
     while time.monotonic() < deadline:
         try:
             socket.create_connection(("127.0.0.1", port), 0.2).close()
@@ -29,7 +29,7 @@ def wait_for(port, process):
             if process.poll() is not None:
                 raise SystemExit("a server ended before it listened")
             time.sleep(0.005)
-    raise SystemExit("a server did not listen within 10 s")
+    raise SystemExit("a server did not listen within 120 s")
 
 
 def until(seconds, complaint, condition, pause=0.01):

@@ -37,7 +37,8 @@ class SQLite:
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
-    def queued(self, count, now_ms):
+    def queued(self, count, now_ms, options="NULL"):
+        """`options` is SQL for the options of the job number `i`."""
         with self.open() as database:
             database.execute("PRAGMA cache_size = -400000")
             database.execute("BEGIN")
@@ -45,10 +46,10 @@ class SQLite:
                 WITH RECURSIVE numbers(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < {count}),
                   last AS (SELECT max(seq) AS seq FROM jobs)
                 INSERT INTO jobs (seq, id, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
-                  created_at, updated_at, queue_order)
+                  created_at, updated_at, queue_order, options)
                 SELECT last.seq + i, 'q-' || i, 'parked', 'echo', 'caller-' || (abs(random()) % 8),
                   'context-' || (abs(random()) % 8), CAST('some payload' AS BLOB), 60.0, 1, 0, {now_ms}, {now_ms},
-                  last.seq + i
+                  last.seq + i, {options}
                 FROM numbers, last""")
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")

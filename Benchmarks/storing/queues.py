@@ -19,7 +19,7 @@ from measuring.figures import row
 from measuring.load import Load, Target, in_turn, job, job_run, load_in_turn
 from measuring.processor_time import Stopwatch
 
-from . import nodes, procrastinate_app, rq_app, servers
+from . import nodes, procrastinate_app, rq_app, servers, workers
 
 IN_FLIGHT = 64
 
@@ -34,6 +34,8 @@ def measure(run, stack):
         for build in run.builds}
     targets = {name: Target(node.port, job_run(node.secret, "echo"), [node.pid], [run.postgres.pid], node)
                for name, node in running.items()}
+    remote = nodes.start(run.binary, nodes.postgres(run.postgres.create("queues_workers")), stack, workers="remote")
+    targets["remote workers"] = workers.target(remote)
     redis = servers.redis(run.home, run.libraries, stack)
     celery, rq = Celery(*redis), RQ(*redis)
     procrastinate = Procrastinate(run.postgres.create("procrastinate"), run.postgres.pid)
@@ -52,6 +54,8 @@ def measure(run, stack):
     run.figures.show(BATCHES)
     for peer, aim in ((celery, "5"), (rq, "5"), (procrastinate, "3")):
         theirs = run.figures.of(JOBS, peer.name, "rate")
+        row(f"remote workers / {peer.name}", [
+            a / b for a, b in zip(run.figures.of(JOBS, "remote workers", "rate"), theirs)], "5")
         for figure, words in ((JOBS, ""), (BATCHES, ", asked by Python")):
             row(f"node{words} / {peer.name} ({ways[peer]})", [
                 a / b for a, b in zip(run.figures.of(figure, "node", "rate"), theirs)], "-" if words else aim)

@@ -23,6 +23,7 @@ def measure(run, stack):
             ("connections that call list_runners", "us a call", (1, 10, 100, 1000, 10_000), connections),
             ("runners, of which one is asked", "us a call", (1, 10, 100, 1000, 10_000), runners),
             ("jobs that wait, while others run", "us a job", (10, 1000, 100_000, 1_000_000), waiting_jobs),
+            ("jobs that wait by priority and limit", "us a job", (100, 10_000, 1_000_000), ranked_jobs),
             ("bytes of a payload", "us for each KiB", (1024, 10_240, 102_400, 1_024_000, 9_000_000), payloads),
             ("workers that fetch and finish", "us a job", (1, 10, 100, 1000), remote_workers)):
         before = None
@@ -61,13 +62,34 @@ def runners(run, size):
         node.stop()
 
 
-def waiting_jobs(run, size):
-    path = os.path.join(run.home, f"waiting-{size}.db")
+def with_backlog(run, name, size, **options):
+    """A node whose runner `parked` has so many jobs waiting, for remote workers."""
+    path = os.path.join(run.home, f"{name}-{size}.db")
+    runners = [nodes.RUNNERS[0], {"name": "parked", "workers": "remote"}]
     nodes.start(run.binary, nodes.sqlite(path)).stop()
     filler = filling.SQLite(path)
     filler.finished(1, filling.now_ms())
-    filler.queued(size, filling.now_ms())
-    node = nodes.start(run.binary, nodes.sqlite(path))
+    filler.queued(size, filling.now_ms(), **options)
+    return LoneNode(run.binary, runners, store=nodes.sqlite(path), retention=nodes.RETENTION)
+
+
+def ranked_jobs(run, size):
+    """Takes the next job and gives it back, so that the backlog keeps its size."""
+    node = with_backlog(run, "ranked", size, options="'priority=' || (i % 201 - 100) || ' limit=2,key-' || (i % 1000)")
+    try:
+        own, count = Stopwatch(node.pid), 1000
+        own.start()
+        for _ in range(count):
+            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
+            node.rpc("work.release", {"secret": node.secret, "lease": taken["lease"]})
+        own.stop()
+        return own.per_call(count, is_coarse=True), node.resident_mib()
+    finally:
+        node.stop()
+
+
+def waiting_jobs(run, size):
+    node = with_backlog(run, "waiting", size)
     try:
         return loaded(node, Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node), '"result":',
                       5000, 16, f"w{size}")
@@ -92,10 +114,6 @@ def payloads(run, size):
 def remote_workers(run, size):
     node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, f"workers-{size}.db")), workers="remote")
     try:
-        target = Target(
-            node.port, call("work.fetch", workers.fetch(node)), [node.pid], jobs_at=node,
-            then=call("work.finish", {"secret": node.secret, "lease": "LEASE", "success": ""}),
-            prepare=workers.filling(node))
-        return loaded(node, target, '"result":', 2000, size, f"x{size}")
+        return loaded(node, workers.target(node), '"result":', 2000, size, f"x{size}")
     finally:
         node.stop()

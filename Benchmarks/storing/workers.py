@@ -29,9 +29,7 @@ def measure(run, stack):
         targets[ECHO, build.name] = Target(
             node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node)
         node = remote[build.name] = start("workers", "remote")
-        targets[FETCHED, build.name] = Target(
-            node.port, call("work.fetch", fetch(node)), [node.pid], jobs_at=node,
-            then=call("work.finish", {"secret": node.secret, "lease": "LEASE", "success": ""}), prepare=filling(node))
+        targets[FETCHED, build.name] = target(node)
     for n in range(run.rounds):
         run.figures.add(FETCHED, "beanstalkd -f 0", beanstalk.load_beanstalkd(port, pid, WORKERS, run.seconds))
         for (figure, build), found in load_in_turn(
@@ -45,6 +43,13 @@ def measure(run, stack):
             ("job.run echo", ECHO, "node", "0.5"), ("beanstalkd -f 0", FETCHED, "beanstalkd -f 0", "1")):
         row(f"workers / {words}", [a / b for a, b in zip(rates, run.figures.of(figure, who, "rate"))], f"at least {aim}")
     row("from the call to a waiting worker", waits(remote["node"], 10 if run.is_quick else 200), "at most 5", " ms")
+
+
+def target(node):
+    """A load of workers that fetch a job and finish it."""
+    return Target(
+        node.port, call("work.fetch", fetch(node)), [node.pid], jobs_at=node,
+        then=call("work.finish", {"secret": node.secret, "lease": "LEASE", "success": ""}), prepare=filling(node))
 
 
 def fetch(node):
