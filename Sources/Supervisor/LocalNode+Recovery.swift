@@ -87,7 +87,8 @@ extension LocalNode {
 
   /// A runner that has another owner, for its jobs that remote workers have had from this node.
   private func former(_ entry: RegisteredRunner) async -> Runner {
-    let settings = context.overrides[entry.name].applied(to: settings(for: entry.name, queue: entry.queue))
+    let settings = context.overrides[entry.name].applied(
+      to: settings(for: entry.name, queue: entry.queue), withheld: context.executors.withheld)
     let queue = JobQueue(name: entry.queue, context: context)
     let runner = Runner(settings, queue: queue, context: context, isStopped: entry.isStopped, epoch: entry.epoch)
     await runner.observe { [weak self] in self?.assumeIsolated { $0.transferChanged() } }

@@ -103,7 +103,7 @@ actor LocalNode {
 
   /// What holds for a runner here.
   private func settingsHere(_ settings: RunnerSettings) -> RunnerSettings {
-    var settings = context.overrides[settings.name].applied(to: settings)
+    var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
     settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.settings.node])
     if settings.isMisplaced {
       context.logger.warning(

@@ -35,10 +35,15 @@ public struct RunnerOverrides: Hashable, Sendable {
     self.isPaused = isPaused
   }
 
-  func applied(to settings: RunnerSettings) -> RunnerSettings {
+  /// The configured settings with these on top. Executors can only be taken away: the configuration decides with which
+  /// rights jobs run, and no key of the API does.
+  /// - Parameter withheld: the executors that a runner may use only if its configuration names them.
+  func applied(to settings: RunnerSettings, withheld: [ExecutorName]) -> RunnerSettings {
     var settings = settings
     settings.concurrency = concurrency ?? settings.concurrency
-    settings.executors = executors ?? settings.executors
+    if let executors {
+      settings.executors = settings.executors?.intersection(executors) ?? executors.subtracting(withheld)
+    }
     settings.onNodeLoss = onNodeLoss ?? settings.onNodeLoss
     settings.maxAttempts = retry.maxAttempts ?? settings.maxAttempts
     settings.retryOn = retry.conditions ?? settings.retryOn
