@@ -195,6 +195,10 @@ private struct Shape: Sendable {
     job("env_vars", { #"{"A":"\#(marks($0))"}"# }, "variable's value"),
     job("env_vars", { "{\(members($0, prefix: "A").replacing(":1", with: ":\"1\""))}" }, "many variables"),
     body("marks: secret") { call("job.start", #"{"secret":\#(quotedMarks($0)),"job_id":"j"}"#) },
+    body("marks: time_zone") {
+      let rest = #""name":"s","cron":"@daily","job":{"runner":"r","payload":""}"#
+      return call("schedule.create", #"{"secret":"\#(Key.user)","time_zone":\#(quotedMarks($0)),\#(rest)}"#)
+    },
     body("marks: job_id") { call("job.status", "[\(quotedMarks($0))]") },
     body("marks: actor_id") { call("get_runner_status", "[\(quotedMarks($0))]") },
     body("marks: stream") { call("job.logs", #"{"job_id":"j","stream":\#(quotedMarks($0))}"#) },

@@ -6,6 +6,8 @@ struct WallClock: Sendable {
 
   /// - Parameter name: of the tz database, such as "Europe/Berlin"; `nil` for a zone that is not known here.
   init?(_ name: String) {
+    // Foundation hashes the name as a `String`, which takes quadratic time for combining marks.
+    guard name.utf8.count <= 64, name.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else { return nil }
     guard let zone = name == "UTC" ? TimeZone(secondsFromGMT: 0) : TimeZone(identifier: name) else { return nil }
     self.zone = zone
   }
