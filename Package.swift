@@ -31,6 +31,7 @@ let package = Package(
     .library(name: "Cluster", targets: ["Cluster"]),
     .library(name: "Supervisor", targets: ["Supervisor"]),
     .library(name: "SupervisorAPI", targets: ["SupervisorAPI"]),
+    .library(name: "Configuration", targets: ["Configuration"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),

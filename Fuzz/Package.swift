@@ -12,6 +12,7 @@ let package = Package(
         .product(name: "Gossip", package: "hero-supervisor"), .product(name: "Cluster", package: "hero-supervisor"),
         .product(name: "Supervisor", package: "hero-supervisor"),
         .product(name: "SupervisorAPI", package: "hero-supervisor"),
+        .product(name: "Configuration", package: "hero-supervisor"),
       ])
   ],
   swiftLanguageModes: [.v6]

@@ -161,7 +161,8 @@ extension Params {
       // Another timing begins now: it has missed nothing.
       createdAt: present?.timing == timing ? present!.createdAt : Timestamp.now.milliseconds / 1000, job: job)
     schedule.isPaused = present?.isPaused ?? false
-    schedule.jitterSeconds = Int(try int("jitter_seconds", in: 0...86_400, default: Int64(present?.jitterSeconds ?? 0)))
+    schedule.jitterSeconds = Int(
+      try int("jitter_seconds", in: Schedule.jitters, default: Int64(present?.jitterSeconds ?? 0)))
     schedule.overlap = try word("overlap", default: present?.overlap ?? .queue)
     schedule.catchUp = try word("catch_up", default: present?.catchUp ?? .one)
     return schedule
@@ -174,7 +175,7 @@ extension Params {
       guard cron == nil, zone == nil else {
         throw .invalidParams(field: field("every_seconds"), expected: "no cron and no time_zone beside it")
       }
-      return .every(seconds: try int("every_seconds", in: 1...31_536_000, default: 1))
+      return .every(seconds: try int("every_seconds", in: Schedule.intervals, default: 1))
     }
     var (known, knownZone): (CronExpression?, String) = (nil, "UTC")
     if case .cron(let expression, let zone)? = present { (known, knownZone) = (expression, zone) }

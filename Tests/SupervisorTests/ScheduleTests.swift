@@ -83,6 +83,22 @@ struct ScheduleTests {
     #expect((0...60_000).contains(delay) && schedule.job(at: 1000) == schedule.job(at: 1000))
   }
 
+  @Test(arguments: [Int64.min, -1, .max])
+  func `a record with an extreme number is no schedule and no firing`(number: Int64) {
+    let valid = schedule(.every(seconds: 60))
+    var jittery = valid
+    jittery.jitterSeconds = Int(number)
+    let undated = Schedule(name: valid.name, timing: valid.timing, createdAt: number, job: valid.job)
+    for invalid in [jittery, undated, schedule(.every(seconds: number))] {
+      #expect(Schedule(name: valid.name, body: invalid.body) == nil)
+    }
+    var owing = Firing(time: 1, isDone: true)
+    owing.owed = [Firing.Owed(node: "a", time: number)]
+    for invalid in [owing, Firing(time: number, isDone: true), Firing(time: 1, isDone: true, formerJobTime: number)] {
+      #expect(Firing(body: invalid.body) == nil)
+    }
+  }
+
   @Test func `a firing that a lost node has announced is kept until that node has made it`() throws {
     let (a, b) = (MemberName("a"), MemberName("b"))
     let announced = Firing(time: 10, isDone: false)

@@ -2,16 +2,20 @@
 // must say the same when it is written again. libFuzzer (llvm.org/docs/LibFuzzer.html) brings the bytes, and the main
 // function; the first byte says who reads the rest.
 
+import COpenSSL
+
 @testable import Cluster
+@testable import Configuration
 @testable import Gossip
 @testable import Supervisor
 @testable import SupervisorAPI
+@testable import TLS
 
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
   guard count > 0 else { return 0 }
   let bytes = Array(UnsafeBufferPointer(start: start + 1, count: count - 1))
-  switch start[0] % 8 {
+  switch start[0] % 10 {
   case 0:
     if let packet = try? Packet(decoding: bytes) { precondition((try? Packet(decoding: packet.encoded())) == packet) }
   case 1:
@@ -26,6 +30,8 @@ public func fuzz(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     if let records = try? Record.decode(bytes) { precondition(Record.encoded(records) == bytes, "\(records)") }
     // The body of a key's record, which any member may write.
     if let key = CreatedKey(body: bytes) { precondition(key.body == bytes, "\(key)") }
+  case 8: schedules(bytes)
+  case 9: credentials(bytes)
   default: precondition(keyring.open(bytes) == nil, "bytes of a stranger were opened")
   }
   return 0
@@ -47,6 +53,33 @@ public func run(_ count: CInt, _ arguments: UnsafeMutablePointer<UnsafeMutablePo
 }
 
 private let keyring = try! Keyring(keys: [[UInt8](repeating: 7, count: 32)], cluster: "fuzz")
+
+/// Bodies of records, which any member may write, and the arithmetic that a node does with them.
+private func schedules(_ bytes: [UInt8]) {
+  let name = ScheduleName(trusted: "s")
+  if let schedule = Schedule(name: name, body: bytes), let time = schedule.next(after: 1_800_000_000) {
+    _ = schedule.job(at: time)
+  }
+  if let firing = Firing(body: bytes) { _ = Schedule.id(of: name, at: firing.jobTime) }
+  _ = try? CronExpression(String(decoding: bytes, as: UTF8.self))
+}
+
+/// A file of cluster keys, and a certificate that has these bytes as its subject and as its alternative names.
+private func credentials(_ bytes: [UInt8]) {
+  let text = String(decoding: bytes, as: UTF8.self)
+  _ = try? ClusterKeys.parse(text)
+  let certificate = Certificate(owning: X509_new())
+  X509_NAME_add_entry_by_NID(
+    X509_get_subject_name(certificate.raw), NID_commonName, V_ASN1_UTF8STRING, bytes, Int32(bytes.count), -1, 0)
+  let value = ASN1_OCTET_STRING_new()
+  ASN1_OCTET_STRING_set(value, bytes, Int32(bytes.count))
+  let names = X509_EXTENSION_create_by_NID(nil, NID_subject_alt_name, 0, value)
+  X509_add_ext(certificate.raw, names, -1)
+  _ = (certificate.subject, certificate.alternativeNames, certificate.isFor("n1"), certificate.isFor(text))
+  X509_EXTENSION_free(names)
+  ASN1_OCTET_STRING_free(value)
+  ERR_clear_error()
+}
 
 /// A stream cut anywhere gives the same frames.
 private func frames(_ bytes: [UInt8]) {

@@ -36,6 +36,13 @@ public struct Schedule: Hashable, Sendable {
     case all
   }
 
+  /// The seconds that `Timing.every` may have: up to a year.
+  public static let intervals: ClosedRange<Int64> = 1...31_536_000
+  /// The seconds that `jitterSeconds` may have: up to a day.
+  public static let jitters: ClosedRange<Int64> = 0...86_400
+  /// From 1970 to the year 9999, in seconds. A record with another time is invalid: arithmetic with it could overflow.
+  fileprivate static let dates: ClosedRange<Int64> = 0...253_402_300_799
+
   public let name: ScheduleName
   public var timing: Timing
   /// Each job starts up to so many seconds later, always the same for one firing.
@@ -137,7 +144,7 @@ extension Schedule {
       guard try reader.integer(UInt8.self) == Self.format else { return nil }
       let (text, rest): (String, String) = (try reader.value(), try reader.value())
       if text.isEmpty {
-        guard let seconds = Int64(rest), seconds > 0 else { return nil }
+        guard let seconds = Int64(rest), Self.intervals.contains(seconds) else { return nil }
         timing = .every(seconds: seconds)
       } else {
         timing = .cron(try CronExpression(text), zone: rest)
@@ -148,6 +155,7 @@ extension Schedule {
       (self.overlap, self.catchUp) = (overlap, catchUp)
       isPaused = try reader.value()
       createdAt = try reader.integer()
+      guard Self.dates.contains(createdAt), Self.jitters.contains(Int64(jitterSeconds)) else { return nil }
       job = try reader.value()
       self.name = name
     } catch {
@@ -219,6 +227,7 @@ public struct Firing: Hashable, Sendable {
       guard let node = try? reader.value(String.self), let time = try? reader.integer(Int64.self) else { return nil }
       if node.isEmpty { formerJobTime = time } else { owed.append(Owed(node: node, time: time)) }
     }
+    guard ([time, jobTime] + owed.map(\.time)).allSatisfy(Schedule.dates.contains) else { return nil }
   }
 }
 
