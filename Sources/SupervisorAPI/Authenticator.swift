@@ -95,6 +95,14 @@ public struct Authenticator: Sendable {
     for caller in Set(jobs.lazy.map { ExactText($0.callerID).hashValue }) { try callerRates.take(caller) }
   }
 
+  /// Checks the key of a call again after it has waited.
+  /// - Throws: -32001 if the key has been revoked or has expired meanwhile.
+  func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
+    guard created.hasEverHadKeys, let given = Self.given(try params.optionalString("secret"), call) else { return }
+    let standing = standing(of: given)
+    if !standing.isValid { throw .unauthorized(standing.words) }
+  }
+
   /// The metrics, for operators: open as those methods are, or with a key that may read of all runners.
   func admitToMetrics(_ call: APICall) throws(JSONRPCError) {
     try admit(.reading, secret: nil, call).requireAllRunners()

@@ -43,6 +43,7 @@ extension SupervisorAPI {
         let page = try await answering { () async throws(SupervisorError) in
           try await registry.events(after: cursor, filter, limit: limit, waiting: time)
         }
+        try authenticator.recheck(params, call)
         if let oldest = page.oldest { throw .eventsAreGone(oldest) }
         return [
           "events": .array(page.events.map(JSON.event)), "cursor": .string(page.cursor),

@@ -66,7 +66,9 @@ extension SupervisorAPI {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         let id: JobID = try params.name("job_id")
-        return .result(try await result(id, grant, within: try params.patience()))
+        let result = try await result(id, grant, within: try params.patience())
+        try authenticator.recheck(params, call)
+        return .result(result)
       }
       .notified { (params, call) throws(JSONRPCError) in
         _ = try authenticator.admit(.jobReading, params, call)

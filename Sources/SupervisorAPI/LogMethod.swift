@@ -28,6 +28,7 @@ extension SupervisorAPI {
     let answer = try await answering { () async throws(SupervisorError) in
       try await registry.output(id, of: grant.jobs, asked)
     }
+    try authenticator.recheck(params, call)
     let part = isStdout ? answer.stdout : answer.stderr
     let (data, encoding, count) = Self.encoded(part.bytes[...], mayEndEarly: !answer.isFinal || !part.isAtEnd)
     let isWhole = part.isAtEnd && count == part.bytes.count

@@ -16,6 +16,10 @@ extension SupervisorAPI {
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await answering { () async throws(SupervisorError) in try await registry.fetch(request) }
+        do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
+          for job in jobs { try? await registry.giveBack(job.lease) }
+          throw error
+        }
         return .array(
           jobs.map { job in
             [

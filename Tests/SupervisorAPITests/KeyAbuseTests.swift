@@ -34,4 +34,36 @@ struct KeyAbuseTests {
       )
     }
   }
+
+  @Test func `gets nothing by calls that were waiting when it was revoked`() async throws {
+    var options = TestNode.Options()
+    options.runners[0].workers = .remote
+    try await TestNode.run(options) { node async throws in
+      let key = try await limitedKey(node)
+      try await node.create(job("j"))
+      let cursor = try #require(try await node.call("events.list")["cursor"])
+      let waits: [(JSON, JSON)] = [
+        ("work.fetch", ["runner": "r", "worker": "w"]), ("events.list", ["after": cursor]),
+        ("job.logs", ["job_id": "j"]), ("job.result", ["job_id": "j"]),
+      ]
+      // The calls of a batch begin in order: all wait when the last one does.
+      let batch = JSON.array(
+        waits.map {
+          [
+            "jsonrpc": "2.0", "id": 1, "method": $0,
+            "params": $1.with("secret", value: key).with("wait_seconds", value: 60),
+          ]
+        })
+      async let answers = node.post(batch.text)
+      #expect(await eventually { await node.waiters("j") == 1 })
+      _ = try await node.call("key.revoke", ["secret": .string(Key.admin), "name": "k"])
+      _ = try await node.call("job.start", node.secret(job: "j"))
+      let work = try await node.call(
+        "work.fetch", ["secret": .string(Key.user), "runner": "r", "worker": "w", "wait_seconds": 25])
+      #expect(work[0]?["attempt"] == 1)
+      let lease = try #require(work[0]?["lease"])
+      _ = try await node.call("work.finish", ["secret": .string(Key.user), "lease": lease, "success": "private"])
+      #expect(try await answers.json().arrayValue?.map { $0["error"]?["code"] } == [-32001, -32001, -32001, -32001])
+    }
+  }
 }
