@@ -24,7 +24,7 @@ extension SupervisorAPI {
               throw .invalidParams(field: params.field("jobs[\(place)]"), expected: "an object", got: element)
             }
             let job = try Params(object, path: params.field("jobs[\(place)]")).asJob().traced(by: call.trace)
-            try grant.require(job)
+            try authorize(job, grant)
             jobs.append(job)
             places.append(place)
           } catch {

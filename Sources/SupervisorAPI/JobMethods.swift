@@ -9,7 +9,7 @@ extension SupervisorAPI {
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
         let job = try params.job().traced(by: call.trace)
-        try grant.require(job)
+        try authorize(job, grant)
         try authenticator.countCall(creating: CollectionOfOne(job))
         try await changing(by: grant) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
@@ -84,7 +84,7 @@ extension SupervisorAPI {
   private func acceptRun(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
     let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
     let job = try params.job().traced(by: call.trace)
-    try grant.require(job)
+    try authorize(job, grant)
     try authenticator.countCall(creating: CollectionOfOne(job))
     audit?.accepted("job.run", params, call, authenticator)
     return (job, grant)

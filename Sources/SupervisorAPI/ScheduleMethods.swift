@@ -82,6 +82,18 @@ extension SupervisorAPI {
     ]
   }
 
+  /// Checks that a key may create a job. The ids of a schedule's jobs can be foreseen: a key for other runners must not take
+  /// them, or the schedule could not fire.
+  func authorize(_ job: Job, _ grant: Grant) throws(JSONRPCError) {
+    try grant.require(job)
+    let id = job.id.rawValue.utf8
+    guard grant.runners != nil, let at = id.lastIndex(of: UInt8(ascii: "@")),
+      let entry = registry.schedules[ScheduleName(trusted: String(decoding: id[..<at], as: UTF8.self))],
+      !grant.allows(entry.schedule.job.runner)
+    else { return }
+    throw .conflict("The id \"\(job.id)\" is reserved for a schedule", data: ["job": .string(job.id.rawValue)])
+  }
+
   private func changing(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Grant, ScheduleName) {
     let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
     return (grant, try params.name("name"))

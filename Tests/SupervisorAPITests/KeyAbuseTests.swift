@@ -66,4 +66,51 @@ struct KeyAbuseTests {
       #expect(try await answers.json().arrayValue?.map { $0["error"]?["code"] } == [-32001, -32001, -32001, -32001])
     }
   }
+
+  @Test func `cannot take the ids of another runner's schedule`() async throws {
+    try await TestNode.run { node async throws in
+      try await node.register("other", queue: "other")
+      let schedule: JSON = [
+        "secret": .string(Key.user), "name": "s", "cron": "@yearly", "job": ["runner": "other", "payload": ""],
+      ]
+      _ = try await node.call("schedule.create", schedule)
+      let (key, squatter) = (try await limitedKey(node), job("s@2090-01-01T00:00:00Z"))
+      for method in ["jobs.create", "job.run"] {
+        #expect(try await node.error(method, ["secret": key, "job": squatter]).code == -32004)
+      }
+      #expect(try await node.call("jobs.submit", ["secret": key, "jobs": [squatter]])[0]?["error"]?["code"] == -32004)
+      #expect(try await node.call("jobs.create", ["secret": key, "job": job("own@2090")]) == "own@2090")
+    }
+  }
+
+  @Test func `finds no schedule, job or setting of another runner by any method`() async throws {
+    try await TestNode.run { node async throws in
+      try await node.register("other", queue: "other")
+      let schedule: JSON = [
+        "secret": .string(Key.user), "name": "s", "cron": "@yearly", "job": ["runner": "other", "payload": ""],
+      ]
+      _ = try await node.call("schedule.create", schedule)
+      _ = try await node.run(job("j", "exit 1", runner: "other"))
+      let key = try await limitedKey(node)
+      let refusals: [(group: String, methods: [String], params: JSON, code: Int)] = [
+        ("schedule", ["get", "update", "pause", "resume", "trigger", "delete"], ["name": "s"], -32002),
+        ("schedule", ["create"], schedule, -32001), ("job", ["get", "history", "retry"], ["job_id": "j"], -32002),
+        ("runner", ["get", "update", "pause", "resume"], ["name": "other"], -32001),
+        ("work", ["fetch"], ["runner": "other", "worker": "w"], -32001),
+      ]
+      for (group, methods, params, code) in refusals {
+        for method in methods {
+          #expect(
+            try await node.error("\(group).\(method)", params.with("secret", value: key)).code == code,
+            "\(group).\(method)")
+        }
+      }
+      for method in ["jobs.retry", "jobs.delete"] {
+        #expect(try await node.call(method, ["secret": key, "filter": ["status": "failed"]])["ids"] == [])
+      }
+      #expect(try await node.call("jobs.start", ["secret": key, "ids": ["j"]])[0]?["error"]?["code"] == -32002)
+      #expect(try await node.call("schedule.list", ["secret": key]) == [])
+      #expect(try await node.call("events.list", ["secret": key])["events"] == [])
+    }
+  }
 }
