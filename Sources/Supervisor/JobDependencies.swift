@@ -1,4 +1,5 @@
 import EventLoop
+import HeapModule
 
 /// What becomes of a job when one ends badly after which it was to run.
 public enum DependencyPolicy: String, Hashable, Sendable, CaseIterable {
@@ -32,11 +33,31 @@ actor JobDependencies {
   private var waiting: [JobID: Waiting] = [:]
   /// What goes on for a job that others wait for.
   private struct Watch {
-    /// Given when the job was made at this node, or queued again.
-    let made: ChangeSignal
-    var task: Task<Void, Never>?
+    enum State {
+      /// No task runs for it until this instant.
+      case paused(until: ContinuousClock.Instant)
+      /// A task asks for the job, and waits for its end if it exists.
+      case asking(Task<Void, Never>)
+    }
+    var state: State
+    /// Until the next lookup; zero when the job was created during this one.
+    var pause = JobDependencies.shortestPause
     var dependents: Set<JobID> = []
   }
+
+  /// An entry of `lookups`; stale unless its watch is paused until this instant.
+  private struct Lookup: Comparable {
+    let at: ContinuousClock.Instant
+    let id: JobID
+    static func < (a: Lookup, b: Lookup) -> Bool { a.at < b.at }
+  }
+  private var lookups = Heap<Lookup>()
+  private var timer: Timer?
+  /// When the present round ends, and how many lookups it has left.
+  private var round = (end: ContinuousClock.now, left: 0)
+  /// A task takes some 13 KiB, and a request can name an id with 10 bytes: so lookups begin at a bounded rate.
+  private static var lookupsPerRound: Int { 100 }
+  private static var roundLength: Duration { .milliseconds(50) }
   private var watches: [JobID: Watch] = [:]
   /// Waits for a job's end.
   private var end: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
@@ -68,11 +89,13 @@ actor JobDependencies {
       queue: queue, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
     for id in timing.after {
       if watches[id] == nil {
-        watches[id] = Watch(made: ChangeSignal(on: loop))
-        watches[id]!.task = Task(executorPreference: loop) { await self.watch(id) }
+        let now = ContinuousClock.now
+        watches[id] = Watch(state: .paused(until: now))
+        lookups.insert(Lookup(at: now, id: id))
       }
       watches[id]!.dependents.insert(ticket.id)
     }
+    beginDueLookups()
   }
 
   /// The jobs of a queue are another node's by now.
@@ -84,25 +107,58 @@ actor JobDependencies {
   func forget(_ id: JobID) {
     for missing in waiting.removeValue(forKey: id)?.missing ?? [] {
       watches[missing]?.dependents.remove(id)
-      if watches[missing]?.dependents.isEmpty == true { watches.removeValue(forKey: missing)?.task?.cancel() }
+      if watches[missing]?.dependents.isEmpty == true { removeWatch(missing) }
     }
   }
 
   /// A job was made at this node, or queued again.
-  func made(_ id: JobID) { watches[id]?.made.signal() }
-
-  private func watch(_ id: JobID) async {
-    var pause = Self.shortestPause
-    while let end, !Task.isCancelled, let made = watches[id]?.made {
-      let seen = made.count
-      do throws(SupervisorError) {
-        if ended(id, try await end(id)) { return }
-      } catch {
-        // It is not there yet, or nobody can say what became of it.
-      }
-      await made.wait(after: seen, atMost: pause)
-      pause = min(pause * 2, Self.longestPause)
+  func made(_ id: JobID) {
+    switch watches[id]?.state {
+    case .paused: beginLookup(id)
+    case .asking: watches[id]!.pause = .zero
+    case nil: break
     }
+  }
+
+  private func removeWatch(_ id: JobID) {
+    if case .asking(let task) = watches.removeValue(forKey: id)?.state { task.cancel() }
+    guard watches.isEmpty else { return }
+    lookups = []
+    timer?.close()
+    timer = nil
+  }
+
+  private func beginDueLookups() {
+    let now = ContinuousClock.now
+    if now >= round.end { round = (now + Self.roundLength, Self.lookupsPerRound) }
+    while round.left > 0, let next = lookups.min, next.at <= now {
+      lookups.removeMin()
+      guard case .paused(next.at) = watches[next.id]?.state else { continue }
+      round.left -= 1
+      beginLookup(next.id)
+    }
+    guard let next = lookups.min else { return }
+    timer = timer ?? Timer(on: loop)
+    timer?.schedule(after: (round.left > 0 ? next.at : round.end) - now) { [self] in
+      assumeIsolated { $0.beginDueLookups() }
+    }
+  }
+
+  private func beginLookup(_ id: JobID) {
+    watches[id]?.state = .asking(Task(executorPreference: loop) { await self.lookUp(id) })
+  }
+
+  private func lookUp(_ id: JobID) async {
+    // An error means that the job does not exist yet, or that its node cannot be reached.
+    let result = try? await end?(id)
+    guard !Task.isCancelled else { return }
+    if let result, ended(id, result) { return }
+    guard let pause = watches[id]?.pause else { return }
+    let next = ContinuousClock.now + pause
+    watches[id]!.state = .paused(until: next)
+    watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
+    lookups.insert(Lookup(at: next, id: id))
+    beginDueLookups()
   }
 
   /// - Returns: whether nobody waits for it any more.
@@ -122,7 +178,7 @@ actor JobDependencies {
       }
     }
     guard watches[id]?.dependents.isEmpty ?? true else { return false }
-    watches[id] = nil
+    removeWatch(id)
     return true
   }
 }

@@ -113,4 +113,22 @@ struct KeyAbuseTests {
       #expect(try await node.call("events.list", ["secret": key])["events"] == [])
     }
   }
+
+  @Test func `takes little memory by naming jobs that do not exist`() async throws {
+    try await NodeProcess.run { node async throws in
+      func peakKiB() throws -> Int {
+        let line = try #require(KernelFiles.lines("/proc/\(node.pid)/status").first { $0.hasPrefix("VmHWM:") })
+        return try #require(Int(line.filter(\.isNumber)))
+      }
+      let before = try peakKiB()
+      let jobs = (0..<20).map { number in
+        job("j\(number)").with("after", value: .array((0..<1000).map { .string("\(number)-\($0)") }))
+      }
+      _ = try await node.client.call("jobs.submit", ["jobs": .array(jobs)], timeout: .seconds(120))
+      // The last id counts as soon as its job exists.
+      _ = try await node.run(job("19-999", "exit 1"))
+      #expect(try await node.client.call("job.result", ["j19"])["error"] != nil)
+      #expect(try peakKiB() - before < 80 << 10)
+    }
+  }
 }
