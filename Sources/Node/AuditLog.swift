@@ -11,7 +11,7 @@ import Synchronization
 /// log as many as anyone would read: a stranger must not fill a disk.
 final class AuditLog: Sendable {
   /// Calls that come by the thousand a second: a line of the log would cost more than the call is worth.
-  private static let frequent = ["jobs.create", "job.start", "job.run"]
+  private static let frequent = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
 
   private let logger: Logger
   private let file: AuditFile?

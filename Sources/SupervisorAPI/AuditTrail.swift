@@ -1,6 +1,7 @@
 import ExactText
 import HTTPServer
 import JSONRPC
+import Supervisor
 
 // Who did it: each call that changes something, and each whose key was refused, is told to whoever keeps the record.
 
@@ -70,13 +71,18 @@ public struct AuditTrail: Sendable {
     "runner.move": [(["name"], "runner"), (["node"], "node")], "node.drain": [(["node"], "node")],
     "cluster.forget": [(["node"], "node")], "store.confirm_clock": [],
     "runner.update": [(["name"], "runner")], "runner.pause": [(["name"], "runner")],
-    "runner.resume": [(["name"], "runner")], "jobs.submit": [], "jobs.start": [], "jobs.stop": [], "jobs.retry": [],
-    "jobs.delete": [],
+    "runner.resume": [(["name"], "runner")], "jobs.submit": [(["jobs"], "jobs")], "jobs.start": [(["ids"], "jobs")],
+    "jobs.stop": byFilter, "jobs.retry": byFilter, "jobs.delete": byFilter,
+    "work.fetch": [(["runner"], "runner"), (["worker"], "worker")], "work.finish": [(["lease"], "job")],
+    "work.release": [(["lease"], "job")],
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
     "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
     "key.create": [(["name"], "named")], "key.revoke": [(["name"], "named")],
   ]
+
+  private static let byFilter: [(path: [String], kind: String)] =
+    Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
 
   /// Their calls last as long as a job: they are told when they are accepted (`accepted`), so that who did it is known while
   /// the job runs, and once more only when they fail.
@@ -103,6 +109,11 @@ public struct AuditTrail: Sendable {
     if keeps(method) { tell(.acceptance, method, params, call, keys, code: nil) }
   }
 
+  /// Tells that the key of a call was refused for some of its jobs.
+  func refusedInPart(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
+    tell(.refusal, method, params, call, keys, code: JSONRPCError.unauthorizedCode)
+  }
+
   /// Tells of a request that was refused for its key before it was a call, or that is none.
   func refused(_ method: String, key: Authenticator.Standing?, _ peer: HTTPPeer) {
     let code = JSONRPCError.unauthorizedCode
@@ -123,8 +134,21 @@ public struct AuditTrail: Sendable {
 
   private static func text(at path: ArraySlice<String>, in object: JSONObject) -> String? {
     guard let key = path.first, let value = object[key] else { return nil }
-    if path.count == 1 { return value.stringValue?.shortened(toBytes: 256) }
+    // A lease is a capability: only its job is told.
+    if key.isExactly("lease") { return value.stringValue.flatMap(WorkLease.init(text:))?.job.rawValue }
+    if path.count == 1 { return summary(of: value)?.shortened(toBytes: 256) }
     return value.objectValue.flatMap { text(at: path.dropFirst(), in: $0) }
+  }
+
+  /// A plain value as it is; of a list of jobs or ids, their number and the first ids.
+  private static func summary(of value: JSON) -> String? {
+    switch value {
+    case .int, .bool: value.text
+    case .array(let jobs):
+      (["\(jobs.count)"] + jobs.prefix(10).compactMap { ($0["id"] ?? $0).stringValue?.shortened(toBytes: 256) }).joined(
+        separator: " ")
+    default: value.stringValue
+    }
   }
 
   private func keyName(_ params: Params, _ call: APICall, _ keys: Authenticator) -> String {

@@ -31,6 +31,9 @@ extension SupervisorAPI {
             answers[place] = .refused(element["id"], error)
           }
         }
+        if answers.contains(where: { $0["error"]?["code"] == .int(Int64(JSONRPCError.unauthorizedCode)) }) {
+          audit?.refusedInPart("jobs.submit", params, call, authenticator)
+        }
         try authenticator.countCall(creating: jobs)
         let (accepted, isWhole) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await named(grant) {

@@ -108,17 +108,38 @@ struct AuditTrailTests {
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",
-          "register key 1 runner.resume runner=r: ok", "user key 1 jobs.submit: ok", "user key 1 jobs.start: ok",
-          "user key 1 jobs.stop: ok", "user key 1 jobs.retry: ok", "user key 1 jobs.delete: ok",
+          "register key 1 runner.resume runner=r: ok", "user key 1 jobs.submit jobs=0: ok",
+          "user key 1 jobs.start jobs=0: ok",
+          "user key 1 jobs.stop caller_id=nobody: ok", "user key 1 jobs.retry caller_id=nobody: ok",
+          "user key 1 jobs.delete caller_id=nobody: ok",
           "user key 1 schedule.create schedule=s: ok",
         ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" })
       // All methods were called, so that a new one that changes something is not forgotten.
       let called = Set(reading.map(\.0) + ["schedule.get"]).union(
         lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))
       let all = SupervisorAPI.openRPCDocument["methods"]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? []
-      // Subscriptions need a WebSocket; what workers do is in the history of each job.
+      // Subscriptions need a WebSocket; workers have a test of their own.
       let others = all.filter { $0 != "job.result" && !$0.hasSuffix("subscribe") && !$0.hasPrefix("work.") }
       #expect(Set(others).subtracting(called) == [])
+    }
+  }
+
+  @Test("names the jobs of a call with many, a refusal among them, and what a worker does, without its lease")
+  func bulkAndWork() async throws {
+    try await run { node, record in
+      let admin = JSON.string(Key.admin)
+      _ = try await node.call("runner.update", ["secret": admin, "name": "r", "workers": "remote"])
+      let made = try await node.call(
+        "key.create", ["secret": admin, "name": "k", "scopes": ["user"], "runners": ["r"]])
+      _ = record.take()
+      _ = try await node.call("jobs.submit", ["secret": made["key"]!, "jobs": [job("a"), job("b", runner: "other")]])
+      let work = try await node.call("work.fetch", ["secret": admin, "runner": "r", "worker": "w", "wait_seconds": 25])
+      _ = try await node.call("work.release", ["secret": admin, "lease": try #require(work[0]?["lease"])])
+      #expect(
+        record.take() == [
+          #"key "k" jobs.submit jobs=2 a b: -32001"#, #"key "k" jobs.submit jobs=2 a b: ok"#,
+          "admin key 1 work.fetch runner=r worker=w: ok", "admin key 1 work.release job=a: ok",
+        ])
     }
   }
 
