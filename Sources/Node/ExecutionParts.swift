@@ -65,7 +65,12 @@ package struct ExecutionParts: Sendable {
           controllers.isEmpty ? "jobs.control_groups" : "executors.*.limits.{memory_max_bytes,cpu_max,processes_max}"
         throw CommandFailure(message: "\(setting): jobs cannot get control groups: \(error)", status: .usage)
       }
-      logger.info("jobs are contained by their launchers (subreapers)", metadata: ["control_groups": "\(error)"])
+      logger.info(
+        "jobs are contained by their launchers (subreapers)",
+        metadata: [
+          "control_groups": "\(error)",
+          "except": "a job of the node's own user that kills its launcher, the node and the guard at once",
+        ])
       return nil
     }
   }

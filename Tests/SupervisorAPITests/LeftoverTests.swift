@@ -54,6 +54,29 @@ struct LeftoverTests {
     }
   }
 
+  @Test("a node that is not root leaves nothing either, with and without user namespaces", arguments: [true, false])
+  func unprivileged(hasUserNamespaces: Bool) async throws {
+    guard system("unshare --map-root-user true 2>/dev/null") == 0 else {
+      try Test.cancel("no user namespace can be made")
+    }
+    // The limit is set inside a namespace of the test's own; the one in which the node is nobody uses up the first.
+    let starter = """
+      unshare --map-root-user sh -c 'echo \(hasUserNamespaces ? 100 : 1) > /proc/sys/user/max_user_namespaces && \
+      exec unshare --map-user=65534 --map-group=65534 "$@"' sh
+      """
+    try await NodeProcess.run(endedBy: SIGKILL, by: starter) { node async throws in
+      let result = try await node.run(job("ends", daemons(node, then: "id -u; unshare --user true; echo $?")))
+      #expect(result == ["success": hasUserNamespaces ? "65534\n0\n" : "65534\n1\n"])
+      #expect(try await !node.pids(in: "pids", count: 4).contains(where: exists))
+      node.directory.write("", to: "pids")
+      _ = try await node.client.call("jobs.submit", ["jobs": [job("stays", daemons(node, then: "sleep 600"))]])
+      let pids = try await node.pids(in: "pids", count: 4)
+      let both = [node.pid, try #require(node.guardProcess)]
+      for signal in [SIGSTOP, SIGKILL] { for pid in both { kill(pid, signal) } }
+      await expectGone(pids)
+    }
+  }
+
   @Test("what a job left in its process group is gone when its end is told, also while another job runs")
   func group() async throws {
     try await NodeProcess.run { node async throws in
