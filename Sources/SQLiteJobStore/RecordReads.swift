@@ -31,8 +31,8 @@ struct RecordReads {
   /// Whether somebody finds out about this record at present.
   func contains(_ id: JobID) -> Bool { reads[id] != nil }
 
-  /// A creation finds out about a record, and calls `takeWaiters` then.
-  mutating func leaveToCreation(_ id: JobID) { reads[id] = Read(waiters: []) }
+  /// Makes readers of a record wait, while it is created or deleted, until `takeWaiters`.
+  mutating func lock(_ id: JobID) { reads[id] = Read(waiters: []) }
 
   /// Begins to read the records that were asked for since the last time; none while others are being read.
   mutating func begin() -> [JobID] {

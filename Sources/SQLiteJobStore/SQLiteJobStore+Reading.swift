@@ -77,8 +77,8 @@ extension SQLiteJobStore {
     for waiter in reads.takeWaiters(for: id) { waiter(result) }
   }
 
-  /// The creation of a job has ended. Who asked for the record meanwhile gets it, or what was there before.
-  func creationEnded(_ id: JobID) {
+  /// Ends `RecordReads.lock`: whoever asked for the record meanwhile gets what is on disk now.
+  func unlock(_ id: JobID) {
     for waiter in reads.takeWaiters(for: id) { whenLoaded(id, waiter) }
   }
 

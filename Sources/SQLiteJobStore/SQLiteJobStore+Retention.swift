@@ -49,22 +49,25 @@ extension SQLiteJobStore {
     let excess = max(0, (finished?.count ?? 0) - options.retention.maximumJobs)
     let limit = Self.jobsAtOnce
     let oldest = options.retention.days > 0 ? readClock() - Int64(options.retention.days * 86_400_000) : Int64.min
-    let deleted: [FinishedJob]
+    let (expired, deleted): ([FinishedJob], [FinishedJob])
+    var locked: [FinishedJob] = []
+    defer { for job in locked { unlock(job.id) } }
     do {
-      deleted = try await loop.blocking { try Self.delete(excess: excess, before: oldest, limit: limit, from: pool) }
+      expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, limit: limit, in: pool) }
+      // A job that is in use stays, and the others cannot be used meanwhile: a retry must not update a row that is gone.
+      locked = expired.filter { unwritten.onDisk($0.id) == nil && !reads.contains($0.id) }
+      for job in locked { reads.lock(job.id) }
+      deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
     } catch {
       logger.warning("cannot delete old jobs", metadata: ["reason": "\(Self.reason(error))"])
       return false
     }
     statistics.expiredJobs += deleted.count
     for job in deleted {
-      let id = job.id
       finished?.remove(job)
-      cache.remove(id)
-      // A read that began before the deletion would answer the past.
-      if reads.isUnderWay(id) { loaded(id, .success(nil)) }
+      cache.remove(job.id)
     }
-    return deleted.count == limit
+    return expired.count == limit && !deleted.isEmpty
   }
 
   /// Counts rows between two commits, and keeps the number in the order of commits, so that none is counted twice or not at
@@ -83,11 +86,11 @@ extension SQLiteJobStore {
     }
   }
 
-  /// Deletes the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
-  private nonisolated static func delete(
-    excess: Int, before oldest: Int64, limit: Int, from pool: DatabasePool
+  /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
+  private nonisolated static func expired(
+    excess: Int, before oldest: Int64, limit: Int, in pool: DatabasePool
   ) throws -> [FinishedJob] {
-    let expired = try pool.read { database in
+    try pool.read { database in
       try Row.fetchAll(
         database,
         sql: """
@@ -100,6 +103,10 @@ extension SQLiteJobStore {
           status: JobStatus(number: $0["status"]))
       }
     }
+  }
+
+  /// Deletes jobs that are still finished, and returns these.
+  private nonisolated static func delete(_ expired: [FinishedJob], from pool: DatabasePool) throws -> [FinishedJob] {
     guard !expired.isEmpty else { return [] }
     return try pool.writeWithoutTransaction { database in
       var deleted: [FinishedJob] = []

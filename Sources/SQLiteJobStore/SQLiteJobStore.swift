@@ -175,7 +175,7 @@ public actor SQLiteJobStore: JobStore {
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
       if case .create = kind, !reads.contains(id), known(id) == nil {
         // Most jobs are new. The transaction notices if one is not.
-        reads.leaveToCreation(id)
+        reads.lock(id)
         return add(step, to: .success(nil), accepted)
       }
       whenLoaded(id) { loaded in self.add(step, to: loaded, accepted) }
@@ -319,7 +319,7 @@ public actor SQLiteJobStore: JobStore {
         record.position = onDisk?.position
         let isPresent = present.contains(step.id)
         step.continuation.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
-        creationEnded(step.id)
+        unlock(step.id)
       case (_, let record?): step.continuation.resume(returning: .success(record))
       case (_, nil): step.continuation.resume(returning: .success(.deleted(step.id)))
       }
@@ -349,7 +349,7 @@ public actor SQLiteJobStore: JobStore {
       refused.append(step.id)
       return false
     }
-    for id in refused { creationEnded(id) }
+    for id in refused { unlock(id) }
     if !steps.isEmpty && !isClosed { retryLater() }
   }
 

@@ -58,6 +58,29 @@ struct RetentionTests {
     }
   }
 
+  @Test("a job whose retry was acknowledged stays, also when it was about to be deleted")
+  func besideRetries() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open(options(days: 1))
+      var retried: [Int] = []
+      for round in 0..<5 {
+        let numbers = round * 40..<(round + 1) * 40
+        for number in numbers {
+          _ = try await store.create(.queued(.sample("\(number)")))
+          _ = try await store.transition(JobID(trusted: "\(number)"), .failed())
+        }
+        clocks.pass(hours: 25)
+        await store.retain()
+        for number in numbers
+        where (try? await store.transition(JobID(trusted: "\(number)"), .retry(at: .at(1)))) != nil {
+          retried.append(number)
+        }
+        #expect(await eventually { await !store.isRetaining })
+      }
+      #expect(try await ids(store) == retried)
+    }
+  }
+
   @Test("unfinished jobs stay, however many and however old")
   func unfinished() async throws {
     try await StoreFixture.with { fixture in
