@@ -59,7 +59,8 @@ final class PostgresConnection: @unchecked Sendable {
   private let watch: DescriptorWatch
   private var waiting: Deque<Call> = []
   private var flight: Flight?
-  private var prepared: Set<String> = []
+  /// The SQL of the prepared statements, by name.
+  private var prepared: [String: String] = [:]
   private(set) var end: PostgresError?
   /// Which server it is to, once it was asked.
   var server: DatabaseServer?
@@ -213,7 +214,9 @@ final class PostgresConnection: @unchecked Sendable {
 
   private func send(_ statements: [Statement]) {
     for statement in statements {
-      if let name = statement.name, prepared.insert(name).inserted {
+      assert(statement.name.flatMap { prepared[$0] } ?? statement.sql == statement.sql, "two statements have one name")
+      if let name = statement.name, prepared[name] == nil {
+        prepared[name] = statement.sql
         let types = statement.parameters.map(\.type)
         guard PQsendPrepare(handle, name, statement.sql, Int32(types.count), types) == 1 else { return failNow() }
         flight!.messages.append(name)
@@ -300,7 +303,7 @@ final class PostgresConnection: @unchecked Sendable {
           PQclear(result)
         }
       default:
-        if case .some(.some(let name)) = flight!.messages.first { prepared.remove(name) }
+        if case .some(.some(let name)) = flight!.messages.first { prepared[name] = nil }
         if status != PGRES_PIPELINE_ABORTED, flight!.error == nil { flight!.error = Self.error(result) }
         PQclear(result)
       }

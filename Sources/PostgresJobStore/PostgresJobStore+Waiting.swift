@@ -48,7 +48,7 @@ extension PostgresJobStore {
       let part = ids[next..<min(next + 1000, ids.endIndex)]
       next = part.endIndex
       let query = Statement(
-        name: "ended", sql: "SELECT id FROM hero_jobs WHERE id = ANY($1) AND status IN (0, 1, 2)",
+        name: "unfinished", sql: "SELECT id FROM hero_jobs WHERE id = ANY($1) AND status IN (0, 1, 2)",
         parameters: [.texts(part.map(\.rawValue))])
       guard let rows = try? await ask([query])[0].rows else { return }
       let unfinished = Set(rows.map { JobID(trusted: $0.text(0)!) })
