@@ -66,7 +66,7 @@ extension PostgresJobStore {
           let query = Statement(
             sql: "SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state IS DISTINCT FROM 'idle'",
             parameters: [.int(session)])
-          guard let asked = followers.first(where: { $0 !== line && $0.connection?.busySince == nil })?.connection,
+          guard let asked = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
             case .success(let results) = await asked.run([query], within: .seconds(3)), results[0].count == 0
           else { continue }
         } else if since.duration(to: .now) < .seconds(60) {
