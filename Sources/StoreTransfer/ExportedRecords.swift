@@ -47,6 +47,8 @@ extension JSON {
       if !output.stderr.isEmpty { add("stderr", .string(Base64.encode(output.stderr))) }
       if output.stdoutDropped > 0 { add("stdout_dropped", .int(Int64(output.stdoutDropped))) }
       if output.stderrDropped > 0 { add("stderr_dropped", .int(Int64(output.stderrDropped))) }
+      if output.stdoutEnd > 0 { add("stdout_end", .int(Int64(output.stdoutEnd))) }
+      if output.stderrEnd > 0 { add("stderr_end", .int(Int64(output.stderrEnd))) }
     }
     return .object(JSONObject(members: members))
   }
@@ -95,9 +97,11 @@ extension ExportedJob {
       func count(_ key: String) throws(ExportLineError) -> Int {
         Int(try fields.optional(key) { fields throws(ExportLineError) in try fields.integer(key) } ?? 0)
       }
+      let (stdout, stderr) = (try bytes("stdout") ?? Array(record.success), try bytes("stderr") ?? [])
       output = JobOutput(
-        stdout: try bytes("stdout") ?? Array(record.success), stderr: try bytes("stderr") ?? [],
-        stdoutDropped: try count("stdout_dropped"), stderrDropped: try count("stderr_dropped"))
+        stdout: stdout, stderr: stderr, stdoutDropped: try count("stdout_dropped"),
+        stderrDropped: try count("stderr_dropped"),
+        stdoutEnd: min(try count("stdout_end"), stdout.count), stderrEnd: min(try count("stderr_end"), stderr.count))
     }
     self.init(record: record, output: output)
   }

@@ -46,11 +46,11 @@ struct ExportBytesTests {
       .job(ExportedJob(record: success, output: JobOutput(stdout: Array("out".utf8)))),
       #"{"job":{\#(Self.job),"status":"completed","attempt":2,\#(Self.dates),\#(Self.ended),"success":"out"}}"#)
     let failure = job(.failed, startedAt: started, completedAt: completed, result: .error("late"))
-    let output = JobOutput(stdout: [0, 255], stderr: [10], stdoutDropped: 1, stderrDropped: 2)
+    let output = JobOutput(stdout: [0, 255], stderr: [10], stdoutDropped: 1, stderrDropped: 2, stdoutEnd: 1)
     try isWritten(
       .job(ExportedJob(record: failure, output: output)),
       #"{"job":{\#(Self.job),"status":"failed","attempt":2,\#(Self.dates),\#(Self.ended),"error":"late","#
-        + #""stdout":"AP8=","stderr":"Cg==","stdout_dropped":1,"stderr_dropped":2}}"#)
+        + #""stdout":"AP8=","stderr":"Cg==","stdout_dropped":1,"stderr_dropped":2,"stdout_end":1}}"#)
   }
 
   @Test("of a runner, of a checkpoint, and of the end")
