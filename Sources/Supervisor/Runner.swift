@@ -446,6 +446,7 @@ public actor Runner {
     // Whoever waits for more output sees the end, which is on disk.
     running[id]?.process?.outputSignal.signal()
     running[id]?.lease?.signal.signal()
+    running[id]?.lease?.outputSignal.signal()
     running[id] = nil
     context.held.assumeIsolated { $0.remove(id, self) }
     observer?()

@@ -224,6 +224,18 @@ struct WorkMethodTests {
       #expect(try await node.error("work.finish", node.lease(of: work[1], ["success": ""])).code == -32003)
     }
   }
+
+  @Test func `whoever follows the output of a leased job hears of its end at once`() async throws {
+    try await TestNode.run(Self.options()) { node async throws in
+      try await node.start(job("j"))
+      let work = try #require(try await node.fetch(["wait_seconds": 60]).first)
+      // The call itself gives up after 30 s.
+      async let output = node.call("job.logs", ["job_id": "j", "wait_seconds": 60])
+      #expect(await eventually { await node.server.statistics.answerBudget.strangers > 0 })
+      _ = try await node.finish(work, ["success": ""])
+      #expect(try await output["eof"] == true)
+    }
+  }
 }
 
 /// What one node's scenario leaves to the next.
