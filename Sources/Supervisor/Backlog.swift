@@ -370,7 +370,8 @@ struct Backlog: Sendable {
     while let moment = moments.take(at: now) {
       let ticket = moment.ticket
       if moment.isEnd {
-        if early[ticket.id] == ticket || dependent[ticket.id] == ticket || waiting[ticket.id] == ticket.position,
+        if early[ticket.id] == ticket || dependent[ticket.id]?.position == ticket.position
+          || waiting[ticket.id] == ticket.position,
           withdraw(ticket.id)
         {
           late.append(ticket)

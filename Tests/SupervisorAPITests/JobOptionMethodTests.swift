@@ -222,6 +222,17 @@ struct JobOptionMethodTests {
     }
   }
 
+  @Test func `a job that was hurried and still waits for another keeps its deadline`() async throws {
+    try await TestNode.run { node async throws in
+      func time(_ seconds: Int64) -> JSON {
+        .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + seconds * 1000))")
+      }
+      try await node.create(with(job("j"), ["after": ["never"], "run_at": time(1), "start_before": time(2)]))
+      _ = try await node.call("job.start", node.secret(job: "j").with("now", value: true))
+      #expect(try await node.call("job.result", ["j"]) == ["error": "it was not started in time (start_before)"])
+    }
+  }
+
   @Test func `a job whose predecessor fails does as it says, and none may wait for itself`() async throws {
     try await TestNode.run { node async throws in
       try await node.start(with(job("fails"), ["after": ["bad"]]))
