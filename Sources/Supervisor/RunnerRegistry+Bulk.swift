@@ -47,9 +47,20 @@ extension RunnerRegistry {
     let missing = rest.sorted()
     let answers = await failures(of: missing, atOnce: Self.callsAtOnce) { (place) async throws(SupervisorError) in
       if step != .start { try await self.create(jobs[place]) }
-      if step != .create { try await self.start(jobs[place].id) }
     }
     for (place, error) in zip(missing, answers) { errors[place] = error }
+    if step == .create { return errors }
+    // One after the other, so that they are queued in order. An owner that cannot be reached is waited for once.
+    var outages: [RunnerName: SupervisorError] = [:]
+    for place in missing where errors[place] == nil {
+      do throws(SupervisorError) {
+        if let outage = outages[jobs[place].runner] { throw outage }
+        try await start(jobs[place].id)
+      } catch {
+        errors[place] = error
+        if error.isPassing { outages[jobs[place].runner] = error }
+      }
+    }
     return errors
   }
 

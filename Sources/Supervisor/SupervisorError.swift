@@ -40,3 +40,13 @@ func storing<Value>(
 ) async throws(SupervisorError) -> Value {
   do { return try await body() } catch { throw .store(error) }
 }
+
+extension SupervisorError {
+  /// Whether the same call may succeed later.
+  var isPassing: Bool {
+    switch self {
+    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .draining, .joining, .moving: true
+    default: false
+    }
+  }
+}

@@ -215,13 +215,3 @@ extension RunnerRegistry {
   /// Whether this node owns a runner, as far as it knows.
   nonisolated func isOwner(of name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
 }
-
-extension SupervisorError {
-  /// Whether the same call may succeed later.
-  fileprivate var isPassing: Bool {
-    switch self {
-    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .draining, .joining, .moving: true
-    default: false
-    }
-  }
-}
