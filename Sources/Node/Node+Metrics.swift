@@ -189,10 +189,11 @@ extension Node {
         [([("direction", "in")], Double(gossip.receivedBytes)), ([("direction", "out")], Double(gossip.sentBytes))]),
       .init(
         "hero_gossip_dropped_packets_total", "counter",
-        "Datagrams that were not used: of strangers, malformed, or refused by the system when sent.",
+        "Datagrams that were not used: of strangers, malformed, replayed, or refused by the system when sent.",
         [
           ([("reason", "foreign")], Double(gossip.foreignPackets)),
           ([("reason", "malformed")], Double(gossip.malformedPackets)),
+          ([("reason", "repeated")], Double(gossip.repeatedPackets)),
           ([("reason", "unsent")], Double(gossip.failedSends)),
         ]),
       .init(
