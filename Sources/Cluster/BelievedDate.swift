@@ -1,12 +1,12 @@
-/// The date as far as it may be believed by whoever forgets something for good: a clock may be ahead for a whole run, until a
-/// time server or an operator sets it.
+/// A conservative wall-clock time for deleting data permanently. The system clock may be ahead for a whole run, until a
+/// time server or an operator corrects it.
 ///
-/// A date is believed when a former run has seen it as well, or when it has moved along with the time that this run counts for
-/// a day. A value: readings of the clocks come in as arguments.
+/// A date is trusted if a previous run also reached it, or if the wall clock has tracked the monotonic clock for a day.
+/// Clock readings come in as arguments.
 struct BelievedDate: Sendable {
-  /// How far the date may depart from the counted time, in milliseconds.
+  /// How far the wall clock may drift from the monotonic clock, in milliseconds.
   private static let tolerance: Int64 = 3_600_000
-  /// For how long it must not have done so before it is believed, in milliseconds.
+  /// How long the wall clock must stay within the tolerance to be trusted, in milliseconds.
   private static let trial: Int64 = 86_400_000
 
   private var believed: UInt64
@@ -15,14 +15,14 @@ struct BelievedDate: Sendable {
 
   /// - Parameters:
   ///   - former: the date as the run before knew it, in milliseconds since 1970; 0 for none.
-  ///   - date: the present one.
-  ///   - time: since any origin, by a clock that nobody sets.
+  ///   - date: the current wall-clock time, in the same unit.
+  ///   - time: the monotonic time, from any origin.
   init(former: UInt64, date: UInt64, at time: Duration) {
     believed = former
     start = (date, time)
   }
 
-  /// - Returns: the latest date that is believed, and no later than the present one.
+  /// - Returns: the latest trusted date, capped at `date`.
   mutating func advance(to date: UInt64, at time: Duration) -> UInt64 {
     let counted = Int64((time - start.time) / .milliseconds(1))
     let moved = Int64(clamping: date) - Int64(clamping: start.date)

@@ -1,16 +1,16 @@
 import Gossip
 
-/// Why a call to another node has no answer.
+/// Why a call to another node failed.
 public enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
   /// There is no link to the node, and none could be made: nothing was sent, so the call may be made elsewhere.
   case unreachable(MemberName, reason: String)
-  /// The link broke, or the node died, while the call was under way: whether it was carried out is not known.
+  /// The link broke or the node died while the call was in flight, so its outcome is unknown.
   case nodeLost(MemberName)
-  /// No answer within the time that the caller gave it.
+  /// No response arrived before the caller's deadline.
   case timedOut(MemberName)
   /// The node has too many calls under way.
   case overloaded(MemberName)
-  /// The node answered something that is no answer to this call; the reason in words.
+  /// The response was invalid, the node could not execute the call, or a message was too large.
   case invalidAnswer(MemberName, reason: String)
   /// The calling task was cancelled.
   case cancelled
@@ -31,21 +31,21 @@ public enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
 public enum ForgetRefusal: Error, Hashable, Sendable {
   /// This node knows no member of this name.
   case unknown
-  /// It takes part, or is believed to.
+  /// The member is alive or only suspected.
   case present
-  /// The disk does not take the record; the reason in words.
+  /// The record could not be written to disk, for the given reason.
   case unwritable(String)
 }
 
-/// Why a link was not made.
+/// Why a peer link could not be established.
 public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-  /// connect(2) or the network.
+  /// connect(2) failed, or the connection broke.
   case connection(String)
-  /// The machine is there, and no program at that port.
+  /// The host refused the connection: nothing listens on that port.
   case notListening
   /// The other end does not have this cluster's name and one of its keys, or is something else altogether.
   case notOfThisCluster
-  /// Its certificate is not one of that member's; the reason in words. Or it does not accept this node's.
+  /// One end rejected the other's certificate, for the given reason.
   case untrusted(String)
   /// It speaks other versions of the protocol.
   case protocolVersions(theirs: ClosedRange<UInt8>, ours: ClosedRange<UInt8>)
@@ -53,7 +53,7 @@ public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
   case isSelf
   /// It is another node of the same name.
   case sameName(Introduction)
-  /// It comes under the name of a member, at this address, that still answers.
+  /// It uses the name of a member that still responds at the given address.
   case nameTaken(by: MemberAddress)
   /// It did not answer in time.
   case timedOut

@@ -2,13 +2,13 @@ import EventLoop
 import Gossip
 import Logging
 
-// Exchange of all that is known with one member, and what is remembered of it from one run to the next.
+// Push-pull with one member, and the snapshot of peers that persists across restarts.
 
-/// What an exchange begins with.
+/// The first byte of a message on the exchange channel.
 enum Exchange {
-  /// All that is known; the same is wanted in return.
+  /// A push-pull: the receiver merges the state and responds with its own.
   static let asking: UInt8 = 1
-  /// Updates; no more than "received" is wanted in return.
+  /// A push only: the receiver merges the updates and sends an empty response.
   static let telling: UInt8 = 2
 }
 
@@ -20,7 +20,7 @@ enum ExchangeResult: Sendable {
 }
 
 extension ClusterNode {
-  /// Exchanges all that is known with whoever is at an address.
+  /// Runs a push-pull with the node at an address.
   @discardableResult
   func exchange(with address: MemberAddress) async -> ExchangeResult {
     guard let links, let gossip else { return .failed("this node is not in a cluster") }
@@ -32,7 +32,7 @@ extension ClusterNode {
       return .failed("\(address): \(refusal)")
     case .success(let link):
       if introduction?.standing != .member, let refusal = await findNamesake(link) { return refusal }
-      // Once more when this node had to refute something: the other one shall hear that, too.
+      // Repeat once if the merge made this node refute something, so that the peer receives the refutation.
       for _ in 0..<2 {
         let before = await gossip.membership.me.incarnation
         let message = [Exchange.asking] + (await gossip.membership.state.encoded())
@@ -52,7 +52,7 @@ extension ClusterNode {
     }
   }
 
-  /// Before a node says anything of itself in a cluster: whether its name is a member's there.
+  /// Checks whether a member already has this node's name, before this node announces itself.
   /// - Returns: why it must not join, if so.
   private func findNamesake(_ link: PeerLink) async -> ExchangeResult? {
     let nothing = [Exchange.asking] + MembershipState(updates: [], claims: []).encoded()
@@ -62,23 +62,23 @@ extension ClusterNode {
     return await settleNamesakes(known.updates)
   }
 
-  /// Asks whoever is, by these updates, a member of this node's name elsewhere.
+  /// Dials every present member in `updates` that has this node's name but another address.
   /// - Returns: why this node must not join, if so.
   private func settleNamesakes(_ updates: [MemberUpdate]) async -> ExchangeResult? {
     for update in updates where update.name == name && [.alive, .suspect].contains(update.state) {
       let address = update.profile.address
       guard address != introduction?.profile.address else { continue }
-      // Only who is there says so in the handshake, and this node stops then (`settleName`).
+      // If that member is alive, the handshake reveals the conflict and `settleName` decides which node stops.
       let result = await links?.dial(address, until: MonotonicClock.now + configuration.links.nameTime)
       if hasToStop { return .failed("\(address): it has this node's name") }
       switch result {
-      // An earlier life of this node: nobody is there any more, or somebody else is.
+      // The entry is from an earlier run of this node: the address is now unused or belongs to someone else.
       case .success, .failure(.notListening), .failure(.isSelf), .failure(.notOfThisCluster), .failure(.untrusted),
         .failure(.protocolVersions):
         continue
-      // It is there, and yields.
+      // The other node is alive but yields the name.
       case .failure(.sameName): continue
-      // It may stand still, or be cut off from this node alone: the cluster finds out whether it lives.
+      // It may be paused, or unreachable only from here. Wait for the cluster's failure detector to decide.
       case .failure(.timedOut), .failure(.connection), .failure(.nameTaken), .failure(.closed), nil:
         return .failed("\(address): a member of this node's name does not answer, and has not failed yet")
       }
@@ -90,18 +90,18 @@ extension ClusterNode {
     await gossip?.membership.members.first { $0.profile.address == address && $0.name != name }?.name
   }
 
-  /// - Parameter message: begins at its second byte, with the kind of exchange.
+  /// - Parameter message: the channel byte, the `Exchange` byte, then the encoded state.
   func answerExchange(_ message: [UInt8]) async -> [UInt8] {
     guard let gossip, message.count > 1, let state = try? MembershipState(decoding: Array(message[2...])) else {
       return []
     }
-    // Whoever begins, it does not become a member beside one of its name.
+    // Check for a name conflict before joining, even if the peer started the push-pull.
     if introduction?.standing != .member, await settleNamesakes(state.updates) != nil { return [] }
     await gossip.perform { $0.merge(state, at: $1) }
     return message[1] == Exchange.asking ? await gossip.membership.state.encoded() : []
   }
 
-  // MARK: Memory
+  // MARK: Peer snapshot
 
   enum MemoryState: Sendable {
     case written, planned, writing
@@ -109,7 +109,7 @@ extension ClusterNode {
     case stale
   }
 
-  /// Writes what is to be remembered, soon.
+  /// Schedules a write of the peer snapshot, coalescing changes for a second.
   func planMemory() {
     switch memoryState {
     case .planned, .stale: break
@@ -118,7 +118,7 @@ extension ClusterNode {
       guard !isClosed else { return }
       memoryState = .planned
       begin { node in
-        // Also when it is cancelled: the last word of a node that stops.
+        // Write even if cancelled, so that a stopping node saves its final snapshot.
         try? await node.loop.sleep(for: .seconds(1))
         await node.remember()
       }
@@ -133,7 +133,7 @@ extension ClusterNode {
       next.incarnation = await gossip.membership.me.incarnation
       next.peers = await gossip.membership.members.filter { $0.name != name && $0.state != .left }.map(
         \.profile.address)
-      // Nobody is forgotten because the network is away.
+      // Keep the previous peers, so that a network outage does not erase them.
       if next.peers.isEmpty { next.peers = memory.peers }
       memory = next
       let (written, path) = (next, configuration.memory)

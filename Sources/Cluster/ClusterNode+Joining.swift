@@ -2,17 +2,17 @@ import EventLoop
 import Gossip
 import Logging
 
-// How a node finds the others: by its seeds, or by what it remembers of a former run, and again whenever it is alone.
+// Peer discovery through seeds and the previous run's snapshot: at startup, and again whenever the node is alone.
 
 extension ClusterNode {
-  /// Exchanges what is known with a seed or a former peer. Returns when that was done, or after the time that the
-  /// configuration gives it, or when the task is cancelled; the search goes on then.
+  /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
+  /// cancellation; discovery then continues in the background.
   /// - Returns: whether it found anyone.
   @discardableResult
   public func join() async -> Bool {
     guard !isClosed else { return false }
     let (results, result) = AsyncStream<Bool>.makeStream()
-    // A task of this node, so that `close` ends it.
+    // Run as a background task of this node, so that `close` cancels it.
     begin { result.yield(await $0.search()) }
     for await hasFound in results { return hasFound }
     return false
@@ -48,9 +48,8 @@ extension ClusterNode {
 
   private func peers() async -> [Member] { await members.filter { $0.isPresent && $0.name != name } }
 
-  /// Alone, it tries again and again: whoever was separated from all others finds them, even after they forgot it. Among
-  /// others it looks up the seeds now and then, for gossip: where none of its members is, another part of the cluster may
-  /// be.
+  /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it. Otherwise
+  /// resolves the seeds periodically for gossip: a seed that is not a member may belong to another partition.
   private func keepSeeking() async {
     for round in 1... {
       if await !peers().isEmpty { solitude = Solitude() }
@@ -81,17 +80,17 @@ extension ClusterNode {
 
   // MARK: Seeking
 
-  /// What became of one round.
+  /// The outcome of one discovery round.
   private struct Search {
     var hasFound = false
-    /// Not everybody has answered.
+    /// Whether the round timed out or was cancelled before all results were in.
     var isCutShort = false
     var failures: [(reason: String, loopbackOfSeed: Int?)] = []
-    /// Seeds of which an address is this node itself.
+    /// The indices of seeds that resolve to this node itself.
     var ownSeeds: Set<Int> = []
 
-    /// Where nobody answers on this machine, and another address of the same seed is this node itself, there is nobody:
-    /// `localhost` has two addresses, and a node listens on one of them.
+    /// The failure messages, except for loopback addresses of a seed that also resolves to this node: `localhost` has
+    /// two addresses, and a node listens on only one.
     var reasons: [String] {
       failures.filter { failure in !(failure.loopbackOfSeed.map(ownSeeds.contains) ?? false) }.map(\.reason)
     }
@@ -100,20 +99,20 @@ extension ClusterNode {
   }
 
   private enum SearchEvent {
-    /// A seed's name stands for so many addresses.
+    /// A seed's host name resolved to this many addresses.
     case lookedUp(Int)
     case result(ExchangeResult, from: Source = Source())
     case timeIsUp
   }
 
-  /// Where a result comes from: which seed, if it is one's, and whether its address is one of this machine only.
+  /// The origin of a result: the seed's index, if any, and whether the address is loopback.
   private struct Source {
     var seed: Int?
     var isLoopback = false
   }
 
-  /// Exchanges with all seeds and remembered peers at once; the first answer will do. A seed that cannot be looked up, or
-  /// does not answer, does not keep this node from what another knows.
+  /// Runs push-pulls with all seeds and former peers concurrently and returns at the first success, so that an
+  /// unresolvable or unresponsive seed does not delay joining.
   @discardableResult
   private func seek(until deadline: Duration) async -> Search {
     var search = Search()
@@ -165,7 +164,7 @@ extension ClusterNode {
     }
   }
 
-  /// A name is looked up each time: the address behind it may be another one by now.
+  /// Resolves a seed and passes its addresses to gossip. Always queries again, because addresses can change.
   private func lookUp(_ seed: (host: String, port: UInt16)) async throws(UVError) -> [MemberAddress] {
     let found = try await SocketAddress.resolve(host: seed.host, port: seed.port, on: loop)
     let addresses = found.map { MemberAddress($0.description) }

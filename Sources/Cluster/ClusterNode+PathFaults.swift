@@ -2,26 +2,25 @@ import EventLoop
 import Gossip
 import Logging
 
-// Looks at what works between this node and its peers, and says what does not: in the log, and to whoever listens.
+// Monitors connectivity to peers and reports faults in the log and as events.
 
 extension ClusterNode {
-  /// How often it looks. What is looked for is something that does not happen.
+  /// The polling interval. A fault is an absence of traffic, so no event signals it.
   private static let interval = Duration.seconds(5)
 
-  /// Until the node closes.
+  /// Checks certificate expiry and connectivity periodically until the node closes.
   func watchLinks() async {
     while (try? await loop.sleep(for: Self.interval)) != nil, !isClosed {
-      // No event tells that a date has come: the clock may be set.
+      // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
       await links?.endExpired(at: MonotonicClock.wallMilliseconds / 1000)
       await lookAtLinks()
     }
   }
 
-  /// Peers and what does not work between them and this node.
+  /// The current connectivity faults between this node and its peers.
   public var pathFaults: [PathFault] { faults.current }
 
-  /// For how long no peer that takes part has had a link with this node, so that nobody can call it; `nil` when one has, or
-  /// there is no peer.
+  /// How long this node has had no link to any present peer; `nil` if it has a link or there are no peers.
   public var isolation: Duration? { faults.isolatedSince.map { MonotonicClock.now - $0 } }
 
   func lookAtLinks() async {
@@ -34,7 +33,7 @@ extension ClusterNode {
           peer: member.name, hasLink: linked.contains(member.name), failure: dialFailures[member.name] ?? "",
           packets: await gossip.packetLoss(with: member.name)))
     }
-    // Of who has a link by now, or is gone, it is not asked any more.
+    // Drop the dial errors of peers that now have a link or are gone.
     let unlinked = Set(views.filter { !$0.hasLink }.map(\.peer))
     dialFailures = dialFailures.filter { unlinked.contains($0.key) }
     let report = faults.update(views, at: MonotonicClock.now)
@@ -54,7 +53,7 @@ extension ClusterNode {
 
   // MARK: Isolation
 
-  /// The members that no other can call, as they say themselves.
+  /// The members that report that no peer can call them.
   public var isolatedMembers: Set<MemberName> {
     get async { await gossip?.membership.isolated ?? [] }
   }

@@ -1,20 +1,20 @@
 import Gossip
 
-// What the cluster does with records: it carries them. `RecordKeeper` keeps them on the disk.
+// Replication of records. `RecordKeeper` persists them.
 
 extension ClusterNode {
-  /// States records; peers with a link know them before the caller goes on.
+  /// Publishes records by gossip and pushes them to linked peers, waiting up to a second for acknowledgements.
   public func announce(_ records: [Record]) async {
     await gossip?.perform { swim, now in records.flatMap { swim.record($0, at: now) } }
     await tell(MembershipState(records: records))
   }
 
-  /// Statements that were refused since a counter was higher than time allows.
+  /// How many updates, claims and records were rejected for an implausibly high counter.
   public var refusedLeaps: Int {
     get async { await gossip?.membership.refusedLeaps ?? 0 }
   }
 
-  /// How often members were doubted.
+  /// Counts of the suspicions, failures and refutations that this node has seen.
   public var verdicts: Verdicts {
     get async { await gossip?.membership.verdicts ?? Verdicts() }
   }
@@ -24,8 +24,8 @@ extension ClusterNode {
     get async { await gossip?.membership.records.all ?? [] }
   }
 
-  /// Has all members forget one that failed or left, now instead of after 72 hours. Peers with a link have done so when this
-  /// returns, members that are away do when they return.
+  /// Makes all members forget a member that failed or left, now instead of after 72 hours. Waits up to a second for
+  /// linked peers; offline members follow when they return.
   /// - Throws: `ForgetRefusal`.
   public func forget(_ peer: MemberName) async throws(ForgetRefusal) {
     guard let swim = await gossip?.membership, swim[peer] != nil else { throw .unknown }

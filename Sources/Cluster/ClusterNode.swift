@@ -2,38 +2,46 @@ import EventLoop
 import Gossip
 import Logging
 
-// One node's part in the cluster: gossip over UDP, peer links over TCP at the same port number, and what each tells the
-// other. A broken link makes gossip ask; a failed member loses its link; a new one gets a link. How it gets in is in
-// `ClusterNode+Joining.swift`.
-
+/// One node's cluster endpoint: gossip over UDP and peer links over TCP, on the same port number.
+///
+/// It connects the two: a broken link triggers a probe, a failed member loses its link, and a new member gets one.
+/// Discovery is in `ClusterNode+Joining.swift`.
 public actor ClusterNode {
+  /// The identity, addresses, credentials and timeouts with which a node joins a cluster.
   public struct Configuration: Sendable {
+    /// This node's name, which must be unique in the cluster.
     public var name: MemberName
-    /// The cluster's name; members of another are strangers.
+    /// The cluster's name. Keys are derived from it, which keeps clusters apart.
     public var cluster: String
-    /// UDP and TCP; port 0 lets the system choose.
+    /// The address to bind for both UDP and TCP; port 0 lets the system choose.
     public var listen: SocketAddress
-    /// What peers are told; `nil` for the address of `listen`, or of this machine when that is every address.
+    /// The address given to peers; `nil` uses `listen`, or this machine's address if `listen` is a wildcard.
     public var advertise: SocketAddress?
+    /// The nodes to contact for joining. Host names are resolved on each attempt.
     public var seeds: [(host: String, port: UInt16)] = []
+    /// The timing of gossip and failure detection.
     public var settings = GossipSettings.lan
-    /// At least one, of 32 bytes; the first seals.
+    /// The cluster keys: at least one, of 32 bytes each. The first encrypts; all decrypt.
     public var keys: [[UInt8]]
-    /// With them, links are made by certificates; the keys go on to seal packets.
+    /// If set, peer links authenticate with certificates. UDP packets still use `keys`.
     public var certificates: LinkCertificates?
+    /// How long `join` looks for peers before the node continues alone.
     public var joinTimeout = Duration.seconds(10)
-    /// Told to peers: where the API is, and of what zone and version this node is.
+    /// The API address advertised to peers; at most 255 bytes.
     public var api = ""
+    /// The zone advertised to peers; at most 64 bytes.
     public var zone = ""
+    /// The program version advertised to peers; at most 64 bytes.
     public var version = ""
-    /// Versions of the protocol to speak; fewer than are known only to hold a cluster at an old one.
+    /// The protocol versions to offer. Narrow the range only to pin a cluster to an old version.
     public var protocols = SWIM.supportedProtocols
-    /// The file of `PeerMemory`.
+    /// The path of the peer snapshot (`PeerMemory`).
     public var memory: String
     var links = LinkLimits()
-    /// A node that no other can call for so long shall not keep what others could do in its place.
+    /// How long a node may have no peer link before it releases the runners that peers could take over.
     public var isolationLimit = Duration.seconds(120)
 
+    /// Creates a configuration with LAN timing and no seeds.
     public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], memory: String) {
       self.name = name
       self.cluster = cluster
@@ -43,20 +51,23 @@ public actor ClusterNode {
     }
   }
 
+  /// A change in the cluster, delivered to `onEvent` on the loop.
   public enum Event: Sendable {
-    /// A member is new, or has another state or profile.
+    /// A member is new, or its state or profile changed.
     case member(Member)
-    /// Who owns a runner, as far as is known, changed.
+    /// The winning claim for a runner changed.
     case claim(RunnerClaim)
-    /// What does not work between this node and peers that are there; said again now and then.
+    /// The current connectivity faults with present peers; repeated periodically while they last.
     case faults([PathFault])
-    /// This node cannot stay; the reason in words.
+    /// This node must shut down, for the given reason.
     case mustStop(String)
   }
 
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  /// The initial configuration. It does not reflect reloaded keys or certificates.
   public nonisolated let configuration: Configuration
+  /// The name by which peers know this node.
   public nonisolated let name: MemberName
   let logger: Logger
   private let onEvent: @Sendable (Event) -> Void
@@ -69,31 +80,33 @@ public actor ClusterNode {
   var keyring: Keyring
   /// Peers for which a link is being made, until they have one or are gone.
   private var connecting: Set<MemberName> = []
+  /// Whether `close` has been called.
   public private(set) var isClosed = false
-  /// Another node keeps this one's name: this one may not take part.
+  /// Whether this node lost a name conflict and must not take part in the cluster.
   public private(set) var hasToStop = false
   private var refusals = RefusalLog()
   private var leaps = RefusalLog()
   var faults = PathFaults()
-  /// What the last attempts to make links failed with.
+  /// The last dial error of each peer.
   var dialFailures: [MemberName: String] = [:]
-  /// Why it is alone though it was told of others.
+  /// Why this node has found none of its seeds or former peers.
   var solitude = Solitude()
-  /// Whether it looks for others by itself, now and then.
+  /// Whether background discovery has started.
   var isSeeking = false
   /// Where each seed was when it was last looked up.
   var seedAddresses: [String: [MemberAddress]] = [:]
   var memory: PeerMemory
   var memoryState = MemoryState.written
-  /// What goes on in the background, until `close`.
+  /// The background tasks, which `close` cancels and awaits.
   private var tasks: [UInt64: Task<Void, Never>] = [:]
   private var nextTask: UInt64 = 0
 
+  /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
-  ///   - records: keeps the records on the disk; without it they last as long as this node.
-  ///   - server: carries out a distributed call that a peer sent (`ClusterSystem.carryOut`), which begins at the second
+  ///   - records: persists the records; if `nil`, they are kept in memory only.
+  ///   - server: executes a peer's distributed call (`ClusterSystem.carryOut`), which starts at the message's second
   ///     byte.
-  ///   - onEvent: on the loop.
+  ///   - onEvent: called on the loop for each event.
   /// - Throws: `Keyring.InvalidKey`.
   public init(
     _ configuration: Configuration, records: RecordKeeper? = nil, on loop: EventLoop, logger: Logger,
@@ -112,8 +125,8 @@ public actor ClusterNode {
 
   // MARK: Start
 
-  /// Takes the port and begins to answer.
-  /// - Throws: what bind(2) or listen(2) refused.
+  /// Binds the cluster port and starts serving gossip and peer links.
+  /// - Throws: the error of bind(2) or listen(2).
   public func start() async throws(UVError) {
     var introduction = Introduction(
       name: name,
@@ -126,7 +139,7 @@ public actor ClusterNode {
       introduction, keyring, configuration.certificates, on: loop, limits: configuration.links,
       server: { [weak self] channel, message in await self?.serve(channel, message) ?? [] },
       onEvent: { [weak self] event in self?.assumeIsolated { $0.happened(event) } })
-    // Nobody is received before this node can introduce itself: that takes a turn of the loop.
+    // Accepting a connection takes a loop iteration, so the hello has its real address before any peer sees it.
     let (bound, socket) = try bind(links)
     let address = MemberAddress(advertised(bound).description)
     introduction.profile.address = address
@@ -144,7 +157,7 @@ public actor ClusterNode {
     self.introduction = introduction
     self.links = links
     self.gossip = gossip
-    // What was stated since they were asked for.
+    // Catch up on records that changed since the restore above.
     for record in await records?.records ?? [] { await gossip.perform { $0.record(record, at: $1) } }
     await gossip.start(socket)
     begin { await $0.watchLinks() }
@@ -161,7 +174,7 @@ public actor ClusterNode {
     return (try? SocketAddress(host: advertise.host, port: bound.port)) ?? advertise
   }
 
-  /// TCP and UDP at one port number.
+  /// Binds TCP and UDP to the same port number, retrying if a system-chosen port is taken for UDP.
   private func bind(_ links: PeerLinks) throws(UVError) -> (SocketAddress, UDPSocket) {
     var tries = configuration.listen.port == 0 ? 16 : 1
     while true {
@@ -183,30 +196,34 @@ public actor ClusterNode {
 
   // MARK: What is known
 
-  /// Every member, this node among them, by name.
+  /// All known members, including this node, sorted by name.
   public var members: [Member] {
     get async { await gossip?.membership.members ?? [] }
   }
+  /// Lifeguard's local health score; 0 is healthy.
   public var healthScore: Int {
     get async { await gossip?.membership.healthScore ?? 0 }
   }
+  /// The UDP traffic counters; all zero before `start`.
   public var statistics: GossipNode.Statistics {
     get async { await gossip?.statistics ?? .init() }
   }
+  /// Returns the local view of a member, or `nil` if it is unknown.
   public func member(_ name: MemberName) async -> Member? { await gossip?.member(name) }
+  /// Returns the winning claim for a runner, which may be a removal.
   public func claim(of runner: String) async -> RunnerClaim? { await gossip?.claim(of: runner) }
   /// Peers with whom there is a link.
   public var linked: [MemberName] {
     get async { await links?.usable.map(\.name) ?? [] }
   }
 
-  /// Says who owns a runner; to peers with a link at once, so that they know before the caller goes on.
+  /// Publishes claims by gossip and pushes them to linked peers, waiting up to a second for acknowledgements.
   public func announce(_ claims: [RunnerClaim]) async {
     await gossip?.perform { swim, now in claims.flatMap { swim.claim($0, at: now) } }
     await tell(MembershipState(updates: [], claims: claims))
   }
 
-  /// Sends updates to all peers with a link, and their receipts, within a second; gossip reaches the others.
+  /// Pushes updates to all linked peers and waits up to a second for acknowledgements. Gossip reaches the rest.
   func tell(_ state: MembershipState) async {
     guard let links else { return }
     let message = [Exchange.telling] + state.encoded()
@@ -217,7 +234,7 @@ public actor ClusterNode {
     }
   }
 
-  /// Takes no runners any more, or does so again; peers hear of it.
+  /// Tells peers whether this node is draining, and so accepts no runners.
   public func setDraining(_ isDraining: Bool) async {
     await gossip?.perform { swim, now in
       var profile = swim.me.profile
@@ -227,20 +244,20 @@ public actor ClusterNode {
     await tellOfSelf()
   }
 
-  /// New keys, for all packets and for links that are made from now on.
+  /// Replaces the keys for packets and new links. Closes links that were authenticated with a removed key.
   public func use(keys: [[UInt8]]) async throws(Keyring.InvalidKey) {
     keyring = try Keyring(keys: keys, cluster: configuration.cluster)
     await gossip?.use(keyring)
     await links?.use(keyring)
   }
 
-  /// Other certificates, for links that are made from now on; those whose peer's is not believed any more end at once.
+  /// Replaces the certificates for new links. Closes links whose peer certificate is no longer trusted.
   public func use(_ certificates: LinkCertificates) async { await links?.use(certificates) }
 
   // MARK: Calls
 
-  /// A distributed call.
-  /// - Parameter limit: how long it may take, the time to make a link included; `nil` for as long as the link lives.
+  /// Sends an encoded distributed call to a peer, dialling it if necessary, and returns the response.
+  /// - Parameter limit: the timeout, including the time to connect; `nil` waits as long as the link stays open.
   public func send(_ message: [UInt8], to peer: MemberName, within limit: Duration?) async throws(ClusterError)
     -> [UInt8]
   {
@@ -273,7 +290,7 @@ public actor ClusterNode {
     }
   }
 
-  // MARK: What happens
+  // MARK: Events
 
   private func happened(_ event: PeerLinks.Event) {
     switch event {
@@ -287,7 +304,7 @@ public actor ClusterNode {
         tell { $0.linkLost(peer, at: $1) }
         connect(peer)
       } else {
-        // A peer that wants no link, as it keeps one to another of this name, is not asked again at once.
+        // Wait before redialling: the peer may have closed the link in favour of another node with this name.
         connect(peer, after: Self.pauseAfterGoodbye)
       }
     case .refused(let refusal, let address): refused(refusal, address)
@@ -302,7 +319,7 @@ public actor ClusterNode {
       metadata: ["peer": "\(address)", "reason": "\(refusal)", "others": "\(omitted)"])
   }
 
-  /// Two live nodes have this name: one stops. Both ends of the connection see the same two introductions.
+  /// Decides which of two live nodes with this name stops. Both see the same two hellos, so they agree.
   private func settleName(_ other: Introduction) {
     guard let introduction, introduction.yields(to: other), !hasToStop else { return }
     hasToStop = true
@@ -314,7 +331,7 @@ public actor ClusterNode {
         """))
   }
 
-  /// It takes part from now on, or works alone.
+  /// Promotes this node's standing to `alone` or `member`; never demotes it.
   func stand(_ standing: Introduction.Standing) async {
     guard let present = introduction, standing < present.standing, !hasToStop else { return }
     introduction!.standing = standing
@@ -346,7 +363,7 @@ public actor ClusterNode {
     case .exchange(let address): begin { await $0.exchange(with: address) }
     case .nameConflict(let member):
       guard member.name == name else { return }
-      // Whoever has a name like this node's says so in the handshake.
+      // Dial the other node, so that the handshake resolves the conflict.
       begin { _ = await $0.links?.dial(member.profile.address) }
     case .incompatible(let member):
       logger.warning(
@@ -364,7 +381,7 @@ public actor ClusterNode {
       connect(member.name)
       if introduction?.standing == .alone { begin { await $0.stand(.member) } }
     case .failed: links?.assumeIsolated { $0.drop(member.name, startedAt: member.profile.startedAt) }
-    // It may still have to answer what it was asked.
+    // Close gracefully: the member may still have to respond to calls in flight.
     case .left: links?.assumeIsolated { $0.retire(member.name) }
     }
     onEvent(.member(member))
@@ -374,7 +391,7 @@ public actor ClusterNode {
   private func forgotten(_ peer: MemberName) {
     logger.notice("member forgotten", metadata: ["member": "\(peer)"])
     begin { node in
-      // Whoever keeps a list of members looks at it again.
+      // Emit a member event so that observers refresh their member lists.
       if let me = await node.member(node.name) { node.onEvent(.member(me)) }
     }
     planMemory()
@@ -387,8 +404,8 @@ public actor ClusterNode {
 
   // MARK: Links
 
-  /// Sees to it that there is a link to a peer as long as it is a member. The smaller name dials; the other one only when
-  /// it has waited in vain.
+  /// Dials a peer until it has a link or is gone. The node with the smaller name dials first; the other dials only if
+  /// there is still no link after a delay.
   private func connect(_ peer: MemberName, after pause: Duration = .zero) {
     guard !isClosed, connecting.insert(peer).inserted else { return }
     begin { await $0.keepConnecting(peer, after: max(pause, .milliseconds($0.name < peer ? 0 : 500))) }
@@ -406,19 +423,19 @@ public actor ClusterNode {
     }
   }
 
-  /// Where to connect to a peer; `nil`, and it is no longer connected to, when there is no need.
+  /// Returns the address to dial, or removes the peer from `connecting` and returns `nil` if no link is needed.
   private func addressToConnect(_ peer: MemberName) async -> MemberAddress? {
     if !isClosed, let member = await gossip?.member(peer), member.isPresent, await links?.link(to: peer) == nil {
       return member.profile.address
     }
-    // At once: a link that is lost from now on begins it anew.
+    // Remove it before returning, so that a link lost from now on starts a new dial loop.
     connecting.remove(peer)
     return nil
   }
 
-  // MARK: End
+  // MARK: Shutdown
 
-  /// Tells the peers that this node goes on purpose.
+  /// Announces a graceful leave, so that peers do not report this node as failed.
   public func leave() async {
     guard let gossip, !isClosed else { return }
     await gossip.perform { $0.leave(at: $1) }
@@ -430,6 +447,7 @@ public actor ClusterNode {
     await tell(MembershipState(updates: updates, claims: []))
   }
 
+  /// Closes all links and sockets, and cancels and awaits background tasks. Call `leave` first to leave gracefully.
   public func close() async {
     guard !isClosed else { return }
     isClosed = true

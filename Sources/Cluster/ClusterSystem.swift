@@ -3,15 +3,16 @@ import EventLoop
 import Gossip
 import Synchronization
 
-// Swift's distributed actors over peer links: a call on an actor of another node is encoded, sent over the link, and
-// awaited; a call on one of this node is a plain actor call.
-
-/// Which actor: its node, its type, and a name among those of its type.
+/// The cluster-wide address of a distributed actor.
 public struct ClusterActorID: Hashable, Sendable, WireValue {
+  /// The node that hosts the actor.
   public let node: MemberName
+  /// The name of the actor's type.
   public let kind: String
+  /// Distinguishes actors of one type; empty in the IDs that `ClusterSystem` assigns.
   public let name: String
 
+  /// Creates an ID without checking that the actor exists.
   public init(node: MemberName, kind: String, name: String = "") {
     self.node = node
     self.kind = kind
@@ -30,6 +31,8 @@ public struct ClusterActorID: Hashable, Sendable, WireValue {
   }
 }
 
+/// A distributed actor system over peer links. A call to a remote actor is encoded, sent over the link and awaited; a
+/// call to a local actor is a plain actor call.
 public final class ClusterSystem: DistributedActorSystem, Sendable {
   public typealias ActorID = ClusterActorID
   public typealias SerializationRequirement = WireValue
@@ -39,9 +42,9 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
 
   /// The longest that a call may take unless its caller says otherwise.
   public static let defaultLimit = Duration.seconds(10)
-  /// What the caller says; `nil` waits as long as the link lives.
+  /// The timeout of the current task's remote calls; `nil` waits as long as the link stays open.
   @TaskLocal public static var limit: Duration? = ClusterSystem.defaultLimit
-  /// Who is behind the calls of a task, in words: it goes with them to wherever they are carried out.
+  /// The name of the caller on whose behalf the current task acts. Remote calls propagate it.
   @TaskLocal public static var origin: String?
 
   /// This node.
@@ -61,10 +64,11 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     weak var actor: (any DistributedActor)?
   }
 
+  /// Creates the actor system of one node.
   /// - Parameters:
-  ///   - errors: the one type of error that distributed functions throw and that keeps its type on the way.
-  ///   - functions: of this node's actors, those that other nodes call most.
-  ///   - sender: sends an invocation to a node and answers its outcome.
+  ///   - errors: the only error type that keeps its type across a link; others become `ClusterError.invalidAnswer`.
+  ///   - functions: fast paths for the local functions that peers call most often.
+  ///   - sender: sends an invocation to a node and returns the response.
   public init<Failure: WireError>(
     node: MemberName, loop: EventLoop, errors: Failure.Type, functions: FrequentFunctions = FrequentFunctions(),
     sender: @escaping @Sendable (MemberName, [UInt8], Duration?) async throws(ClusterError) -> [UInt8]
@@ -125,7 +129,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     _ = try await call(actor.id, target, invocation)
   }
 
-  /// The answer, where its value begins.
+  /// Sends a call and returns a reader positioned at its return value.
   private func call(
     _ id: ActorID, _ target: RemoteCallTarget, _ invocation: InvocationEncoder
   ) async throws -> WireReader {
@@ -152,12 +156,12 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     case value = 1
     /// An error of the type that distributed functions throw.
     case error = 2
-    /// Another error, in words.
+    /// Any other error, as text.
     case failure = 3
   }
 
-  /// Carries out an invocation that a peer sent; answers its outcome.
-  /// - Parameter position: where it begins in `message`.
+  /// Executes an invocation from a peer and returns the encoded result or error.
+  /// - Parameter position: the offset of the invocation in `message`.
   public func carryOut(_ message: [UInt8], from position: Int) async -> [UInt8] {
     let handler = ClusterResultHandler(self)
     do {
@@ -194,7 +198,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   }
 }
 
-/// The arguments of one call.
+/// Encodes the arguments of an outgoing call.
 public struct ClusterInvocationEncoder: DistributedTargetInvocationEncoder {
   public typealias SerializationRequirement = WireValue
 
@@ -211,6 +215,7 @@ public struct ClusterInvocationEncoder: DistributedTargetInvocationEncoder {
   public mutating func doneRecording() throws {}
 }
 
+/// Decodes the arguments of an incoming call, in declaration order.
 public struct ClusterInvocationDecoder: DistributedTargetInvocationDecoder {
   public typealias SerializationRequirement = WireValue
 
@@ -223,6 +228,7 @@ public struct ClusterInvocationDecoder: DistributedTargetInvocationDecoder {
   public mutating func decodeReturnType() throws -> (any Any.Type)? { nil }
 }
 
+/// Encodes the return value or error of an incoming call as its response.
 public final class ClusterResultHandler: DistributedTargetInvocationResultHandler, @unchecked Sendable {
   // @unchecked: written once by the one task that carries out the call, and read by it afterwards.
   public typealias SerializationRequirement = WireValue

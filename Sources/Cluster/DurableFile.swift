@@ -3,8 +3,7 @@ import Glibc
 
 /// A file that is replaced as a whole.
 enum DurableFile {
-  /// Replaces a file in one step; it and its name are on the disk (fsync) when this returns. Only its owner may read it.
-  /// Blocking.
+  /// Replaces a file atomically and syncs both the file and its directory. Only the owner may read it. Blocking.
   static func replace(_ path: String, with bytes: [UInt8]) throws(UVError) {
     let draft = "\(path).new"
     unlink(draft)

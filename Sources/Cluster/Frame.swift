@@ -1,11 +1,9 @@
-// What travels on a peer link once both ends know each other, by TLS: a length in four bytes, then a frame.
-//
-//   kind (1)  call (8)  payload
-//
-// A message longer than a piece is sent as several frames of its call, so that others get their turn between them; the first
-// one says in four bytes how long the whole is.
-
-/// One frame.
+/// The unit of transfer on a peer link after the handshake. On the TLS stream, a four-byte length precedes each frame:
+///
+///     kind (1)  call (8)  payload
+///
+/// A message longer than `pieceBytes` is split into several frames, so that other calls can interleave. The first of
+/// them carries the total length in four bytes.
 struct Frame: Sendable {
   enum Kind: UInt8, Sendable {
     /// A whole request. The first byte is its channel.
@@ -17,20 +15,20 @@ struct Frame: Sendable {
     case answer = 4
     case answerStart = 5
     case answerPiece = 6
-    /// The call has no answer; the payload is one byte, a `Refusal`.
+    /// The call failed without a response; the payload is one byte, a `Refusal`.
     case refusal = 7
-    /// Nobody waits for the answer any more; no more pieces of the request come.
+    /// The caller cancelled the call and sends no more pieces of the request.
     case cancel = 8
     case ping = 9
     case pong = 10
-    /// This end closes the link on purpose; its peer need not worry.
+    /// The sender is closing the link deliberately, so the peer should not suspect a crash.
     case goodbye = 11
-    /// This end has sent its last request on this link, since there is another.
+    /// The sender will make no more requests on this link, typically because another link replaces it.
     case retire = 12
   }
 
   enum Refusal: UInt8, Sendable {
-    /// Too much is under way; the request was not carried out.
+    /// The receiver is at its limits and did not execute the request.
     case overloaded = 1
     case failed = 2
     /// The answer is larger than a message may be.
@@ -41,7 +39,7 @@ struct Frame: Sendable {
   /// the size of its header does not matter.
   static let pieceBytes = 65_536
   static let headBytes = 9
-  /// The size of the field with the length of a message in pieces, before its first piece.
+  /// The size of the total-length field that precedes the first piece of a split message.
   static let lengthBytes = 4
   /// The sizes that a frame may have, without its length field.
   static let bytes = headBytes...(headBytes + pieceBytes)
@@ -57,7 +55,7 @@ extension Frame {
   /// Appends a frame to `output`, its length before it.
   /// - Parameters:
   ///   - total: the length of the message of which this is the first piece.
-  ///   - channel: of a request, with its first frame.
+  ///   - channel: the request's channel; set only for its first frame.
   static func append(
     _ kind: Kind, call: UInt64, total: Int? = nil, channel: LinkChannel? = nil, _ payload: UnsafeRawBufferPointer,
     to output: inout [UInt8]
@@ -81,7 +79,7 @@ extension Frame {
     }
   }
 
-  /// - Parameter bytes: as `FrameBuffer` cuts them.
+  /// - Parameter bytes: one frame without its length prefix, as `FrameBuffer` delivers it.
   init(_ bytes: UnsafeRawBufferPointer) throws(LinkFault) {
     guard bytes.count >= Self.headBytes, let kind = Kind(rawValue: bytes[0]) else {
       throw LinkFault(reason: "a frame of no known kind")

@@ -1,12 +1,12 @@
-/// Cuts the bytes of a connection into frames. What arrives whole is not copied.
+/// Splits a byte stream into frames. Copies only frames that span several reads.
 struct FrameBuffer {
   /// The beginning of a frame, its length included, that has not arrived completely.
   private var partial: [UInt8] = []
 
   private static let lengthBytes = 4
 
-  /// - Parameter take: gets each frame that is complete; valid during the call.
-  /// - Throws: what `take` throws, or when a length is no frame's: nothing after it can be read.
+  /// - Parameter take: called with each complete frame; the buffer is valid only during the call.
+  /// - Throws: the error of `take`, or a `LinkFault` for an invalid length, after which the stream is unreadable.
   mutating func feed(
     _ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) throws(LinkFault) -> Void
   ) throws(LinkFault) {

@@ -2,21 +2,22 @@ import Distributed
 import ExactText
 import Synchronization
 
-/// Distributed functions that are found without Swift's runtime, which looks up the types of their arguments and of their
-/// value by name in each call: a quarter of the time that a short call takes at the node that answers it.
+/// A dispatch table for frequently called distributed functions. It bypasses Swift's runtime, which looks up argument
+/// and return types by name on every call: a quarter of the time to serve a short call.
 ///
-/// Callers do not know of them, and what is missing here is found by the runtime.
+/// The table is transparent to callers. Functions that it lacks fall back to the runtime.
 public final class FrequentFunctions: Sendable {
-  /// Takes the arguments, calls the function on the actor, and answers its value.
+  /// Decodes the arguments, calls the function on the actor and returns its result.
   public typealias Function = @Sendable (any DistributedActor, inout WireReader) async throws -> any WireValue
 
   private let byName: [ExactText: Function]
-  /// By the identifiers that calls have named so far.
+  /// A cache of lookups by call target identifier, including misses.
   private let byTarget = Mutex<[ExactText: Function?]>([:])
-  /// Of identifiers; more than there are distributed functions. A peer may name others.
+  /// The cache's capacity, above the number of distributed functions. A peer can send arbitrary identifiers.
   private static let maximum = 256
 
-  /// - Parameter functions: by their full names, as in `Module.Actor.function(_:)`.
+  /// Creates a table with a fixed set of functions.
+  /// - Parameter functions: keyed by full name, as in `Module.Actor.function(_:)`.
   public init(_ functions: [ExactText: Function] = [:]) { byName = functions }
 
   subscript(target: RemoteCallTarget) -> Function? {

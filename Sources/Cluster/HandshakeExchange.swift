@@ -2,10 +2,10 @@ import EventLoop
 import Gossip
 import TLS
 
-// How two nodes come to know each other on a new connection: TLS by a key or a certificate of the cluster (`LinkSecurity`),
-// then each says who it is, the dialler first. The listener says nothing to whoever has not shown that it is that member.
-
-/// Runs a handshake on a new connection, within a bounded time.
+/// Runs the handshake on a new connection, with a timeout.
+///
+/// TLS authenticates both ends by a cluster key or certificate (`LinkSecurity`). Then each sends its hello, the dialler
+/// first. The listener sends its own only after verifying the dialler's identity.
 actor HandshakeExchange {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -15,7 +15,7 @@ actor HandshakeExchange {
   struct Outcome: Sendable {
     let peer: Introduction
     let proof: LinkProof
-    /// The first bytes of frames, which came with the introduction.
+    /// Frame bytes that arrived in the same read as the hello.
     let rest: [UInt8]
   }
 
@@ -37,20 +37,20 @@ actor HandshakeExchange {
     result = Promise(on: loop)
   }
 
-  /// - Returns: how it ended. After a success reading has stopped, and the stream is the caller's; otherwise it is closed.
+  /// - Returns: the outcome. On success the caller owns the stream, with reading stopped; on failure it is closed.
   func run(within limit: Duration) async -> Result<Outcome, LinkRefusal> {
     if let result = result.current { return result }
     stream.handshake { error in self.assumeIsolated { $0.secured(error) } }
     let start = MonotonicClock.now
     if let result = await result.valueUnlessCancelled(atMost: limit) { return result }
-    // When this node stood still meanwhile, the peer is not to blame for its silence.
+    // If this process was paused meanwhile, do not report a timeout of the peer.
     let isLate = MonotonicClock.now - start > limit + LinkLimits().pauseTolerance
     let refusal = isLate ? LinkRefusal.connection("this node stood still during the handshake") : .timedOut
     end(.failure(refusal))
     return .failure(refusal)
   }
 
-  /// The node is stopping, or others need the place.
+  /// Aborts the handshake, because the node is stopping or too many handshakes are pending.
   func cancel() { end(.failure(.closed)) }
 
   private func secured(_ error: TLSError?) {
@@ -73,7 +73,7 @@ actor HandshakeExchange {
   private func received(_ bytes: UnsafeRawBufferPointer) {
     buffer += bytes
     do throws(MalformedWire) {
-      // What comes behind it belongs to the frames.
+      // Bytes after the hello stay in the buffer; they belong to frames.
       guard result.current == nil, let peer = try Introduction.take(from: &buffer) else { return }
       guard let proof = security.proof(of: stream) else { return end(.failure(.notOfThisCluster)) }
       if let refusal = security.refusal(of: proof, by: peer.name) { return end(.failure(refusal)) }
@@ -88,7 +88,7 @@ actor HandshakeExchange {
     guard self.result.resolve(result) else { return }
     if case .failure = result {
       stream.close()
-      // A handshake that has failed leaves the connection open.
+      // A failed TLS handshake does not close the TCP connection by itself.
       tcp.close()
     } else {
       stream.stopReading()

@@ -1,16 +1,19 @@
 import Gossip
 
-/// What a node says of itself to a peer.
+/// The hello with which a node identifies itself on a new peer link.
 public struct Introduction: Hashable, Sendable, WireValue {
+  /// The sender's member name.
   public var name: MemberName
+  /// The sender's metadata. The hello does not transmit `isDraining`.
   public var profile: MemberProfile
-  /// Random, one a run of the program: tells a restarted node from the one before.
+  /// A random ID per process, which distinguishes a restarted node from its previous run.
   public var instance: UInt64
+  /// How far the sender has got in joining, which decides name conflicts.
   public var standing: Standing
 
-  /// What the node is to the cluster. Of two nodes of one name the one with the higher value stops.
+  /// A node's progress in joining. Of two nodes with the same name, the one with the higher value stops.
   public enum Standing: UInt8, Sendable, Comparable {
-    /// It takes part, with others.
+    /// It has joined other members.
     case member
     /// It has found nobody so far, and works alone.
     case alone
@@ -20,6 +23,7 @@ public struct Introduction: Hashable, Sendable, WireValue {
     public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
   }
 
+  /// Creates a hello, by default that of a node that has already joined.
   public init(name: MemberName, profile: MemberProfile, instance: UInt64, standing: Standing = .member) {
     self.name = name
     self.profile = profile
@@ -27,14 +31,14 @@ public struct Introduction: Hashable, Sendable, WireValue {
     self.standing = standing
   }
 
-  /// Whether this is the one that stops, of two nodes of one name: who is a member stays, and no clock is asked. Of two
-  /// with the same right the one with the greater address stops.
+  /// Whether this node must stop in a name conflict with `other`. The more established node stays; on a tie, the one
+  /// with the greater address stops. Clocks play no part.
   func yields(to other: Introduction) -> Bool {
     standing == other.standing ? other.profile.address < profile.address : standing > other.standing
   }
 
-  /// The standing is in the highest bits of the time at which the node was started: so it is the younger one for nodes of
-  /// versions that compare these.
+  /// The standing occupies the top bits of the start time, so that versions that compare start times see the less
+  /// established node as the younger one.
   private static let standingShift: UInt64 = 62
   private static let timeMask: UInt64 = 1 << standingShift - 1
 
@@ -71,16 +75,16 @@ public struct Introduction: Hashable, Sendable, WireValue {
 }
 
 extension Introduction {
-  /// The longest that is read, in bytes.
+  /// The size of the largest accepted hello, in bytes.
   static let maximumBytes = 2048
 
-  /// As it travels: its length in two bytes before it.
+  /// The wire encoding with a two-byte length prefix.
   var framed: [UInt8] {
     let bytes = wireBytes
     return [UInt8(bytes.count >> 8), UInt8(bytes.count & 0xFF)] + bytes
   }
 
-  /// Takes one from the beginning of what has come.
+  /// Removes a hello from the start of the buffer and decodes it.
   /// - Returns: `nil` while it is not complete.
   static func take(from buffer: inout [UInt8]) throws(MalformedWire) -> Introduction? {
     guard buffer.count >= 2 else { return nil }

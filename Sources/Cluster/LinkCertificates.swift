@@ -1,17 +1,18 @@
 import TLS
 
-/// What a node shows to its peers, and whom it believes, where peer links are made by certificates.
+/// A node's certificate and trusted authorities, for peer links that use mutual TLS.
 ///
-/// Constant; whoever reads the files again makes another one.
+/// Immutable; reloading the files creates a new instance.
 public final class LinkCertificates: Sendable {
   let listener: TLSContext
   let dialler: TLSContext
   let authorities: TrustedAuthorities
 
+  /// Builds the TLS contexts for accepting and dialling links.
   /// - Parameters:
-  ///   - identity: of this node; others look for its name in it.
-  ///   - authorities: the cluster's.
-  /// - Throws: for a certificate that is of no use for TLS.
+  ///   - identity: this node's certificate and key. Peers check that the certificate names the node.
+  ///   - authorities: the cluster's certificate authorities.
+  /// - Throws: `InvalidPEM` if TLS cannot use the certificate.
   public init(_ identity: TLSIdentity, authorities: TrustedAuthorities) throws(InvalidPEM) {
     self.authorities = authorities
     listener = try .server(identity, peers: authorities, protocols: LinkSecurity.protocols)
@@ -19,13 +20,13 @@ public final class LinkCertificates: Sendable {
   }
 }
 
-/// How the other end of a link has shown that it is a member.
+/// The credential with which a peer authenticated.
 enum LinkProof: Sendable {
-  /// By a key of the ring, of which this is the identity.
+  /// A cluster key, given by its pre-shared key identity.
   case key([UInt8])
   case certificate(PeerCertificate)
 
-  /// Why it is good no more at a time, in seconds since 1970, if it was for a time only.
+  /// Returns an error message if the certificate has expired at `date` (seconds since 1970). Keys never expire.
   func expiry(at date: Int64) -> String? {
     guard case .certificate(let certificate) = self else { return nil }
     return certificate.expiry(at: date).map { TLSError.untrusted($0).description }

@@ -1,36 +1,36 @@
-/// What one peer, or one stranger, may cost, and how long it is waited for.
+/// Resource limits and timeouts for peer links and unauthenticated connections.
 struct LinkLimits: Sendable {
-  /// From the connection to the end of the handshake.
+  /// The timeout for connecting, and again for the handshake.
   var handshakeTime = Duration.seconds(5)
-  /// Handshakes of strangers at a time; when there is one more, the oldest has to go. Honest ones take milliseconds.
+  /// The maximum number of pending inbound handshakes; one more evicts the oldest. Legitimate ones take milliseconds.
   var strangers = 256
 
-  /// What goes into a segment, so that it fits into the least that IPv6 guarantees of a path (RFC 8200, section 5: 1280
-  /// bytes less two headers). Where a tunnel or an overlay drops what is larger and says nothing, as many do, a system
-  /// without probing (`net.ipv4.tcp_mtu_probing`) sends the same segment again until the link is given up.
+  /// The TCP maximum segment size: the minimum IPv6 MTU less two headers (RFC 8200, section 5: 1280 bytes). Many
+  /// tunnels and overlays silently drop larger packets, and a system without `net.ipv4.tcp_mtu_probing` then
+  /// retransmits the same segment until the link times out.
   var segmentBytes: Int32 = 1220
 
-  /// Requests of one peer that arrive or are carried out at a time; it may wait for as many results.
+  /// The maximum number of requests from one peer that are arriving or executing, including waits for results.
   var serving = 16_384
-  /// Bytes of all these requests. No request is larger, so this is also what one may have.
+  /// The maximum total size of those requests. A single request may use all of it.
   var requestBytes = Frame.maximumMessageBytes
-  /// Once more bytes of answers wait for a slow peer, it can make no more calls until it has read some. One answer may be
-  /// as large as a message may.
+  /// The backlog of response bytes above which a slow peer's new calls are refused. A single response may still have
+  /// the maximum message size.
   var answerBytes = Frame.maximumMessageBytes
-  /// A peer that goes on sending, and does not read what it is told about it, is cut off.
+  /// The backlog of unsent bytes that disconnects a peer that keeps sending without reading the control frames.
   var controlBytes = 16 << 20
 
-  /// A peer that shall say something, and says nothing for this long, is asked; as long again, and it is lost.
+  /// How long a peer that owes a response may be silent before it is pinged; also the timeout of that ping.
   var silence = Duration.seconds(5)
-  /// A peer from which nothing is awaited is asked now and then, so that a connection that some device on the way has
-  /// forgotten is made anew before it is needed.
+  /// The keepalive interval of an idle link, so that a connection that a middlebox dropped is replaced before it is
+  /// needed.
   var rest = Duration.seconds(15)
-  /// A peer that takes nothing of what is sent to it for this long is lost: what waits for it must not stay in memory.
+  /// How long a peer may read nothing before it is disconnected to free the data queued for it.
   var stall = Duration.seconds(10)
-  /// A clock that comes later than this says that this process did not run: the peer is not to blame for that.
+  /// A timer that fires later than this means that this process was paused, which must not count against the peer.
   var pauseTolerance = Duration.seconds(1)
   /// How long a member has to answer before somebody else may join under its name.
   var nameTime = Duration.seconds(2)
-  /// How long the last bytes may take on their way when a node stops.
+  /// How long to wait for the last bytes to be delivered when a node stops.
   var goodbyeTime = Duration.milliseconds(200)
 }

@@ -2,16 +2,17 @@ import EventLoop
 import Gossip
 import TLS
 
-/// How the ends of peer links prove that they are members, by TLS 1.3: with a key that is derived from one of the ring
-/// (RFC 8446, section 4.2.11), or by certificates of the cluster's authority, which say of each member who it is and can be
-/// taken back one by one. Either way with Diffie-Hellman keys of the connection alone, so that a key which becomes known
-/// later opens nothing that was recorded.
+/// Authenticates peer links with TLS 1.3.
 ///
-/// Constant; whoever gets another ring or other certificates makes another one.
+/// It uses either a pre-shared key derived from the keyring (RFC 8446, section 4.2.11), or certificates from the
+/// cluster's authority, which identify each member and can be revoked individually. Both use ephemeral Diffie-Hellman
+/// for forward secrecy.
+///
+/// Immutable; changing the keyring or the certificates creates a new value.
 struct LinkSecurity: Sendable {
   private let listener: TLSContext
   private let dialler: TLSContext
-  /// The identities of the ring's keys, in its order; none where certificates are in their place.
+  /// The pre-shared key identities, in keyring order; empty when certificates are used.
   private let identities: [[UInt8]]
   private let authorities: TrustedAuthorities?
 
@@ -30,7 +31,7 @@ struct LinkSecurity: Sendable {
     }
     identities = keys.map(\.identity)
     listener = .server(keys: keys, protocols: Self.protocols)
-    // Its first key, which may be any of the listener's.
+    // The dialler offers its first key; the listener accepts any key in its ring.
     dialler = .client(key: keys[0], protocols: Self.protocols)
   }
 
@@ -39,13 +40,13 @@ struct LinkSecurity: Sendable {
   func listening(_ tcp: TCPStream) -> TLSStream { TLSStream(accepting: tcp, listener) }
   func dialling(_ tcp: TCPStream) -> TLSStream { TLSStream(connecting: tcp, dialler) }
 
-  /// What the other end of a connection has shown; `nil` if it is not what this asks for.
+  /// Returns the peer's credential, or `nil` if it presented none of the required kind.
   func proof(of stream: TLSStream) -> LinkProof? {
     guard authorities != nil else { return stream.keyIdentity.map { .key($0) } }
     return stream.peerCertificate.map { .certificate($0) }
   }
 
-  /// Why a member of that name cannot have a link by this proof, or not any more; `nil` if it can.
+  /// Returns why the credential is not currently valid for the named member, or `nil` if it is.
   func refusal(of proof: LinkProof, by name: MemberName) -> LinkRefusal? {
     switch proof {
     case .key(let identity): return identities.contains(identity) ? nil : .notOfThisCluster
@@ -62,22 +63,23 @@ struct LinkSecurity: Sendable {
     }
   }
 
-  /// What a failed handshake says of the other end.
+  /// Maps a TLS handshake error to a refusal.
   func refusal(after error: TLSError) -> LinkRefusal {
     switch error {
     case .transport(let error): return .connection(error.message)
     case .closed: return .closed
-    // Its time was up, or this node's was while it stood still: that says nothing of keys. An end by close_notify is one.
+    // The peer probably timed out, perhaps while this node was paused; that implies nothing about keys. Alert 0 is
+    // close_notify.
     case .truncated, .refused(alert: 0): return .connection("the peer closed it during the handshake")
     case .untrusted where authorities != nil, .noCertificate where authorities != nil,
       _ where error.isRefusedCertificate && authorities != nil:
       return .untrusted(error.description)
-    // A listener that does not know the key ends it by an alert; what is no node at all, in any way.
+    // A listener that lacks the key sends an alert; a program that is not a node can fail in any way.
     default: return .notOfThisCluster
     }
   }
 
-  /// Whether links that are made now have that proof.
+  /// Whether a link dialled now would use the same key. Always true for certificates.
   func prefers(_ proof: LinkProof) -> Bool {
     if case .key(let identity) = proof { return identities.first == identity }
     return true

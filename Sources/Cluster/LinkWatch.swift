@@ -1,4 +1,4 @@
-/// Says when a silent peer is to be sent a ping, and when its link is lost. A value: the time comes in as an argument.
+/// Decides when to ping a silent peer and when to declare its link lost. The time comes in as an argument.
 struct LinkWatch: Sendable {
   enum Verdict: Hashable, Sendable {
     case fine
@@ -10,7 +10,7 @@ struct LinkWatch: Sendable {
   private let limits: LinkLimits
   private var lastReceived: Duration
   private var askedAt: Duration?
-  /// How many bytes the connection had taken when it last took some, and when that was; `nil` while none wait.
+  /// The total bytes that the socket has accepted, and when that last grew; `nil` while nothing is queued.
   private var taken: (bytes: Int, since: Duration)?
 
   init(_ limits: LinkLimits, at now: Duration) {
@@ -23,7 +23,7 @@ struct LinkWatch: Sendable {
     askedAt = nil
   }
 
-  /// Bytes were written: so many in all, of which some may still wait for the connection.
+  /// Records write progress: `total` bytes were written so far, of which `waiting` are still queued.
   mutating func wrote(_ total: Int, waiting: Int, at now: @autoclosure () -> Duration) {
     if waiting == 0 {
       taken = nil
@@ -32,7 +32,7 @@ struct LinkWatch: Sendable {
     }
   }
 
-  /// When `check` has something to say next.
+  /// Returns when `check` is next due.
   /// - Parameter isAwaited: whether the peer owes an answer.
   func nextDeadline(isAwaited: Bool) -> Duration {
     let silent = askedAt.map { $0 + limits.silence } ?? lastReceived + (isAwaited ? limits.silence : limits.rest)
@@ -50,7 +50,7 @@ struct LinkWatch: Sendable {
     return .ask
   }
 
-  /// This process was stopped until now; what came meanwhile is still to be read.
+  /// Restarts the timeouts after this process was paused, since data that arrived meanwhile is still unread.
   mutating func forgive(at now: Duration) {
     received(at: now)
     taken?.since = now

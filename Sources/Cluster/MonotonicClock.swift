@@ -5,7 +5,7 @@ enum MonotonicClock {
   private static let origin = SuspendingClock().now
   static var now: Duration { origin.duration(to: SuspendingClock().now) }
 
-  /// The date, in milliseconds since 1970, which may be moved.
+  /// The wall-clock time, in milliseconds since 1970. It can jump.
   static var wallMilliseconds: Int64 {
     var time = timespec()
     clock_gettime(CLOCK_REALTIME, &time)

@@ -1,8 +1,7 @@
 import DequeModule
 
-// Messages that wait for their turn on a link. A message of one frame goes before those of many; of the long ones each
-// sends a piece in turn. So a call of 64 MiB delays others by a piece, and never is nothing of it sent.
-
+/// The send queue of a link. Single-frame messages have priority, and long messages send one piece each in turn. A 64
+/// MiB call therefore delays others by only one piece, and is never starved itself.
 struct Outbox: Sendable {
   /// A request or an answer, by the number of its call.
   enum Key: Hashable, Sendable {
@@ -13,7 +12,7 @@ struct Outbox: Sendable {
   /// One frame's share of a message.
   struct Piece {
     let key: Key
-    /// Of a request, with its first piece.
+    /// The request's channel; set only for its first piece.
     let channel: LinkChannel?
     let body: [UInt8]
     let range: Range<Int>
@@ -34,13 +33,13 @@ struct Outbox: Sendable {
   static func isShort(_ body: [UInt8]) -> Bool { body.count < Frame.pieceBytes }
 
   private var messages: [Key: Message] = [:]
-  /// Turns of short and of long messages; those of messages that were removed are passed over.
+  /// The send order of short and of long messages. Keys of removed messages are skipped.
   private var short = Deque<Key>()
   private var long = Deque<Key>()
-  /// Of short messages since a long one had its turn.
+  /// The bytes of short messages sent since the last piece of a long one.
   private var bytesBeforeLong = 0
   private(set) var requests = 0
-  /// Of all answers that wait.
+  /// The total size of the queued responses.
   private(set) var answerBytes = 0
 
   var isEmpty: Bool { messages.isEmpty }
@@ -52,8 +51,8 @@ struct Outbox: Sendable {
     count(key, body.count, 1)
   }
 
-  /// It shall not be sent, as far as it was not yet.
-  /// - Returns: how much of it was sent, `nil` when it is not here: all of it was, or nothing.
+  /// Drops the unsent remainder of a message.
+  /// - Returns: the number of bytes already sent; `nil` if the message was sent completely or never queued.
   mutating func remove(_ key: Key) -> Int? {
     guard let message = messages.removeValue(forKey: key) else { return nil }
     count(key, -message.body.count, -1)

@@ -1,10 +1,8 @@
 import Gossip
 
-// What does not work between this member and others that are there: a firewall with half a rule, a route in one direction.
-// A value: what is seen goes in, what is to be said comes out.
-
-/// Something between two members that does not work, though both take part.
+/// A connectivity fault between two live members, caused for example by an incomplete firewall rule or a one-way route.
 public struct PathFault: Hashable, Sendable {
+  /// The transport and direction that fail.
   public enum Kind: UInt8, Sendable, CaseIterable {
     /// There is no peer link, so that neither can call the other.
     case noLink = 1
@@ -13,7 +11,7 @@ public struct PathFault: Hashable, Sendable {
     /// Packets of the peer arrive, and those to it are not answered.
     case noUDPTo = 3
 
-    /// As a metric's label.
+    /// The value of the `kind` label in metrics.
     public var label: String {
       switch self {
       case .noLink: "link"
@@ -23,11 +21,14 @@ public struct PathFault: Hashable, Sendable {
     }
   }
 
+  /// The member at the other end of the path.
   public let peer: MemberName
+  /// Which traffic does not get through.
   public let kind: Kind
-  /// What the last attempt failed with, of a link; may be empty.
+  /// The last dial error, for `noLink`; may be empty.
   public let reason: String
 
+  /// Creates a fault as seen from the reporting node.
   public init(peer: MemberName, kind: Kind, reason: String = "") {
     self.peer = peer
     self.kind = kind
@@ -36,7 +37,7 @@ public struct PathFault: Hashable, Sendable {
 }
 
 extension PathFault: CustomStringConvertible {
-  /// As a sentence of the log.
+  /// A phrase for log messages.
   public var description: String {
     switch kind {
     case .noLink: "no link with \(peer)\(reason.isEmpty ? "" : ": \(reason)")"
@@ -64,40 +65,40 @@ extension PathFault: WireValue {
   }
 }
 
-/// Finds faults in what is seen of the peers again and again.
+/// Derives connectivity faults from periodic observations of the peers, and decides when to report them.
 public struct PathFaults: Sendable {
-  /// What is seen of a peer that takes part.
+  /// One observation of a present peer.
   struct View: Sendable {
     var peer: MemberName
     var hasLink: Bool
-    /// What the last attempt to make one failed with.
+    /// The last dial error.
     var failure = ""
     var packets: PacketLoss?
   }
 
-  /// What is to be said.
+  /// The faults to report after an update.
   struct Report: Hashable, Sendable {
-    /// New ones, or all of them when they were last said long ago.
+    /// The new faults, or all current ones if the periodic reminder is due.
     var said: [PathFault] = []
     var ended: [PathFault] = []
-    /// Whether others should hear of the present ones.
+    /// Whether the current faults should be published.
     var isDue = false
   }
 
-  /// How long a link may be missing: a node that starts, or whose connection broke, has one within seconds.
+  /// How long a link may be missing before that is a fault. Connecting after a start or a break takes seconds.
   public static let patience = Duration.seconds(10)
-  /// How often faults that last are said.
+  /// How often lasting faults are reported again.
   static let interval = Duration.seconds(60)
-  /// How long others believe what was said: it is said again in between.
+  /// How long a report stays valid for its receivers. Lasting faults are reported again within this time.
   public static let validity = interval * 2.5
 
   private(set) var current: [PathFault] = []
   private var missing: [MemberName: Duration] = [:]
   private var saidAt: Duration?
-  /// Since when no peer at all has a link with this member, though there are some.
+  /// Since when this member has had peers but no link to any of them.
   private(set) var isolatedSince: Duration?
   private var lastLook: Duration?
-  /// After a longer time between two looks this process was stopped or starved, and what lasted before may have ended since.
+  /// A longer gap between updates means that this process was paused or starved, so the isolation timer restarts.
   static let longestGap = Duration.seconds(30)
 
   init() {}

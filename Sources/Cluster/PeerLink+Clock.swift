@@ -1,20 +1,20 @@
 import EventLoop
 import Gossip
 
-// Deadlines of calls, and the watch over a peer that is silent: one timer for all.
+// One timer serves both call deadlines and the detection of a silent peer.
 
 extension PeerLink {
-  /// Calls that end at nearly the same time end together.
+  /// The timer's granularity: deadlines this close together are handled in one pass.
   private static let grain = Duration.milliseconds(2)
 
-  /// The clock shall not come later than this.
+  /// Makes the timer fire no later than `deadline`.
   func planClock(_ deadline: Duration?) {
     guard let deadline, !hasEnded, deadline < clockDeadline ?? .seconds(Int64.max / 2) else { return }
     clockDeadline = deadline
     clock.schedule(after: max(.zero, deadline - MonotonicClock.now)) { self.assumeIsolated { $0.clockCame() } }
   }
 
-  /// It shall not come later than the watch wants.
+  /// Makes the timer fire in time for the next liveness check.
   func planClock() { planClock(watch.nextDeadline(isAwaited: isAwaited)) }
 
   private var isAwaited: Bool { !calls.isEmpty || !pings.isEmpty || awaitsRetirement }
@@ -24,7 +24,7 @@ extension PeerLink {
     let late = now - (clockDeadline ?? now)
     clockDeadline = nil
     if late > limits.pauseTolerance {
-      // This process was stopped. Answers that came meanwhile are read before anyone is told that there is none.
+      // This process was paused. Read the responses that arrived meanwhile before timing out any call.
       watch.forgive(at: now)
       return planClock(now + .milliseconds(50))
     }

@@ -1,7 +1,7 @@
 import EventLoop
 import Gossip
 
-// Bytes of a link to frames, and back.
+// Reads and writes the frames of a link.
 
 extension PeerLink {
   /// Begins to read; `rest` arrived with the handshake.
@@ -49,7 +49,7 @@ extension PeerLink {
     }
   }
 
-  /// More of an answer; nobody may wait for it any more.
+  /// Appends a piece to a response, or ignores it if the call has already ended.
   private func answered(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
     guard calls[call] != nil else { return }
     guard calls[call]!.answer != nil else { throw LinkFault(reason: "a piece of nothing") }
@@ -58,7 +58,7 @@ extension PeerLink {
   }
 
   private func refused(_ call: UInt64, _ refusal: Frame.Refusal?) {
-    // The rest of a request that is not wanted is not sent.
+    // Do not send the rest of a refused request.
     if outbox.remove(.request(call)) != nil { post(.cancel, call: call) }
     switch refusal {
     case .overloaded: finish(call, .failure(.overloaded(name)))
@@ -69,10 +69,10 @@ extension PeerLink {
 
   // MARK: Sending
 
-  /// While so many bytes wait in the stream, messages wait in the outbox, where they can be put in order.
+  /// Once the stream has this many bytes queued, messages wait in the outbox, where they can be prioritised.
   private static let highWater = 4 * Frame.pieceBytes
 
-  /// A message: at once if it is short and nothing waits, otherwise when its turn comes.
+  /// Sends a short message directly if there is no backlog; otherwise queues the message in the outbox.
   func send(_ key: Outbox.Key, channel: LinkChannel? = nil, _ body: [UInt8]) {
     guard !hasEnded else { return }
     if outbox.isEmpty && Outbox.isShort(body) && stream.queuedBytes + outgoing.count < Self.highWater {
@@ -100,7 +100,7 @@ extension PeerLink {
       while stream.queuedBytes + outgoing.count < Self.highWater, let piece = outbox.next() { send(piece) }
       flush()
       progressRetirement()
-      // What arrived meanwhile gets its turn, also when the peer takes everything at once.
+      // Yield to the loop so that input is handled even if writes never have to wait.
       try? await loop.sleep(for: .zero)
       // An error ends the link by itself.
       if !hasEnded { do { try await stream.drained() } catch { break } }
@@ -124,7 +124,7 @@ extension PeerLink {
     }
   }
 
-  /// A frame of its own, before all that waits.
+  /// Sends a control frame ahead of everything in the outbox.
   func post(_ kind: Frame.Kind, call: UInt64, _ payload: [UInt8] = []) {
     guard !hasEnded else { return }
     guard stream.queuedBytes + outgoing.count < limits.controlBytes else { return end(.lost("it reads nothing")) }
@@ -138,7 +138,7 @@ extension PeerLink {
     loop.execute { self.assumeIsolated { $0.flush() } }
   }
 
-  /// Writes what this turn of the loop has brought.
+  /// Writes the frames collected during this loop iteration.
   func flush() {
     isFlushPlanned = false
     guard !outgoing.isEmpty, !hasEnded else { return }

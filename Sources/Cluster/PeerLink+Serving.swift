@@ -1,10 +1,10 @@
-// What the peer asks of this node. All of it is bounded: a peer that wants more than this node can hold is refused, one
-// that goes on regardless loses the link.
+// Serves the peer's requests within `LinkLimits`. Requests over the limits are refused, and a peer that ignores the
+// refusals is disconnected.
 
 extension PeerLink {
   /// A request that has not arrived completely.
   struct Arriving {
-    /// Of a refused request the pieces are only counted, until the last one or until the peer knows of the refusal.
+    /// Whether the request was refused. Its pieces are then counted and discarded until it ends or is cancelled.
     var isRefused = false
     var message: Assembly
     /// How many bytes of `LinkLimits.requestBytes` it takes.
@@ -68,7 +68,7 @@ extension PeerLink {
     let answer = try? await server(channel, message)
     running -= 1
     requestBytes -= message.count
-    // Unless it was cancelled, or the link ended.
+    // Send no response if the call was cancelled or the link ended.
     guard serving.removeValue(forKey: call) != nil else { return }
     if let answer, answer.count <= Frame.maximumMessageBytes {
       send(.answer(call), answer)

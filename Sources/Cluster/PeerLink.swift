@@ -2,18 +2,18 @@ import EventLoop
 import Gossip
 import TLS
 
-// One connection between two nodes that know each other: many calls at a time, both ways. This file has its calls and its
-// end; requests of the peer are in `PeerLink+Serving.swift`, frames in `PeerLink+Frames.swift`, what has to do with time
-// in `PeerLink+Clock.swift`.
-
 /// What a request on a link is for.
 public enum LinkChannel: UInt8, Sendable {
   /// A distributed call.
   case invocation = 1
-  /// All that is known of the membership, for the same from the other end.
+  /// A push or push-pull of membership state.
   case exchange = 2
 }
 
+/// An authenticated connection between two nodes that multiplexes calls in both directions.
+///
+/// This file handles outgoing calls and closing. Incoming requests are in `PeerLink+Serving.swift`, framing in
+/// `PeerLink+Frames.swift` and timeouts in `PeerLink+Clock.swift`.
 actor PeerLink {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -22,13 +22,13 @@ actor PeerLink {
   /// Whether this end made the connection.
   nonisolated let isDialler: Bool
   nonisolated var name: MemberName { peer.name }
-  /// Of the protocol: the highest that both ends speak.
+  /// The highest protocol version that both ends support.
   nonisolated let version: UInt8
 
   typealias Server = @Sendable (LinkChannel, [UInt8]) async throws -> [UInt8]
 
   enum End: Sendable {
-    /// One of both ends closed it on purpose.
+    /// Either end closed it deliberately.
     case closed
     /// It broke, or became useless.
     case lost(String)
@@ -42,7 +42,7 @@ actor PeerLink {
   }
 
   let stream: TLSStream
-  /// By what its peer has shown that it is a member.
+  /// The credential with which the peer authenticated.
   nonisolated let proof: LinkProof
   let limits: LinkLimits
   var frames = FrameBuffer()
@@ -60,10 +60,10 @@ actor PeerLink {
   private var lastCall: UInt64 = 0
   var pings: [UInt64: Promise<Bool>] = [:]
 
-  /// Requests of the peer that are being carried out, and whose answers are wanted.
+  /// The tasks of the peer's requests that are executing and have not been cancelled.
   var serving: [UInt64: Task<Void, Never>] = [:]
   var arriving: [UInt64: Arriving] = [:]
-  /// Requests that are being carried out, those that nobody waits for any more among them, and bytes of all requests.
+  /// The number of executing requests, including cancelled ones, and the total size of all accepted requests.
   var running = 0 {
     didSet { progressClosing() }
   }
@@ -72,12 +72,12 @@ actor PeerLink {
 
   private let onEnd: @Sendable (PeerLink, End) -> Void
   private(set) var hasEnded = false
-  /// This end makes no new calls, nor does the other. It has said so once all its requests are sent. When both have, it
-  /// closes with the last call.
+  /// Whether the link refuses new calls. Each end sends `retire` after its last request; once both have, the link
+  /// closes when the last call completes.
   private var isRetiring = false
   private var hasSaidSo = false
   private var peerIsRetiring = false
-  /// Runs from the end until nothing is left; who waits for that.
+  /// The timeout for cleanup after the link ends, and the tasks that wait for that cleanup.
   private var closing: Timer?
   private let closingWaiters: Waiters
 
@@ -110,7 +110,7 @@ actor PeerLink {
   // MARK: Calls
 
   /// Sends a request and waits for its answer.
-  /// - Parameter deadline: until when; `nil` for as long as the link lives.
+  /// - Parameter deadline: in `MonotonicClock` time; `nil` waits as long as the link stays open.
   func request(
     _ channel: LinkChannel, _ body: [UInt8], until deadline: Duration?
   ) async throws(ClusterError) -> [UInt8] {
@@ -130,10 +130,10 @@ actor PeerLink {
     throw .cancelled
   }
 
-  /// The caller waits no longer; the peer may stop working on it.
+  /// Fails a call locally and tells the peer to cancel it.
   func giveUp(_ call: UInt64, _ error: ClusterError) {
     guard calls[call] != nil else { return }
-    // Of what it has not heard, it need not hear that nobody wants it.
+    // No cancel frame is needed if none of the request was sent.
     if outbox.remove(.request(call)) != 0 { post(.cancel, call: call) }
     finish(call, .failure(error))
   }
@@ -144,12 +144,12 @@ actor PeerLink {
     progressRetirement()
   }
 
-  /// Whether the peer answers at all; no faster than the network, and not before all that was sent earlier.
+  /// Returns whether the peer responds to a ping. The ping queues behind everything already written to the stream.
   func ping(within time: Duration? = nil) async -> Bool {
     guard !hasEnded else { return false }
     let call = takeNumber()
     let pong = Promise<Bool>(on: loop)
-    // Registered first: a link that cannot send it ends, and with it the wait.
+    // Register before sending: a failed send ends the link, which must resolve this promise.
     pings[call] = pong
     post(.ping, call: call)
     planClock()
@@ -161,10 +161,10 @@ actor PeerLink {
     return lastCall
   }
 
-  // MARK: End
+  // MARK: Closing
 
-  /// Another link takes its place, or no calls are to be made any more: it closes once both ends know and the calls under
-  /// way are over.
+  /// Starts a graceful close, because the link is replaced or no longer needed. It closes once both ends have retired
+  /// it and the calls in flight have completed.
   func retire() {
     guard isUsable else { return }
     isRetiring = true
@@ -178,7 +178,7 @@ actor PeerLink {
     progressRetirement()
   }
 
-  /// Whether the peer has still to say that it makes no more calls.
+  /// Whether this end is waiting for the peer's `retire` frame.
   var awaitsRetirement: Bool { isRetiring && !peerIsRetiring }
 
   func progressRetirement() {
@@ -192,8 +192,8 @@ actor PeerLink {
     }
   }
 
-  /// Says goodbye, and ends it; calls that are under way fail.
-  /// - Parameter time: how long the last bytes may take on their way.
+  /// Sends `goodbye` and ends the link. Calls in flight fail.
+  /// - Parameter time: how long to wait for the last bytes to be delivered.
   func close(within time: Duration) {
     if hasEnded { return limitClosing(to: time) }
     post(.goodbye, call: 0)
@@ -201,7 +201,7 @@ actor PeerLink {
     end(.closed, closingWithin: time)
   }
 
-  /// All calls fail at once. The first reason stays.
+  /// Ends the link immediately and fails all calls. Does nothing if it has already ended.
   func end(_ end: End) { self.end(end, closingWithin: nil) }
 
   private func end(_ end: End, closingWithin time: Duration?) {
@@ -220,8 +220,8 @@ actor PeerLink {
     progressClosing()
   }
 
-  /// What was written still goes out. The peer's end is waited for: a socket that is closed while bytes of the peer arrive
-  /// throws away what it has not sent (RFC 2525, §2.17).
+  /// Half-closes the stream and waits for the peer to close. Closing a socket while data still arrives would discard
+  /// its unsent bytes (RFC 2525, §2.17).
   private func sayGoodbye() {
     stream.startReading { event in
       if case .bytes = event { return }
@@ -237,7 +237,8 @@ actor PeerLink {
     closing?.schedule(after: time) { self.assumeIsolated { $0.endClosing() } }
   }
 
-  /// Requests that are still carried out, though they were cancelled, are waited for as long as the last bytes.
+  /// Finishes closing once the stream is closed and all cancelled requests have returned. The `closing` timer bounds
+  /// both waits.
   private func progressClosing() {
     if closing != nil && stream.isClosed && !isPumping && running == 0 { endClosing() }
   }
@@ -249,6 +250,6 @@ actor PeerLink {
     closingWaiters.resumeAll()
   }
 
-  /// Returns when nothing of it is left on the loop. After its end.
+  /// Waits until the link has released its resources on the loop. Call it only after the link has ended.
   func closed() async { await closingWaiters.wait(while: { closing != nil }) }
 }

@@ -4,19 +4,19 @@ import Gossip
 // Connections to peers: those that this node makes, and those that it accepts.
 
 extension PeerLinks {
-  /// A connection under way.
+  /// An outgoing connection attempt.
   struct Dial {
     /// Its outcome. Several callers may wait for the same connection.
     let link: Promise<Result<PeerLink, LinkRefusal>>
-    /// While TCP connects.
+    /// Set while TCP is connecting.
     var attempt: Task<Result<TCPStream, UVError>, Never>?
-    /// Once TCP is connected.
+    /// Set once TCP has connected.
     var exchange: HandshakeExchange?
   }
 
   // MARK: Dialling
 
-  /// A link to whoever is at an address, on which calls can be made.
+  /// Returns a usable link to the node at an address, connecting if necessary.
   /// - Parameters:
   ///   - name: the member that should be there; if there is a link to it already, that one is used.
   ///   - deadline: how long the caller waits. Others may wait longer for the same connection.
@@ -144,7 +144,7 @@ extension PeerLinks {
     return nil
   }
 
-  /// Reports a refusal that an operator should hear of. That nobody answers at an address concerns only who dialled it.
+  /// Reports refusals that matter to an operator. Plain connection errors concern only the caller that dialled.
   private func tell(_ refusal: LinkRefusal, _ address: String) {
     switch refusal {
     case .connection, .notListening, .isSelf, .closed: return

@@ -2,10 +2,11 @@ import EventLoop
 import Gossip
 import TLS
 
-// The links of one node to all its peers. Two nodes have one link. When there is a second, because both dialled at the same
-// time or one of them noticed before the other that the first had broken, the one with the smaller name decides alone: the
-// newer stays, the older ends after its last call. How connections are made is in `PeerLinks+Connecting.swift`.
-
+/// A node's links to all its peers, normally one per peer.
+///
+/// A second link appears when both nodes dial at once, or when one notices a broken link before the other. The node
+/// with the smaller name then keeps the newer link and retires the older, which closes after its last call. Dialling
+/// and accepting are in `PeerLinks+Connecting.swift`.
 actor PeerLinks {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -14,7 +15,7 @@ actor PeerLinks {
     case up(PeerLink)
     /// The last link to a peer ended.
     case down(MemberName, PeerLink.End)
-    /// A handshake that came to nothing; from a stranger, or with other versions.
+    /// A handshake failed, for example on authentication or protocol versions.
     case refused(LinkRefusal, from: String)
   }
 
@@ -29,12 +30,12 @@ actor PeerLinks {
   var listener: TCPListener?
   /// Every link that has not ended, by peer; the newest last.
   private var links: [MemberName: [PeerLink]] = [:]
-  /// Those of which something is still left on the loop.
+  /// Links that have ended but still hold resources on the loop.
   private var ending: [ObjectIdentifier: PeerLink] = [:]
-  /// Handshakes of those who came, in their order.
+  /// Pending inbound handshakes, keyed by arrival order.
   var strangers: [UInt64: HandshakeExchange] = [:]
   var dialling: [MemberAddress: Dial] = [:]
-  /// What goes on in the background, until `close`.
+  /// The background tasks, which `close` awaits.
   private var tasks: [UInt64: Task<Void, Never>] = [:]
   private var lastNumber: UInt64 = 0
   private(set) var isClosed = false
@@ -55,20 +56,20 @@ actor PeerLinks {
   }
 
   func use(_ introduction: Introduction) { self.introduction = introduction }
-  /// For new links, beginning now: a link whose key is not in the ring any more ends at once. One with another than the
-  /// first is replaced, by the end that made it, so that no call is lost when that key is taken out.
+  /// Replaces the keyring and ends links whose key was removed. The dialling end replaces a link whose key is no longer
+  /// the first, so that removing that key later fails no call.
   func use(_ keyring: Keyring) {
     self.keyring = keyring
     judgeAgain()
   }
-  /// The same for certificates: a link whose peer's was taken back ends at once.
+  /// Replaces the certificates and ends links whose peer certificate is revoked or no longer trusted.
   func use(_ certificates: LinkCertificates) {
     self.certificates = certificates
     judgeAgain()
   }
 
-  /// Ends the links whose peer's certificate has expired; those that are made in their place are judged anew.
-  /// - Parameter date: of now, in seconds since 1970.
+  /// Ends links whose peer certificate has expired. Their replacements must authenticate again.
+  /// - Parameter date: the current time, in seconds since 1970.
   func endExpired(at date: Int64) {
     for link in all {
       if let reason = link.proof.expiry(at: date) { link.assumeIsolated { $0.end(.lost(reason)) } }
@@ -93,12 +94,12 @@ actor PeerLinks {
   }
   /// Every link that has not ended.
   var all: [PeerLink] { links.values.flatMap(\.self) }
-  /// All links on which calls can be made, one a peer.
+  /// One usable link per peer, sorted by peer name.
   var usable: [PeerLink] { links.keys.sorted().compactMap { link(to: $0) } }
 
   // MARK: Choosing
 
-  /// Makes a link of a connection after its handshake.
+  /// Turns a connection into a link after its handshake.
   func adopt(_ stream: TLSStream, _ outcome: HandshakeExchange.Outcome, isDialler: Bool) -> PeerLink {
     let version = min(outcome.peer.profile.protocols.upperBound, introduction.profile.protocols.upperBound)
     let link = PeerLink(
@@ -106,7 +107,7 @@ actor PeerLinks {
       limits: limits, server: server, onEnd: { [weak self] link, end in self?.assumeIsolated { $0.ended(link, end) } })
     let (name, others) = (link.name, links[link.name] ?? [])
     if let member = self.link(to: name), member.peer.instance != link.peer.instance {
-      // No call goes to it before it is known that the member of this name is no more.
+      // Insert it at the front, so that it gets no calls until the existing member is known to be gone.
       links[name] = [link] + others
       begin { await $0.judge(link, against: member) }
     } else {
@@ -118,8 +119,8 @@ actor PeerLinks {
     return link
   }
 
-  /// Who is linked keeps its name: another process comes under it, whatever it says of itself, and is let in if the
-  /// member answers no more on any link.
+  /// Resolves a name conflict between a linked member and a new process. Whatever the newcomer's hello says, it takes
+  /// over only if the member responds on none of its links.
   private func judge(_ newcomer: PeerLink, against member: PeerLink) async {
     var asked = [member]
     while true {
@@ -129,7 +130,7 @@ actor PeerLinks {
         onEvent(.refused(.nameTaken(by: member.peer.profile.address), from: newcomer.peer.profile.address.rawValue))
         return await newcomer.retire()
       }
-      // One link may end without the member: another has taken its place.
+      // That link may just have been replaced, so try the member's other links.
       let next = all.last { link in
         link.peer.instance == member.peer.instance && link.assumeIsolated { $0.isUsable }
           && !asked.contains { $0 === link }
@@ -167,21 +168,21 @@ actor PeerLinks {
     if self.link(to: name) == nil { onEvent(.down(name, end)) }
   }
 
-  // MARK: End
+  // MARK: Closing
 
-  /// A peer that has failed: all calls to it fail at once. A link to another life of it, restarted meanwhile, stays.
+  /// Ends the links to a failed peer, failing their calls at once. Keeps a link to a restarted process of that peer.
   func drop(_ name: MemberName, startedAt: UInt64) {
     for link in links[name] ?? [] where link.peer.profile.startedAt == startedAt {
       link.assumeIsolated { $0.end(.lost("the node has failed")) }
     }
   }
 
-  /// A peer that leaves: no more calls are made, those under way end as they may.
+  /// Retires the links to a leaving peer: new calls are refused, and calls in flight may complete.
   func retire(_ name: MemberName) {
     for link in links[name] ?? [] { link.assumeIsolated { $0.retire() } }
   }
 
-  /// Says goodbye on all links. Nothing of this is left on the loop afterwards.
+  /// Closes the listener and all links, and waits until they have released their resources on the loop.
   func close() async {
     beginClosing()
     while let task = tasks.values.first { await task.value }

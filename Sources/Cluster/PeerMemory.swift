@@ -13,7 +13,7 @@ struct PeerMemory: Hashable, Sendable {
 
   init() {}
 
-  /// An absent or damaged file is an empty memory: peers and seeds know the rest.
+  /// Reads the snapshot. Ignores a missing file and damaged lines, since peers and seeds supply the rest.
   init(reading path: String) {
     guard let file = fopen(path, "re") else { return }
     defer { fclose(file) }
@@ -24,7 +24,7 @@ struct PeerMemory: Hashable, Sendable {
       let words = String(cString: line).split(whereSeparator: \.isWhitespace)
       guard words.count == 2 else { continue }
       switch words[0] {
-      // What cannot be counted on is no incarnation.
+      // Discard a value that leaves too little headroom for increments.
       case "incarnation": incarnation = Incarnation(UInt64(words[1]).flatMap { $0 < .max / 4 ? $0 : nil } ?? 0)
       case "peer" where (try? SocketAddress(parsing: String(words[1]))) != nil:
         peers.append(MemberAddress(String(words[1])))
@@ -33,7 +33,7 @@ struct PeerMemory: Hashable, Sendable {
     }
   }
 
-  /// Replaces the file in one step. Blocking.
+  /// Replaces the file atomically. Blocking.
   func write(to path: String) throws(UVError) {
     let text = "incarnation \(incarnation.rawValue)\n" + peers.map { "peer \($0)\n" }.joined()
     try DurableFile.replace(path, with: Array(text.utf8))

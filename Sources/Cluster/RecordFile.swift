@@ -3,16 +3,15 @@ import Glibc
 import Gossip
 import TLS
 
-/// The records of a node on its disk: `records` in the data directory. A line that says what it is, the records as they
-/// travel, and the SHA-256 of all that stands before it.
+/// The file `records` in the data directory: a header line, the records in wire format, and a SHA-256 of both.
 ///
-/// A file that is damaged is an error, not an empty one: a node that knows no keys any more would be open to everybody.
+/// A damaged file is an error and never treated as empty: a node that lost its keys would be open to everyone.
 struct RecordFile: Sendable {
   private static let head = Array("hero-supervisor records 1\n".utf8)
 
   let path: String
 
-  /// When it was written, by the date of that run, in milliseconds since 1970; 0 when it is not there.
+  /// The file's modification time, in milliseconds since 1970; 0 if it does not exist.
   var date: UInt64 {
     var status = stat()
     guard stat(path, &status) == 0 else { return 0 }
@@ -34,7 +33,7 @@ struct RecordFile: Sendable {
     }
   }
 
-  /// Replaces the file in one step; it is on the disk when this returns. Blocking.
+  /// Replaces the file atomically and durably. Blocking.
   func write(_ records: [Record]) throws(UVError) {
     let bytes = Self.head + Record.encoded(records)
     try DurableFile.replace(path, with: bytes + SHA256.digest(bytes))
@@ -58,7 +57,9 @@ struct RecordFile: Sendable {
 
 /// The records of a node cannot be read, so it cannot know its keys.
 public struct RecordsUnreadable: Error, Hashable, Sendable {
+  /// The path of the records file.
   public let path: String
+  /// The I/O error or the damage found, for the operator.
   public let reason: String
 }
 
@@ -68,7 +69,8 @@ extension RecordsUnreadable {
   }
 }
 
-/// The records could not be written to the disk; the reason in words.
+/// A change to the records could not be persisted.
 public struct RecordsUnwritable: Error, Hashable, Sendable {
+  /// The I/O error or the exceeded limit, for the operator.
   public let reason: String
 }

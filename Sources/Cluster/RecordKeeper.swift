@@ -3,8 +3,10 @@ import ExactText
 import Gossip
 import Logging
 
-/// Keeps a node's records on its disk, whether or not it is in a cluster, and changes them. What is changed here is on the
-/// disk, and known to the peers that can be reached, when the change returns; what others change is written soon.
+/// Persists and changes a node's records, with or without a cluster.
+///
+/// A local change is on disk and pushed to reachable peers before it returns. Changes from peers are written in the
+/// background.
 public actor RecordKeeper {
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -29,14 +31,14 @@ public actor RecordKeeper {
   private var isClosed = false
   private let ends: Waiters
 
-  /// Reads what the node knew in its former run. Blocking.
+  /// Loads the records of the previous run. Blocking.
   /// - Parameters:
-  ///   - path: of the file.
+  ///   - path: the path of the records file.
   ///   - author: this node.
-  ///   - rules: of the kinds of records.
-  ///   - date: in milliseconds since 1970.
-  ///   - onForget: gets each record that is no longer kept; on the loop.
-  ///   - onChange: gets each record that is read, or wins from now on; on the loop but for those that are read.
+  ///   - rules: the conflict and expiry rules of each kind.
+  ///   - date: returns the current time, in milliseconds since 1970.
+  ///   - onForget: called on the loop for each expired record that is dropped.
+  ///   - onChange: called synchronously for each loaded record, and later on the loop for each new winning record.
   public init(
     path: String, author: MemberName, rules: RecordRules, on loop: EventLoop, logger: Logger,
     date: @escaping @Sendable () -> UInt64 = { GossipNode.date },
@@ -56,22 +58,23 @@ public actor RecordKeeper {
     for record in try file.read() where map.merge(record, date: Self.never) { onChange(record) }
   }
 
+  /// All records, including tombstones, sorted by kind and name.
   public var records: [Record] { map.all }
 
-  /// What is over is forgotten by `forget` and nowhere else: the date may be wrong.
+  /// A date that disables expiry in `merge`. Only `forget` expires records, because the clock may be wrong.
   private static let never: UInt64 = 0
 
-  /// What a change makes of a subject.
+  /// What to write for a subject: a new value or a tombstone.
   public enum Change: Sendable {
     case state(body: [UInt8])
     case remove(body: [UInt8])
   }
 
-  /// Changes what is said of a subject.
-  /// - Parameter decide: gets what is known of the subject, and all that is known.
-  /// - Returns: the record; `nil` for a change that is none.
-  /// - Throws: `RecordsUnwritable`. A statement is taken back then. A removal is in force all the same, in memory and at the
-  ///   peers, and is written when the disk takes it again.
+  /// Changes a record, persists it and announces it to peers.
+  /// - Parameter decide: receives the current record and all records; returns the change, or `nil` for none.
+  /// - Returns: the new record, `nil` if nothing changed, or the error that `decide` threw.
+  /// - Throws: `RecordsUnwritable`. A new value is then replaced by a tombstone. A removal still takes effect, in
+  ///   memory and at the peers, and is written once the disk recovers.
   public func change<Refusal: Error>(
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
@@ -81,7 +84,7 @@ public actor RecordKeeper {
     let change: Change?
     do throws(Refusal) { change = try decide(map[subject], map) } catch { return .failure(error) }
     guard let change else {
-      // What is so already may not be on the disk yet.
+      // Nothing changes, but the current state may not be on disk yet.
       try await write()
       return .success(nil)
     }
@@ -130,10 +133,10 @@ public actor RecordKeeper {
 
   // MARK: The cluster
 
-  /// Changes are told to this cluster from now on.
+  /// Sets the cluster to which subsequent changes are announced.
   func attach(_ cluster: ClusterNode) { self.cluster = cluster }
 
-  /// The cluster said something.
+  /// Merges a record from gossip and schedules a write if it wins.
   func learned(_ record: Record) {
     fallbacks[record.subject]?.append(record)
     if learn(record) { planWrite() }
@@ -149,7 +152,7 @@ public actor RecordKeeper {
 
   // MARK: The disk
 
-  /// Writes soon: many records may come at once. Until that has worked it tries again.
+  /// Schedules a delayed write, to batch bursts of records, and retries until it succeeds.
   private func planWrite() {
     guard writer == nil, !isClosed else { return }
     writer = Task(executorPreference: loop) { await self.writeSoon() }
@@ -167,7 +170,7 @@ public actor RecordKeeper {
     writer = nil
   }
 
-  /// Writes what is not on the disk yet, and nothing afterwards.
+  /// Stops background writes and flushes pending changes. Logs a failure.
   public func close() async {
     isClosed = true
     writer?.cancel()
@@ -177,7 +180,7 @@ public actor RecordKeeper {
     }
   }
 
-  /// Forgets what is over, by a date that may be believed.
+  /// Drops the records that have expired by the trusted date.
   private func forget() {
     let date = believed.advance(to: date(), at: MonotonicClock.now)
     for record in map.reap(date: date, keepingTrace: true) { onForget(record) }

@@ -1,9 +1,9 @@
-/// Keeps strangers from filling the log: a line a second at most.
+/// Limits a log message to one line per second, so that unauthenticated peers cannot flood the log.
 struct RefusalLog: Sendable {
   private var next = Duration.zero
   private var omitted = 0
 
-  /// - Returns: `nil` when it shall not be logged, else how many were not since the last one.
+  /// - Returns: `nil` to suppress the message; otherwise the number suppressed since the last logged one.
   mutating func admit(at now: Duration) -> Int? {
     guard now >= next else {
       omitted += 1

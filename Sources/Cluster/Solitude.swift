@@ -1,18 +1,18 @@
-/// Why a node finds none of the others that it was told of.
+/// Tracks why a node can reach none of its seeds or former peers.
 struct Solitude: Sendable {
-  /// How often it is said.
+  /// How often the reason is logged.
   private static let interval = Duration.seconds(60)
-  /// What each of them answered; `nil` when there is none to find, or one was found.
+  /// The errors from those addresses; `nil` if there are none to contact or one responded.
   private(set) var reason: String?
   private var next: Duration?
 
   mutating func take(_ reasons: [String], hasFound: Bool) {
     if hasFound { reason = nil }
-    // A search that ends by its time may have heard of nobody: what was heard before stands.
+    // A search that timed out may have no errors to report; keep the previous reason then.
     if !hasFound, !reasons.isEmpty { reason = Array(Set(reasons)).sorted().joined(separator: "; ") }
   }
 
-  /// Whether it is to be said; the first time an interval after the first question.
+  /// Whether to log the reason now: true once per interval, starting one interval after the first call.
   mutating func isDue(at now: Duration) -> Bool {
     defer { if next.map({ now >= $0 }) ?? true { next = now + Self.interval } }
     return next.map { now >= $0 } ?? false

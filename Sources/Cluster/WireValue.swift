@@ -1,57 +1,72 @@
-// Arguments and answers of distributed calls as bytes. Written by hand instead of by Codable, whose containers cost more
-// than the rest of a forwarded call; and inlinable, as the types that travel are other modules', where each value would
-// otherwise go through generic code. All numbers are big-endian; a string or an array is its count in four bytes, then
-// its contents; an optional is one byte, then the value if there is one.
-
-/// What can be an argument or an answer of a distributed call.
+/// A type that can be an argument or result of a distributed call.
+///
+/// Numbers are big-endian; a string or array is a four-byte count followed by its contents; an optional is one byte
+/// followed by the value, if any.
+///
+/// Encodings are handwritten because Codable's containers cost more than the rest of a forwarded call. They are
+/// inlinable so that conforming types in other modules avoid unspecialised generic code.
 public protocol WireValue: Sendable {
+  /// Appends the value's encoding to `writer`.
   func encode(into writer: inout WireWriter)
-  /// - Throws: `MalformedWire`, whatever the bytes are.
+  /// Decodes one value and advances `reader` past it.
+  /// - Throws: `MalformedWire` for any invalid input; it must never trap.
   init(from reader: inout WireReader) throws(MalformedWire)
 }
 
 /// An error that keeps its type on its way through a peer link.
 public protocol WireError: Error, WireValue {}
 
-/// Why bytes are not what they were taken for.
+/// An error in decoding a `WireValue`.
 public struct MalformedWire: Error, Hashable, Sendable {
+  /// What is wrong with the input, for diagnostics.
   public let reason: String
+  /// Creates an error from a short description of the defect.
   public init(_ reason: String) { self.reason = reason }
 }
 
+/// A growing buffer into which `WireValue`s encode themselves.
 public struct WireWriter: Sendable {
   @usableFromInline var written: [UInt8] = []
+  /// Everything written so far.
   @inlinable
   public var bytes: [UInt8] { written }
 
+  /// Creates an empty writer.
   @inlinable
   public init() {}
-  /// - Parameter room: for so many bytes, so that they are not moved as they become more.
+  /// - Parameter room: the capacity to reserve, in bytes, to avoid reallocation.
   init(room: Int) { written.reserveCapacity(room) }
 
+  /// Appends an integer at its full width, big-endian.
   @inlinable
   public mutating func addInteger(_ integer: some FixedWidthInteger) {
     withUnsafeBytes(of: integer.bigEndian) { written.append(contentsOf: $0) }
   }
+  /// Appends a value's encoding, without a type tag.
   @inlinable
   public mutating func add(_ value: some WireValue) { value.encode(into: &self) }
+  /// Appends bytes without a length prefix.
   @inlinable
   public mutating func addRaw(_ raw: some Collection<UInt8>) { written.append(contentsOf: raw) }
 }
 
+/// A cursor that decodes `WireValue`s. Reading past the end throws `MalformedWire`.
 public struct WireReader: Sendable {
   @usableFromInline let bytes: [UInt8]
   @usableFromInline var position: Int
 
+  /// Creates a reader that starts at the byte offset `position`.
   @inlinable
   public init(_ bytes: [UInt8], from position: Int = 0) {
     self.bytes = bytes
     self.position = position
   }
 
+  /// The number of unread bytes.
   @inlinable
   public var remaining: Int { bytes.count - position }
 
+  /// Reads a big-endian integer of the type's full width.
   @inlinable
   public mutating func integer<I: FixedWidthInteger>(_ type: I.Type = I.self) throws(MalformedWire) -> I {
     let size = MemoryLayout<I>.size
@@ -60,11 +75,13 @@ public struct WireReader: Sendable {
     return bytes.withUnsafeBytes { I(bigEndian: $0.loadUnaligned(fromByteOffset: position, as: I.self)) }
   }
 
+  /// Decodes the next value as the given type.
   @inlinable
   public mutating func value<Value: WireValue>(_ type: Value.Type = Value.self) throws(MalformedWire) -> Value {
     try Value(from: &self)
   }
 
+  /// Reads the next `count` bytes without copying them.
   @inlinable
   public mutating func raw(_ count: Int) throws(MalformedWire) -> ArraySlice<UInt8> {
     guard count >= 0, remaining >= count else { throw MalformedWire("cut short") }
@@ -72,8 +89,8 @@ public struct WireReader: Sendable {
     return bytes[position..<(position + count)]
   }
 
-  /// A count of things of which each takes at least `size` bytes: one that cannot be true is refused before memory is
-  /// taken for it.
+  /// Reads a count of elements of at least `size` bytes each. Rejects a count that exceeds the remaining input before
+  /// any memory is allocated for it.
   @inlinable
   mutating func count(ofAtLeast size: Int) throws(MalformedWire) -> Int {
     let count = Int(try integer(UInt32.self))
@@ -81,7 +98,7 @@ public struct WireReader: Sendable {
     return count
   }
 
-  /// Nothing may follow.
+  /// Throws `MalformedWire` if any bytes are unread.
   @inlinable
   public func finish() throws(MalformedWire) {
     guard remaining == 0 else { throw MalformedWire("bytes after the end") }
@@ -89,7 +106,7 @@ public struct WireReader: Sendable {
 }
 
 extension WireValue {
-  /// Alone, as a message.
+  /// The value encoded as a complete message.
   @inlinable
   public var wireBytes: [UInt8] {
     var writer = WireWriter()
@@ -97,7 +114,8 @@ extension WireValue {
     return writer.bytes
   }
 
-  /// - Throws: `MalformedWire` when the bytes are something else, or more than this.
+  /// Decodes a message that holds exactly one value.
+  /// - Throws: `MalformedWire` for invalid input or trailing bytes.
   @inlinable
   public init(wireBytes: [UInt8]) throws(MalformedWire) {
     var reader = WireReader(wireBytes)
@@ -185,9 +203,11 @@ extension Array: WireValue where Element: WireValue {
   }
 }
 
-/// Bytes as they are.
+/// Opaque bytes, encoded with a four-byte length prefix.
 public struct WireBytes: WireValue, Hashable {
+  /// The contents, without the length prefix.
   public var bytes: [UInt8]
+  /// Wraps bytes for use in a distributed call.
   public init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   public func encode(into writer: inout WireWriter) {

@@ -1,34 +1,35 @@
-/// Finds members that do not know the same, and has them exchange everything. A digest of all that is known travels on
-/// acknowledgements, so each member is compared with another one every second, for eight bytes. Where digests differ though
-/// nothing is under way, something was lost. While they agree, nobody sends the whole state to anybody: what an idle member
-/// sends grows neither with the cluster nor with its runners.
+/// Detects members whose state differs and starts a push-pull with them.
+///
+/// Acknowledgements carry an eight-byte digest of the whole state, so each member compares itself with a peer every
+/// second. If digests differ while no update is spreading, an update was lost. While they match, no member sends its
+/// full state, so idle traffic grows with neither the cluster nor its runners.
 struct AntiEntropy: Sendable {
-  /// Where members of the cluster may be found; asked now and then as long as no member that is present is there.
+  /// Seed addresses. A seed is contacted periodically unless a present member has its address.
   var seeds: [MemberAddress] = []
-  /// When another member was last seen to know the same.
+  /// When a peer's digest last matched this member's.
   private var agreedAt: Duration?
-  /// When all may be exchanged again because digests differ, and how long to wait after that.
+  /// The earliest time at which a digest mismatch may start another push-pull, and the backoff after that.
   private var nextExchange: Duration
   private var delay: Duration
 
   init(at now: Duration, settings: GossipSettings) { (nextExchange, delay) = (now, settings.probeInterval) }
 
-  /// Compares what a peer knows, as it said in an acknowledgement, with what this member knows.
+  /// Compares the digest in a peer's acknowledgement with the local one; starts a push-pull if they differ.
   mutating func compare(_ theirs: UInt64, with mine: UInt64, of peer: MemberName, _ context: inout ProtocolContext) {
     if mine == theirs {
       agreedAt = context.now
       delay = context.settings.probeInterval
     } else if context.now >= nextExchange, let member = context.members[peer] {
-      // Should an exchange not help, the next ones come later and later.
+      // Back off exponentially in case the push-pull does not help.
       nextExchange = context.now + delay
       delay = min(delay * 2, context.settings.pushPullInterval)
       context.emit(.exchange(with: member.profile.address))
     }
   }
 
-  /// Now and then the whole state is exchanged with one member, unless one was found to know the same: in a cluster that is
-  /// never at rest, digests say nothing. And with one that failed, and with a seed where no member is known to be, so that the
-  /// parts of a cluster find each other again, though their members may have moved.
+  /// Runs the periodic push-pull with a random peer, unless a digest matched recently: digests are no help in a cluster
+  /// that never stops changing. Also contacts a failed member and a seed that is not a present member, so that
+  /// partitions heal even if members have changed their addresses.
   func exchange(_ context: inout ProtocolContext) {
     let interval = context.settings.pushPullInterval(members: context.members.presentCount)
     if agreedAt.map({ context.now - $0 > interval }) ?? true {
@@ -36,7 +37,7 @@ struct AntiEntropy: Sendable {
         context.emit(.exchange(with: context.members[name]!.profile.address))
       }
     }
-    // A few tries: most of those that are gone have failed, or nearly all have left.
+    // A small sample suffices: either most departed members failed, or nearly all of them left.
     let gone = context.generator.choose(4, of: context.members.goneOthers)
     if let failed = gone.compactMap({ context.members[$0] }).first(where: { $0.state == .failed }) {
       context.emit(.exchange(with: failed.profile.address))

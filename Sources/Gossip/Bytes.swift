@@ -1,5 +1,4 @@
-// Numbers and strings as bytes: big-endian; a string is its length in one byte, then UTF-8.
-
+/// Encodes gossip values: integers are big-endian; a string is a one-byte length followed by UTF-8.
 struct ByteWriter {
   private(set) var bytes: [UInt8] = []
 
@@ -39,7 +38,7 @@ struct ByteReader {
     return string
   }
 
-  /// A counter that may still grow.
+  /// Reads a counter, rejecting values that leave no headroom for increments.
   mutating func counter() throws(MalformedPacket) -> UInt64 {
     let value: UInt64 = try integer()
     guard value <= MemberUpdate.maximumCounter else { throw MalformedPacket("a counter is too large") }

@@ -1,6 +1,6 @@
 import ExactText
 
-/// All claims, one a runner: the one that wins. Members that hold the same have the same digest.
+/// The winning claim for each runner. Members with the same claims have the same digest.
 struct ClaimMap: Sendable {
   private struct Entry {
     var claim: RunnerClaim
@@ -9,17 +9,17 @@ struct ClaimMap: Sendable {
   }
 
   private var entries: [ExactText: Entry] = [:]
-  /// 0 when there is no claim; the order in which they came makes no difference.
+  /// An order-independent hash of the claims; 0 if there are none.
   private(set) var digest: UInt64 = 0
 
   subscript(runner: String) -> RunnerClaim? { entries[ExactText(runner)]?.claim }
 
-  /// By name of the runner.
+  /// All claims, sorted by runner name.
   var all: [RunnerClaim] {
     entries.values.map(\.claim).sorted { $0.runner.precedesExactly($1.runner) }
   }
 
-  /// The same, with the age of those that are removed.
+  /// Returns all claims, with `age` set on the removed ones.
   func all(at now: Duration) -> [RunnerClaim] {
     all.map { claim in
       var claim = claim
@@ -30,7 +30,7 @@ struct ClaimMap: Sendable {
     }
   }
 
-  /// - Returns: whether it was new, or won over the one that was known.
+  /// - Returns: whether the claim was new or overrode the stored one.
   mutating func merge(_ claim: RunnerClaim, at now: Duration) -> Bool {
     var claim = claim
     let removed = claim.state == .removed ? now - .seconds(Int64(claim.age)) : nil
@@ -45,7 +45,7 @@ struct ClaimMap: Sendable {
     return true
   }
 
-  /// Forgets what was removed before that time.
+  /// Drops claims that were removed before `time`.
   mutating func reap(before time: Duration) {
     for (runner, entry) in entries {
       if let removed = entry.removed, removed < time {

@@ -1,26 +1,27 @@
-/// Probes of members whose peer link broke. A crash is known faster than any timeout: the system closes the links of a process
-/// that died, and its peers see that at once. A broken link is no proof, but a reason to ask now, directly and through
-/// proxies, and to believe the answer: a member that answers is alive; one that nobody can reach after a fraction of a second
-/// has failed.
+/// Fast probes of members whose peer link broke.
+///
+/// The kernel closes the connections of a dead process, so peers notice a crash before any timeout. A broken link is
+/// not proof, so it triggers an immediate probe, both direct and through proxies. A member that responds is alive; one
+/// that nobody can reach within a fraction of a second has failed.
 struct CrashProbes: Sendable {
   private struct Probe {
     let target: MemberName
     let incarnation: Incarnation
-    /// Between two pings.
+    /// The time between two pings.
     let interval: Duration
     /// When the target is pinged again.
     var pings: [Duration]
-    /// Proxies that have not said that they cannot reach it either.
+    /// Proxies that have not yet reported the target unreachable.
     var silentProxies: Set<MemberAddress>
-    /// When this member itself has waited long enough for an answer.
+    /// The deadline for a direct response.
     var directUntil: Duration
-    /// When silent proxies are not waited for any longer.
+    /// The deadline for the proxies' responses.
     var until: Duration
 
     var end: Duration { silentProxies.isEmpty ? directUntil : until }
     var nextDeadline: Duration { pings.first ?? end }
 
-    /// Pings that are late are one ping, and the target has its time to answer it.
+    /// Coalesces overdue pings into one and gives the target a full interval to respond.
     mutating func pinged(at now: Duration) {
       pings.removeAll { now >= $0 }
       directUntil = max(directUntil, now + interval)
@@ -32,7 +33,7 @@ struct CrashProbes: Sendable {
 
   var nextDeadline: Duration? { underWay.values.lazy.map(\.nextDeadline).min() }
 
-  /// The peer link to a member ended, and the member has not said that it leaves.
+  /// Probes a member whose peer link broke without a leave announcement.
   mutating func start(_ target: MemberName, _ context: inout ProtocolContext) {
     guard let member = context.members[target], member.isPresent, target != context.name,
       !underWay.values.contains(where: { $0.target == target })
@@ -49,13 +50,13 @@ struct CrashProbes: Sendable {
     for proxy in proxies { context.send(request, to: proxy.profile.address) }
   }
 
-  /// Pings again where it is time.
-  /// - Returns: what became of a target that did not answer. To be called again until there is nothing.
+  /// Sends the pings that are due.
+  /// - Returns: a suspicion or failure of an unresponsive target. Call repeatedly until it returns `nil`.
   mutating func advance(_ context: inout ProtocolContext) -> MemberUpdate? {
-    // Sorted, so that a seed repeats the order.
+    // Sorted, so that runs with the same seed are reproducible.
     for (number, probe) in underWay.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
       guard let member = context.members[probe.target], member.isPresent, member.incarnation == probe.incarnation else {
-        // It has spoken since, or others were faster.
+        // The target has a new incarnation, or is already known to be gone.
         underWay[number] = nil
         continue
       }
@@ -64,14 +65,14 @@ struct CrashProbes: Sendable {
         context.send(Packet(.ping(number, target: probe.target)), to: member.profile.address)
       } else if context.now >= probe.end {
         underWay[number] = nil
-        // When all proxies have said no, it is certain enough; otherwise it is a suspicion like any other.
+        // Declare failure only if every proxy reported the target unreachable; otherwise just suspect it.
         return context.accusation(probe.silentProxies.isEmpty ? .failed : .suspect, of: probe.target)
       }
     }
     return nil
   }
 
-  /// - Returns: whether the number is that of such a probe, whose target therefore lives.
+  /// - Returns: whether the number belongs to a crash probe, in which case its target is alive.
   mutating func acknowledge(_ number: ProbeNumber) -> Bool { underWay.removeValue(forKey: number) != nil }
 
   /// A proxy could not reach the target.
@@ -79,7 +80,7 @@ struct CrashProbes: Sendable {
     underWay[number]?.silentProxies.remove(proxy)
   }
 
-  /// Time in which this member could hear nothing does not count.
+  /// Extends all deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
     for number in underWay.keys {
       for index in underWay[number]!.pings.indices { underWay[number]!.pings[index] += pause }

@@ -1,24 +1,25 @@
 extension SWIM {
-  /// What the shell around a member has to do.
+  /// An action or event that the state machine passes to its I/O shell.
   public enum Directive: Hashable, Sendable {
     case send(Packet, to: MemberAddress)
-    /// A member is new, or has another state or profile.
+    /// A member is new, or its state or profile changed.
     case changed(Member)
-    /// Probe the member over its peer link, and report an answer by `acknowledged`: UDP may be blocked where TCP is not.
+    /// Probe the member over its peer link, and report an answer by `acknowledged`: UDP may be blocked where TCP is
+    /// not.
     case probeByPeerLink(ProbeNumber, MemberName)
-    /// Exchange all that is known with this member, and pass its answer to `merge`.
+    /// Run a push-pull with this address and pass the response to `merge`.
     case exchange(with: MemberAddress)
-    /// Another process of this member's name lives. The shells of the two find out which of them must stop.
+    /// Another live process has this member's name. The two shells decide which process must stop.
     case nameConflict(Member)
-    /// The member speaks no version of the protocol that this one speaks, and was not added.
+    /// The member shares no protocol version with this one and was not added.
     case incompatible(Member)
-    /// A claim is new, or another one wins; `removed` ones too.
+    /// A claim was added or overridden, including by a removal.
     case claimed(RunnerClaim)
-    /// A record is new, or another one wins; removed ones too.
+    /// A record was added or overridden, including by a removal.
     case recorded(Record)
     /// A member that is gone was forgotten, because an operator asked for it.
     case forgotten(MemberName)
-    /// A statement was refused.
+    /// An update, claim or record was rejected because a counter was implausibly high.
     case leapRefused(Leap)
   }
 }

@@ -1,5 +1,5 @@
-/// What this member has to pass on: updates, claims and records travel on every packet, those that were sent least often
-/// first, and of these the newest (SWIM, §4.1). `AntiEntropy` finds what was lost on the way.
+/// The updates, claims and records that this member still has to gossip. They are piggybacked on packets, least
+/// transmitted first and then newest first (SWIM, §4.1). `AntiEntropy` recovers those that get lost.
 struct Dissemination: Sendable {
   private let maximumPacketBytes: Int
   private var updates = SpreadQueue<MemberUpdate>()
@@ -11,14 +11,14 @@ struct Dissemination: Sendable {
 
   var isEmpty: Bool { updates.isEmpty && claims.isEmpty && records.isEmpty }
 
-  /// What was said about the same subject before is not sent any more.
+  /// Enqueues an item, replacing any pending item about the same subject.
   mutating func add(_ piece: MemberUpdate) { updates.add(piece) }
   mutating func add(_ piece: RunnerClaim) { claims.add(piece) }
   mutating func add(_ piece: Record) { records.add(piece) }
   mutating func remove(_ member: MemberName) { updates.remove(member) }
   mutating func dropUpdates() { updates = SpreadQueue() }
 
-  /// What is to be passed on.
+  /// Fills packets with pending items.
   /// - Parameters:
   ///   - count: how many packets it may fill.
   ///   - bytes: how many bytes of the first packet are in use already.
@@ -36,7 +36,7 @@ struct Dissemination: Sendable {
     }
   }
 
-  /// A packet with a message, and what fits in besides.
+  /// Builds a packet for a message and piggybacks as many pending items as fit.
   mutating func packet(_ message: Message, first: MemberUpdate? = nil, digest: UInt64? = nil, limit: Int) -> Packet {
     let bytes = message.encodedSize + (first?.encodedSize ?? 0) + (digest == nil ? 0 : Packet.digestBytes)
     var packet = packets(atMost: 1, besides: bytes, limit: limit).first ?? Packet()

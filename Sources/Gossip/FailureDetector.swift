@@ -1,5 +1,5 @@
-/// Finds out whether the other members live: by this member's own probes, as a proxy for others, after broken links, and by
-/// giving suspects time to refute. What it finds is an update like one that comes from another member; `SWIM` applies it.
+/// Detects failed peers through regular probes, probes as a proxy, crash probes and suspicion timeouts. It reports each
+/// result as an ordinary `MemberUpdate`, which `SWIM` applies.
 struct FailureDetector: Sendable {
   private var probes = Probes()
   private var relays = Relays()
@@ -18,17 +18,16 @@ struct FailureDetector: Sendable {
   /// See `SWIM.unansweredSince`.
   func unansweredSince(_ member: Member) -> Duration? { probes.unansweredSince(member) }
 
-  /// Whom a probe of this member asks.
+  /// Returns the target of a regular probe that is in flight.
   func target(of number: ProbeNumber) -> MemberName? { probes.target(of: number) }
 
   mutating func startProbe(_ context: inout ProtocolContext) { probes.start(&context) }
 
-  /// The peer link to a member ended, and the member has not said that it leaves.
+  /// Probes a member whose peer link broke without a leave announcement.
   mutating func linkLost(_ target: MemberName, _ context: inout ProtocolContext) { crashProbes.start(target, &context) }
 
-  /// Does what is due.
-  /// - Returns: a member that is to be suspected, or has failed. To be called again until there is none, each time after the
-  ///   update was applied.
+  /// Handles expired deadlines.
+  /// - Returns: a suspicion or a failure. Apply it and call again until the result is `nil`.
   mutating func advance(_ context: inout ProtocolContext) -> MemberUpdate? {
     while let event = suspicions.next(at: context.now) {
       switch event {
@@ -49,9 +48,9 @@ struct FailureDetector: Sendable {
 
   // MARK: Packets
 
-  /// Another member asks this one to probe a third.
+  /// Probes a target on behalf of another member.
   /// - Parameters:
-  ///   - isDoubted: whether who asks suspects the target.
+  ///   - isDoubted: whether the requester suspects the target.
   ///   - isUrgent: whether its link to the target broke.
   mutating func relay(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
@@ -64,7 +63,7 @@ struct FailureDetector: Sendable {
     }
   }
 
-  /// - Parameter sender: of the packet; `nil` when the answer came over the peer link.
+  /// - Parameter sender: the packet's source address; `nil` if the response came over the peer link.
   mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?, _ context: inout ProtocolContext) {
     if crashProbes.acknowledge(number) || suspicions.answered(number, at: context.now)
       || relays.acknowledge(number, &context)
@@ -74,22 +73,22 @@ struct FailureDetector: Sendable {
     probes.acknowledge(number, by: sender, &context)
   }
 
-  /// A proxy lives, and got no answer from the target.
+  /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
   mutating func deny(_ number: ProbeNumber, by proxy: MemberAddress) {
     crashProbes.deny(number, by: proxy)
     probes.deny(number)
   }
 
-  // MARK: What becomes of members
+  // MARK: Member state changes
 
-  /// Another member suspects one that is under suspicion already.
-  /// - Returns: whether others should hear of it.
+  /// Records another member's confirmation of an existing suspicion.
+  /// - Returns: whether the confirmation should be gossiped.
   mutating func confirm(_ suspicion: MemberUpdate, at now: Duration) -> Bool {
     suspicions.confirm(suspicion.name, by: suspicion.source, at: now)
   }
 
-  /// A member is known in another way than before.
-  /// - Parameter source: who said so.
+  /// Updates probes and suspicions after a member changed.
+  /// - Parameter source: the member that reported the change.
   mutating func changed(_ member: Member, from known: Member?, by source: MemberName, _ context: ProtocolContext) {
     if known?.isPresent == true && !member.isPresent { probes.end(of: member.name) }
     if member.state == .suspect {
@@ -102,7 +101,7 @@ struct FailureDetector: Sendable {
   private static func suspicion(by accuser: MemberName, _ context: ProtocolContext) -> Suspicion {
     let (settings, present) = (context.settings, context.members.presentCount)
     let minimum = settings.suspicionMinimum(members: present)
-    // With fewer others than should confirm it, nobody is waited for.
+    // Expect no confirmations if the cluster is too small to provide enough of them.
     let expected = present - 2 < settings.suspicionConfirmations ? 0 : settings.suspicionConfirmations
     return Suspicion(
       by: accuser, at: context.now, minimum: minimum, maximum: minimum * settings.suspicionMaximumMultiplier,
@@ -114,8 +113,8 @@ struct FailureDetector: Sendable {
     suspicions.end(of: member)
   }
 
-  /// This member did nothing for a while. Answers that came meanwhile are still to be read, so nobody is to blame for being
-  /// silent.
+  /// Extends all deadlines after this process was paused. Responses that arrived meanwhile are still unread, so peers
+  /// must not be suspected for their silence.
   mutating func postpone(by pause: Duration, _ context: ProtocolContext) {
     probes.postpone(by: pause)
     relays.postpone(by: pause)

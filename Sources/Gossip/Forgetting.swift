@@ -1,8 +1,8 @@
 import ExactText
 
-// An operator can have a member forgotten that failed or left, before its time: by a record, which reaches all members, and
-// those that are away now when they return. Updates about the member up to the incarnation that it had then are not believed
-// any more. The member itself may come back: it learns of the record and goes on with a higher incarnation.
+// An operator can remove a failed or departed member before `reapAfter` elapses. The removal is a record, so it reaches
+// all members, including offline ones when they return. Members then ignore updates about the removed member up to its
+// last incarnation. It can still rejoin: on seeing the record it raises its incarnation.
 
 extension RecordKind {
   /// Members that are to be forgotten: the name is the member's, the body its incarnation in eight bytes.
@@ -10,7 +10,7 @@ extension RecordKind {
 }
 
 extension RecordRule {
-  /// For as long as any member may still know another that is gone, in milliseconds: the 72 hours of `reapAfter`, and more.
+  /// An upper bound, in milliseconds, on how long a departed member stays known: `reapAfter` (72 hours) plus a margin.
   static let longestMemory: UInt64 = 96 * 3_600_000
 
   static let forgottenMember = RecordRule(forgottenFrom: { $0.version + longestMemory })

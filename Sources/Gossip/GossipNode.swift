@@ -1,62 +1,69 @@
 import EventLoop
 import Glibc
 
-// The shell around `SWIM`: a UDP socket, a timer, the keys. It turns packets and the passing of time into calls, and
-// directives into packets; those that need a peer link go to `onDirective`.
-
-/// What gets lost between two members although both live, since the one is heard of in other ways.
+/// The direction in which UDP packets are lost between this member and a peer that is known to be alive.
 public enum PacketLoss: Hashable, Sendable {
-  /// Nothing comes from the peer; whether it hears anything is not known.
+  /// No packets arrive from the peer; whether it receives any is unknown.
   case incoming
-  /// It is heard, and what is sent to it gets no answer.
+  /// The peer's packets arrive, but probes sent to it get no response.
   case outgoing
 }
 
+/// The I/O shell around `SWIM`: it owns the UDP socket, the timer and the keyring.
+///
+/// It feeds packets and timer events to the state machine and sends the resulting packets. All other directives go to
+/// `onDirective`.
 public actor GossipNode {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  /// Packets and bytes as they travel, sealed.
+  /// Cumulative UDP traffic counters. Byte counts include the encryption overhead.
   public struct Statistics: Hashable, Sendable {
+    /// Packets passed to the socket, including `failedSends`.
     public var sentPackets = 0
+    /// The total size of `sentPackets`.
     public var sentBytes = 0
+    /// Datagrams received, including those that were then dropped.
     public var receivedPackets = 0
+    /// The total size of `receivedPackets`.
     public var receivedBytes = 0
-    /// Not sealed by this cluster with one of its keys.
+    /// Packets dropped because none of this cluster's keys authenticates them.
     public var foreignPackets = 0
-    /// Received before.
+    /// Packets dropped as replays.
     public var repeatedPackets = 0
-    /// Sealed properly, and yet no packet of a version that is known here.
+    /// Authentic packets that are malformed or have an unknown version.
     public var malformedPackets = 0
-    /// What the system refused to send.
+    /// Packets that the kernel refused to send.
     public var failedSends = 0
 
+    /// Creates counters that are all zero.
     public init() {}
   }
 
+  /// The traffic since this node started.
   public private(set) var statistics = Statistics()
   private var swim: SWIM
   private var keyring: Keyring
   private var replays = ReplayFilter()
   private var socket: UDPSocket?
   private let timer: Timer
-  /// Where members are, as they say; whoever sends from elsewhere may be anybody with a packet that was recorded.
+  /// Members by advertised address. A packet from any other address may be an attacker's replay.
   private var names: [MemberAddress: MemberName] = [:]
-  /// When a packet last came from where a member says that it is.
+  /// When a packet last arrived from each member's advertised address.
   private var heard: [MemberName: Duration] = [:]
-  /// How peers' addresses are written for this socket.
+  /// A cache of parsed peer addresses, mapped to this socket's address family.
   private var addresses: [MemberAddress: SocketAddress] = [:]
   private let onDirective: @Sendable (SWIM.Directive) -> Void
   private static let origin = SuspendingClock().now
 
-  /// The machine's time, from which `SWIM` starts to count.
+  /// The monotonic time that drives `SWIM`, measured from a process-wide origin.
   public static var now: Duration { origin.duration(to: SuspendingClock().now) }
 
-  /// On the loop.
+  /// Creates a node that stays idle until `start`. Must be called on the loop.
   /// - Parameters:
-  ///   - swim: made with `GossipNode.now`.
-  ///   - socket: bound to the address that the member's profile names; it is this node's from now on.
-  ///   - onDirective: gets, on the loop, everything that is not a packet.
+  ///   - swim: the state machine, created with `GossipNode.now` as its time.
+  ///   - keyring: encrypts and authenticates packets.
+  ///   - onDirective: called on the loop for every directive except `send`.
   public init(
     _ swim: SWIM, keyring: Keyring, on loop: EventLoop, onDirective: @escaping @Sendable (SWIM.Directive) -> Void
   ) {
@@ -74,32 +81,36 @@ public actor GossipNode {
     return UInt64(clamping: Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000)
   }
 
-  /// Begins to speak.
+  /// Starts probing and gossiping.
+  /// - Parameter socket: bound to the address in the member's profile. The node takes ownership of it.
   public func start(_ socket: UDPSocket) {
     self.socket = socket
     planTimer()
   }
 
+  /// Replaces the keys for all subsequent packets.
   public func use(_ keyring: Keyring) { self.keyring = keyring }
 
-  /// Everything that is known.
+  /// A snapshot of the protocol state.
   public var membership: SWIM { swim }
+  /// Returns the local view of a member, or `nil` if it is unknown.
   public func member(_ name: MemberName) -> Member? { swim[name] }
+  /// Returns the winning claim for a runner, which may be a removal.
   public func claim(of runner: String) -> RunnerClaim? { swim.claim(of: runner) }
 
-  /// Which packets are lost between this member and a peer that lives, if they are.
+  /// Returns the direction in which packets to or from a live peer are lost, or `nil` if no loss is detected.
   public func packetLoss(with name: MemberName) -> PacketLoss? {
     guard let since = swim.unansweredSince(name) else { return nil }
     return heard[name].map { $0 > since } ?? false ? .outgoing : .incoming
   }
 
-  /// Asks or tells the protocol something.
+  /// Calls `body` with the state machine and the current time, then executes the directives that it returns.
   public func perform(_ body: (inout SWIM, Duration) -> [SWIM.Directive]) {
     follow(body(&swim, Self.now))
     planTimer()
   }
 
-  /// Nothing is sent any more.
+  /// Closes the socket and the timer without notifying peers.
   public func close() {
     socket?.close()
     socket = nil
@@ -113,8 +124,7 @@ public actor GossipNode {
     timer.schedule(after: max(.zero, swim.nextDeadline - Self.now)) { self.assumeIsolated { $0.timerFired() } }
   }
 
-  /// What has arrived is read before anything is done about what has not: after a pause the answers are there, behind the
-  /// timer.
+  /// Reads pending datagrams before handling timeouts: after a pause, responses may be waiting in the socket.
   private func timerFired() {
     swim.set(date: Self.date, at: Self.now)
     socket?.receivePending()
@@ -123,7 +133,7 @@ public actor GossipNode {
 
   // MARK: Receiving
 
-  /// A datagram arrived at the socket.
+  /// Decrypts and handles a datagram. Counts and drops foreign, replayed and malformed ones.
   public func received(_ datagram: Datagram) {
     statistics.receivedPackets += 1
     statistics.receivedBytes += datagram.bytes.count
@@ -147,8 +157,8 @@ public actor GossipNode {
       if let name = names[sender], swim[name]?.isPresent == true { heard[name] = Self.now }
       return perform { $0.receive(packet, from: sender, at: $1) }
     }
-    // The address may be forged. Nothing is asked of others for it, and it gets no more than it sent: what travels along on
-    // an answer is left out.
+    // The source address may be spoofed. To prevent amplification, ignore requests for indirect probes and strip
+    // piggybacked data from the response.
     var packet = packet
     switch packet.message {
     case .pingRequest, .crashPingRequest: packet.message = nil
@@ -196,7 +206,7 @@ public actor GossipNode {
   private func socketAddress(_ address: MemberAddress) -> SocketAddress? {
     if let known = addresses[address] { return known }
     guard let parsed = try? SocketAddress(parsing: address.rawValue) else { return nil }
-    // Requests name addresses as well; a few thousand are more than a cluster has.
+    // Bound the cache, since ping requests can name arbitrary addresses. No cluster comes near this limit.
     if addresses.count > 65_536 { addresses = [:] }
     let usable = socket?.localAddress.map { parsed.mapped(for: $0) } ?? parsed
     addresses[address] = usable

@@ -1,48 +1,48 @@
 import Glibc
 
-// The numbers of the protocol. Each says where it comes from; `lan` is memberlist's profile of the same name, but for what
-// was measured to be too slow in it: a host that fell silent in a cluster of five was found after 5.8 s in the median, 8.6 s
-// at worst, and after 3.6 s and 4.5 s with four probes at a time and a shorter suspicion (docs/gossip.md).
-
-/// How often members are looked at, and how long they are believed to live.
+/// The intervals, timeouts and fan-outs of the gossip protocol.
+///
+/// `lan` follows memberlist's profile of the same name, except where that was measured to be too slow. In a cluster of
+/// five it detected a silent host in 5.8 s (median) and 8.6 s (worst case); four parallel probes and a shorter
+/// suspicion reduce that to 3.6 s and 4.5 s (docs/gossip.md).
 public struct GossipSettings: Hashable, Sendable {
-  /// How long a probe takes that nobody answers.
+  /// How long a probe may go unanswered before its target is suspected.
   public var probeInterval: Duration
-  /// Probes that each member begins in this time, of one other each: so often is each one probed, by someone.
+  /// How many probes each member starts per `probeInterval`, and so how often each is probed on average.
   public var parallelProbes: Int
-  /// How long a direct probe may take before others are asked: well above a round trip and a pause of the collector of
-  /// somebody else's program on the same machine.
+  /// The timeout of a direct probe, after which proxies are asked. It is well above a round trip plus a garbage
+  /// collection pause of another program on the same machine.
   public var probeTimeout: Duration
-  /// Peers that are asked to probe in this member's place (SWIM, §3.1: k = 3 makes a false alarm rare even at 10 % loss).
+  /// The number of proxies per indirect probe (SWIM, §3.1: k = 3 makes false alarms rare even at 10 % loss).
   public var indirectProbes: Int
-  /// After a broken link a member is pinged three times at this distance, and must answer before a fourth would be due:
-  /// many round trips within a site, and short enough to find a crash in a fraction of a second.
+  /// The interval between the three pings that follow a broken link; the member must respond before a fourth would be
+  /// due. It spans many round trips within a site, yet detects a crash in a fraction of a second.
   public var crashPingInterval: Duration
-  /// Updates are sent this often, besides those that travel on probes.
+  /// The interval between gossip rounds. Updates are also piggybacked on probes.
   public var gossipInterval: Duration
-  /// Members that get it each time.
+  /// The number of peers that receive each gossip round.
   public var gossipFanout: Int
-  /// Packets that a member gets each time at most, while there is more to say than fits into one: enough for a thousand
-  /// claims a second, and at most half a megabyte a second of them.
+  /// The maximum number of packets per peer and gossip round: enough for a thousand claims a second, while limiting
+  /// their traffic to half a megabyte a second.
   public var gossipPackets: Int
-  /// A member that failed this long ago still gets updates: it may be alive and not know what is said of it.
+  /// How long a failed member still receives gossip: it may be alive and unaware that it was declared failed.
   public var gossipToTheDead: Duration
-  /// A suspicion lasts at least this many times log₁₀(members) probe intervals, and of a few members at least 0.6 times …
+  /// Scales the minimum suspicion timeout, which is this × max(0.6, log₁₀(members)) × `probeInterval`.
   public var suspicionMultiplier: Double
-  /// … and at most this many times as long, as long as nobody else confirms it (Lifeguard, §III-B).
+  /// The timeout of an unconfirmed suspicion, as a multiple of the minimum (Lifeguard, §III-B).
   public var suspicionMaximumMultiplier: Double
-  /// As many others bring a suspicion down to its minimum.
+  /// The number of independent confirmations that reduce a suspicion timeout to its minimum.
   public var suspicionConfirmations: Int
-  /// An update is sent this many times log₁₀(members + 1) times by each member.
+  /// Scales how often each member transmits an update, which is this × max(2, ⌈log₁₀(members + 1)⌉).
   public var retransmitMultiplier: Double
-  /// Intervals and timeouts grow at most this many times while this member doubts itself (Lifeguard, §III-A).
+  /// The cap on the local health score. Probe intervals and timeouts scale by score + 1 (Lifeguard, §III-A).
   public var maximumHealthScore: Int
-  /// A suspect hears of it in the next ping (Lifeguard, §III-C, "buddy system").
+  /// Whether every ping to a suspect carries the suspicion (Lifeguard, §III-C, "buddy system").
   public var tellsSuspectFirst: Bool
-  /// A member that is later than this with what it has to do was stopped or starved, and does not trust its own clock to
-  /// say that others are late: above what a busy machine does to a process all the time.
+  /// How late a timer may fire before this member assumes that it was stopped or starved, and extends its deadlines
+  /// instead of suspecting peers. It is above the usual scheduling delay of a busy machine.
   public var pauseTolerance: Duration
-  /// The whole state is exchanged with one member this often, unless digests say that it need not be.
+  /// The interval between push-pulls with a random peer, which are skipped while digests match.
   public var pushPullInterval: Duration
   /// Members that are gone are forgotten after this time.
   public var reapAfter: Duration
@@ -85,7 +85,7 @@ public struct GossipSettings: Hashable, Sendable {
 }
 
 extension GossipSettings {
-  /// The same with the parts of Lifeguard off: to measure what they are worth.
+  /// These settings with the Lifeguard extensions disabled, for measuring their benefit.
   package var withoutLifeguard: GossipSettings {
     var settings = self
     settings.maximumHealthScore = 0
@@ -94,19 +94,19 @@ extension GossipSettings {
     return settings
   }
 
-  /// How often a suspect is asked, in the last half second, whether it lives. In a large cluster a refutation is sent more
-  /// often than in a small one and hardly ever misses anybody, and all would ask.
+  /// How often a suspect is pinged just before its suspicion expires. Once is enough in a large cluster, where
+  /// refutations are retransmitted more often and rarely miss anyone, and where every member would send these pings.
   func lastQuestions(members: Int) -> Int { members <= 100 ? 4 : 1 }
 
-  /// An update is everywhere by then, in thousands of members: log₄ of them rounds, and some to spare.
+  /// The time for an update to reach thousands of members: log₄(members) rounds plus a margin.
   var settleTime: Duration { gossipInterval * 15 }
 
-  /// Longer in a large cluster, as memberlist has it: the state is as large.
+  /// Scales the interval with the cluster's size, as memberlist does, because the state grows with it.
   func pushPullInterval(members: Int) -> Duration {
     pushPullInterval * max(1, (log2(Double(members) / 32)).rounded(.up) + 1)
   }
 
-  /// How often each member passes on one update, in a cluster of so many.
+  /// How often each member transmits an update in a cluster of the given size.
   func retransmissions(members: Int) -> Int {
     Int(retransmitMultiplier * max(2, logarithm(members + 1).rounded(.up)))
   }

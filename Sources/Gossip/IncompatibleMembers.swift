@@ -3,13 +3,13 @@ struct IncompatibleMembers: Sendable {
   /// The incarnation in which each was last refused.
   private var refused: [MemberName: Incarnation] = [:]
 
-  /// Whether an update is about such a member. That is reported once for each of its lives.
+  /// Returns whether the update is about an incompatible member, and reports that once per incarnation.
   mutating func refuse(_ update: MemberUpdate, _ context: inout ProtocolContext) -> Bool {
     guard update.state == .alive || context.members[update.name] == nil,
       !update.profile.protocols.overlaps(context.me.profile.protocols)
     else { return false }
     if let known = refused[update.name], known >= update.incarnation { return true }
-    // Names cost a hostile member nothing; remembering them must not cost memory.
+    // Bound the memory, since a hostile member can invent any number of names.
     if refused.count >= 1000 { refused = [:] }
     refused[update.name] = update.incarnation
     context.emit(

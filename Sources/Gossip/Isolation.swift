@@ -1,7 +1,7 @@
 import ExactText
 
-// A member that others see alive, and that none of them can call: packets arrive, and no connection can be made. It says so
-// itself, in a record, since packets are what still reaches the others.
+// A member is isolated when UDP works, so that peers see it as alive, but no peer link can be established. The member
+// reports this itself in a record, because gossip still reaches its peers.
 
 extension RecordKind {
   /// Members that no other member can call: the name is the member's, the body is empty.
@@ -9,17 +9,17 @@ extension RecordKind {
 }
 
 extension RecordRule {
-  /// Such a record may be forgotten 96 hours after it was made; a member of which it is still true states it again.
+  /// The record expires after 96 hours; a member that is still isolated publishes it again.
   static let isolatedMember = RecordRule(forgottenFrom: { $0.version + longestMemory })
 }
 
 extension SWIM {
-  /// What a record of a member's isolation is about.
+  /// Returns the subject of a member's isolation record.
   public static func isolation(of name: MemberName) -> Record.Subject {
     Record.Subject(kind: .isolatedMember, name: ExactText(name.rawValue))
   }
 
-  /// The members that say that no other can call them, this one included.
+  /// The members, possibly including this one, that report that no peer can call them.
   public var isolated: Set<MemberName> {
     Set(members.map(\.name).filter { records[Self.isolation(of: $0)]?.isRemoved == false })
   }

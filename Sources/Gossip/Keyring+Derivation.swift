@@ -1,17 +1,17 @@
 import COpenSSL
 
-// Nothing uses the cluster's keys themselves: each use has keys of its own, so that what is learned of one says nothing about
-// another.
+// The cluster keys are never used directly. Each purpose has its own derived keys, so that compromising one reveals
+// nothing about the others.
 
 extension Keyring {
-  /// How many keys there are; the first is number 0.
+  /// The number of keys in the ring, which are indexed from 0.
   public var count: Int { keys.count }
 
-  /// A key for one use: HMAC-SHA-256 of its label and the cluster's name (the expand step of RFC 5869; the ring's keys are
-  /// uniformly random, so nothing needs to be extracted).
+  /// A key for one use: HMAC-SHA-256 of its label and the cluster's name (the expand step of RFC 5869; the ring's keys
+  /// are uniformly random, so nothing needs to be extracted).
   /// - Parameters:
-  ///   - number: of the key in the ring.
-  ///   - label: of the use.
+  ///   - number: the index of the key in the ring.
+  ///   - label: identifies the key's purpose.
   public func derivedKey(_ number: Int, label: String) -> [UInt8] {
     Self.derive(from: keys[number], label, cluster)
   }

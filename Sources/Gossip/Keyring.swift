@@ -1,21 +1,21 @@
 import COpenSSL
 
-// Packets are sealed with AES-256-GCM (NIST SP 800-38D), so that only members of the cluster can write or read them. The
-// cluster's name is authenticated with them, so that two clusters with one key do not mix.
+// Packets are sealed with AES-256-GCM (NIST SP 800-38D), so that only members of the cluster can write or read them.
+// The cluster's name is authenticated with them, so that two clusters with one key do not mix.
 //
 //   format (1)  nonce (12)  sealed packet  tag (16)
 //
-// A packet that is recorded and sent again is dropped as long as it is remembered (`ReplayFilter`), and does no harm later.
+// `ReplayFilter` drops replays of recent packets; replays of older ones are harmless.
 
-/// The keys of a cluster: all of them open packets, the first one seals. To change the key without a pause, every member
-/// first learns the new key, then puts it first, then forgets the old one.
+/// The keys of a cluster: all of them open packets, the first one seals. To change the key without a pause, every
+/// member first learns the new key, then puts it first, then forgets the old one.
 public struct Keyring: Sendable {
-  /// Bytes of a key.
+  /// The size of a key, in bytes.
   public static let keyBytes = 32
   /// What sealing adds to a packet, in bytes.
   public static let overhead = 1 + nonceBytes + tagBytes
 
-  /// Of the second version of the protocol; the first one (0x68) is not read any more.
+  /// The format byte of protocol version 2. Version 1 (0x68) is no longer accepted.
   private static let format: UInt8 = 0x69
   private static let nonceBytes = 12
   private static let tagBytes = 16
@@ -25,16 +25,17 @@ public struct Keyring: Sendable {
   /// What packets are sealed with: derived from `keys`, in the same order.
   private let packetKeys: [[UInt8]]
 
+  /// Creates a keyring and derives its packet keys.
   /// - Parameters:
   ///   - keys: at least one, each of 32 bytes.
   ///   - cluster: the cluster's name.
-  /// - Throws: `InvalidKey`, which does not repeat the key.
+  /// - Throws: `InvalidKey`, which never contains key material.
   public init(keys: [[UInt8]], cluster: String) throws(InvalidKey) {
     guard !keys.isEmpty else { throw InvalidKey(reason: "there is no key") }
     for (number, key) in keys.enumerated() where key.count != Self.keyBytes {
       throw InvalidKey(reason: "key \(number + 1) has \(key.count) bytes, expected \(Self.keyBytes)")
     }
-    // Its length is a byte where it is part of a key's derivation.
+    // Key derivation encodes the name's length in one byte.
     guard cluster.utf8.count <= 255 else { throw InvalidKey(reason: "the cluster's name has more than 255 bytes") }
     let name = Array(cluster.utf8)
     self.keys = keys
@@ -44,15 +45,16 @@ public struct Keyring: Sendable {
 
   /// Why keys cannot be used.
   public struct InvalidKey: Error, Hashable, Sendable {
+    /// A message for the operator, free of key material.
     public let reason: String
   }
 
   /// A new random key.
   public static func makeKey() -> [UInt8] { random(keyBytes) }
 
-  /// A packet as it travels.
+  /// Encrypts and authenticates a packet with the first key.
   public func seal(_ packet: [UInt8]) -> [UInt8] {
-    // Random nonces of 96 bits: 2³² packets a key are safe (SP 800-38D, §8.3), at 100 a second more than a year.
+    // With random 96-bit nonces a key is safe for 2³² packets (SP 800-38D, §8.3): over a year at 100 a second.
     let nonce = Self.random(Self.nonceBytes)
     var sealed = [UInt8](repeating: 0, count: packet.count)
     var tag = [UInt8](repeating: 0, count: Self.tagBytes)
@@ -69,6 +71,7 @@ public struct Keyring: Sendable {
     return [Self.format] + nonce + sealed + tag
   }
 
+  /// Authenticates and decrypts a packet, trying each key in turn.
   /// - Returns: `nil` when the bytes were not sealed by this cluster with one of these keys.
   public func open(_ bytes: [UInt8]) -> [UInt8]? {
     guard bytes.count > Self.overhead, bytes[0] == Self.format else { return nil }
@@ -90,7 +93,7 @@ public struct Keyring: Sendable {
     return nil
   }
 
-  /// The beginning of a sealed packet's nonce.
+  /// Returns the first eight bytes of a sealed packet's nonce.
   /// - Precondition: `open` opened it.
   static func nonce(of sealed: UnsafeRawBufferPointer) -> UInt64 {
     sealed.loadUnaligned(fromByteOffset: 1, as: UInt64.self)

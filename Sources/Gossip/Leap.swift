@@ -1,27 +1,27 @@
-// No counter may leap further than time allows. Incarnations, epochs, revisions and versions all grow by one at a time, in
-// steps that each take a packet, a write to a disk or a person: far fewer than one a millisecond. Revisions and versions
-// start from the date in milliseconds, the others from 1. So none of them can honestly be higher than the milliseconds
-// since 1970, and a bound that grows by one each millisecond always leaves room above whatever it let in: what a hostile
-// member has stated can be overridden a millisecond later, and from then on.
+// Wall-clock time bounds all counters. Incarnations, epochs, revisions and versions grow by one at a time, and each
+// step takes a packet, a disk write or an operator's action: far fewer than one per millisecond. Revisions and versions
+// start at the date in milliseconds, the others at 1. So no legitimate counter exceeds the milliseconds since 1970.
+// Because the bound keeps growing, any value accepted from a hostile member can be overridden a millisecond later.
 //
-// A bound relative to what is known already would be narrower, but what is known differs between members, and so would what
-// they believe.
+// A bound relative to the known value would be tighter, but members know different values and would disagree on what to
+// accept.
 
 extension SWIM {
-  /// Clocks may be wrong by this many milliseconds: even one that starts at 1970 must not make its node refuse what is true. A
-  /// century more or less is nothing to a counter of 63 bits.
+  /// The tolerated clock error, in milliseconds. Even a node whose clock starts at 1970 must accept valid counters, and
+  /// a century is negligible for a 63-bit counter.
   static let clockTolerance: UInt64 = 100 * 365 * 86_400_000
 
-  /// The highest counter that is believed.
-  /// - Parameter date: of now, in milliseconds since 1970.
+  /// Returns the highest acceptable counter value.
+  /// - Parameter date: the current time, in milliseconds since 1970.
   static func highestCounter(at date: UInt64) -> UInt64 { min(date + clockTolerance, MemberUpdate.maximumCounter) }
 
-  /// A statement that was refused because one of its counters is higher than it can be.
+  /// An update, claim or record that was rejected because one of its counters is implausibly high.
   public struct Leap: Hashable, Sendable {
     /// What it was about, for the log: `member n1`, `runner r`, `record k`.
     public let subject: String
+    /// The rejected counter value.
     public let value: UInt64
-    /// Who made the statement, by its own words.
+    /// The member named as the author; not verified.
     public let source: MemberName
   }
 }

@@ -1,5 +1,5 @@
-/// How much a member doubts itself: a member that misses answers which others get is probably slow itself, and gives the
-/// others more time (Lifeguard, §III-A, "local health multiplier").
+/// A member's estimate of its own slowness. A member that misses responses which others receive is probably slow
+/// itself, so it lengthens its timeouts (Lifeguard, §III-A, "local health multiplier").
 struct LocalHealth: Hashable, Sendable {
   let maximum: Int
   /// From 0, healthy, to `maximum`.
@@ -9,6 +9,6 @@ struct LocalHealth: Hashable, Sendable {
 
   mutating func add(_ delta: Int) { score = min(maximum, max(0, score + delta)) }
 
-  /// A time, as long as this member's condition demands.
+  /// Lengthens an interval or timeout according to the score.
   func scaled(_ time: Duration) -> Duration { time * (score + 1) }
 }

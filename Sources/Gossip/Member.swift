@@ -4,53 +4,62 @@ import ExactText
 
 /// A member's name: 1 to 128 bytes of UTF-8, checked where it comes in.
 public struct MemberName: ComparedExactly, Sendable, CustomStringConvertible {
+  /// The maximum length of a name in UTF-8.
   public static let maximumBytes = 128
   public let rawValue: String
+  /// Wraps a name without validating it.
   public init(_ rawValue: String) { self.rawValue = rawValue }
   public var description: String { rawValue }
 }
 
 /// Where a member receives packets: an IP address and a port, as `SocketAddress` writes them. At most 64 bytes.
 public struct MemberAddress: ComparedExactly, Sendable, CustomStringConvertible {
+  /// The maximum length of an address in UTF-8.
   public static let maximumBytes = 64
   public let rawValue: String
+  /// Wraps an address without validating it.
   public init(_ rawValue: String) { self.rawValue = rawValue }
   public var description: String { rawValue }
 }
 
-/// A member's own counter: only the member itself raises it, to refute what is said of it (SWIM, §4.2).
+/// A member's own counter: only the member itself raises it, to refute a suspicion (SWIM, §4.2).
 public struct Incarnation: Hashable, Comparable, Sendable {
   public var rawValue: UInt64
+  /// Wraps a counter value without checking its range.
   public init(_ rawValue: UInt64) { self.rawValue = rawValue }
   public static func < (a: Incarnation, b: Incarnation) -> Bool { a.rawValue < b.rawValue }
-  /// At the largest that can travel it stays: only a member that lies brings another one there.
+  /// Returns the next incarnation, saturating at the wire maximum, which only a hostile member can force.
   func next() -> Incarnation { Incarnation(min(rawValue + 1, MemberUpdate.maximumCounter)) }
 }
 
+/// A member's liveness. Within one incarnation, a later case overrides an earlier one.
 public enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
   case alive, suspect, failed, left
 }
 
-/// What a member says of itself.
+/// The metadata that a member advertises about itself.
 public struct MemberProfile: Hashable, Sendable {
+  /// The maximum length of `api` in UTF-8.
   public static let maximumAPIBytes = 255
-  /// Of zone and version, so that one update and one claim fit into any packet.
+  /// The maximum length of `zone` and `version`, chosen so that one update and one claim fit into any packet.
   public static let maximumTextBytes = 64
 
+  /// Where the member accepts gossip (UDP) and peer links (TCP).
   public var address: MemberAddress
   /// Where its API listens. At most 255 bytes.
   public var api: String
-  /// At most 64 bytes.
+  /// The member's configured zone, or empty. At most 64 bytes.
   public var zone: String
-  /// Of the program. At most 64 bytes.
+  /// The program's version. At most 64 bytes.
   public var version: String
-  /// It takes no more runners.
+  /// Whether the member has stopped accepting runners.
   public var isDraining: Bool
   /// The lowest and the highest version of the protocol that it speaks.
   public var protocols: ClosedRange<UInt8>
-  /// In milliseconds since 1970, by the member's own clock: tells its lives apart, and is compared for nothing else.
+  /// The process's start time by its own clock, in milliseconds since 1970. Used only to tell restarts apart.
   public var startedAt: UInt64
 
+  /// Creates a profile. The caller must keep the strings within their length limits.
   public init(
     address: MemberAddress, api: String = "", zone: String = "", version: String = "", isDraining: Bool = false,
     protocols: ClosedRange<UInt8> = SWIM.supportedProtocols, startedAt: UInt64 = 0
@@ -91,31 +100,39 @@ public struct MemberProfile: Hashable, Sendable {
 
 /// One member as another sees it.
 public struct Member: Hashable, Sendable {
+  /// The name that identifies the member within the cluster.
   public let name: MemberName
+  /// The metadata that the member advertised in this incarnation.
   public internal(set) var profile: MemberProfile
+  /// The highest incarnation seen for the member.
   public internal(set) var incarnation: Incarnation
+  /// The member's liveness in the local view.
   public internal(set) var state: MemberState
-  /// When it took this state, in the time of `SWIM`.
+  /// When it entered this state, on the monotonic clock of `SWIM`.
   public internal(set) var since: Duration
 
-  /// Whether it is believed to take part.
+  /// Whether the member is alive or only suspected.
   public var isPresent: Bool { state == .alive || state == .suspect }
 }
 
-/// A statement about a member, as it travels.
+/// A gossiped report of a member's state.
 public struct MemberUpdate: Hashable, Sendable {
+  /// The member that the update is about.
   public var name: MemberName
+  /// The state that `source` reports.
   public var state: MemberState
+  /// The incarnation to which the state applies.
   public var incarnation: Incarnation
+  /// The member's metadata in that incarnation.
   public var profile: MemberProfile
-  /// Who says so; of a suspicion, each accuser counts once.
+  /// The reporting member. Each source counts once towards confirming a suspicion.
   public var source: MemberName
-  /// For how many seconds the member has been gone, if it is: it is forgotten in time, by whomever and whenever it was
-  /// heard of.
+  /// Seconds since the member failed or left, so that receivers reap it on time however late they learn of it.
   var age: UInt32 = 0
 
   var isGone: Bool { state == .failed || state == .left }
 
+  /// Creates an update in which `source` reports the state of the member `name`.
   public init(
     name: MemberName, state: MemberState, incarnation: Incarnation, profile: MemberProfile, source: MemberName
   ) {
@@ -126,8 +143,8 @@ public struct MemberUpdate: Hashable, Sendable {
     self.source = source
   }
 
-  /// Whether it is newer than what is known (SWIM, §4.2): only a higher incarnation proves life, any claim of the same
-  /// incarnation may worsen the state.
+  /// Whether this update supersedes the known state (SWIM, §4.2). `alive` needs a higher incarnation; within one
+  /// incarnation the state can only get worse.
   func overrides(_ member: Member) -> Bool {
     switch state {
     case .alive: incarnation > member.incarnation

@@ -3,15 +3,13 @@ import HashTreeCollections
 /// All members that this one has heard of and not forgotten, itself among them.
 struct MemberTable: Sendable {
   private let name: MemberName
-  /// A tree, since its copies share what they have in common: ten thousand simulated members that know each other fit into
-  /// memory.
+  /// A persistent tree, whose copies share storage, so that the tables of ten thousand simulated members fit in memory.
   private var entries: TreeDictionary<MemberName, Member> = [:]
   /// The others that are present.
   private var order = ProbeOrder()
   /// Those that failed or left, the latest last.
   private var gone: [MemberName] = []
-  /// Which members there are, in which incarnation and with which profile, and whether they are present, failed or left.
-  /// Whether a member is suspected makes no difference.
+  /// A hash of each member's name, incarnation, profile and state. It treats suspected members as alive.
   private(set) var digest: UInt64 = 0
 
   init(me: Member) {
@@ -23,12 +21,12 @@ struct MemberTable: Sendable {
 
   subscript(name: MemberName) -> Member? { entries[name] }
   var me: Member { entries[name]! }
-  /// By name.
+  /// All members, sorted by name.
   var all: [Member] { entries.values.sorted { $0.name < $1.name } }
   var count: Int { entries.count }
-  /// The others that are believed to take part, in no particular order.
+  /// The alive and suspected peers, in no particular order.
   var presentOthers: [MemberName] { order.names }
-  /// How many members are believed to take part, this one among them.
+  /// The number of alive and suspected members, including this one.
   var presentCount: Int { order.names.count + 1 }
   /// Those that failed or left.
   var goneOthers: [MemberName] { gone }
@@ -42,8 +40,8 @@ struct MemberTable: Sendable {
 
   mutating func set(me: Member) { set(me) }
 
-  /// Takes over an update about another member: one that is not known yet, or one of whom the update says something newer.
-  /// - Parameter reapAfter: after which time members that are gone are forgotten.
+  /// Applies an update about a peer. The peer must be unknown, or the update must override its known state.
+  /// - Parameter reapAfter: how long departed members are kept.
   /// - Returns: the member as it is known now.
   mutating func apply(
     _ update: MemberUpdate, at now: Duration, reapAfter: Duration, using generator: inout SeededGenerator
@@ -55,11 +53,11 @@ struct MemberTable: Sendable {
     var member = before
     member.incarnation = update.incarnation
     member.state = update.state
-    // Whoever speaks of an incarnation has its profile from the member itself, directly or through others.
+    // Any source is good for the profile of a new incarnation: it always originates from the member itself.
     if update.incarnation > before.incarnation { member.profile = update.profile }
     if update.state != before.state {
-      // A member that was present a moment ago has not been gone for days, whatever the update says. It would be forgotten at
-      // once, and not be told what is said of it.
+      // Ignore an age of days for a member that was present a moment ago. Otherwise it would be reaped at once and
+      // never receive the update that it needs to refute.
       let age = Duration.seconds(Int64(update.age))
       member.since = before.isPresent && age >= reapAfter ? now : now - age
     }

@@ -1,5 +1,5 @@
-/// Finds another process that lives under this member's name. An update about this member at another address may also be an
-/// echo of an earlier life, so whoever is at that address is asked.
+/// Detects another live process with this member's name. An update that shows this member at another address may be
+/// left over from an earlier run, so that address is pinged first.
 struct NameConflict: Sendable {
   private struct Question {
     let number: ProbeNumber
@@ -9,7 +9,7 @@ struct NameConflict: Sendable {
 
   private var question: Question?
 
-  /// Somebody is said to live under this member's name.
+  /// Pings the address in an update that reports this member alive somewhere else.
   mutating func examine(_ update: MemberUpdate, _ context: inout ProtocolContext) {
     let me = context.me
     guard update.state == .alive, update.profile.address != me.profile.address, update.incarnation >= me.incarnation,
@@ -24,7 +24,7 @@ struct NameConflict: Sendable {
     context.send(Packet(.ping(number, target: me.name)), to: update.profile.address)
   }
 
-  /// An answer to a probe came.
+  /// Handles a probe acknowledgement.
   /// - Returns: the other process, if it is the one that answered.
   mutating func acknowledge(_ number: ProbeNumber) -> Member? {
     guard let asked = question, asked.number == number else { return nil }
@@ -32,6 +32,6 @@ struct NameConflict: Sendable {
     return asked.other
   }
 
-  /// Whether a ping came to the process that sent it: the other address is its own.
+  /// Whether this process received its own conflict ping, which means that the other address is also its own.
   mutating func isOwnPing(_ number: ProbeNumber) -> Bool { acknowledge(number) != nil }
 }

@@ -1,13 +1,17 @@
-// What members send to each other by UDP: one message or none, and what travels along.
-
+/// The contents of one UDP datagram: an optional probe message plus piggybacked gossip.
 public struct Packet: Hashable, Sendable {
+  /// The probe message; `nil` in a packet that carries only gossip.
   public var message: Message?
+  /// Piggybacked member updates; at most 255.
   public var updates: [MemberUpdate]
+  /// Piggybacked runner claims; at most 255.
   public var claims: [RunnerClaim]
+  /// Piggybacked records; at most 255.
   public var records: [Record]
-  /// On acknowledgements: of all that the sender knows, unless some of it is new.
+  /// A hash of the sender's state. Sent with acknowledgements, unless the state changed recently.
   public var digest: UInt64?
 
+  /// Creates a packet. The caller must ensure that it fits into a datagram.
   public init(
     _ message: Message? = nil, updates: [MemberUpdate] = [], claims: [RunnerClaim] = [], records: [Record] = [],
     digest: UInt64? = nil
@@ -19,24 +23,26 @@ public struct Packet: Hashable, Sendable {
     self.digest = digest
   }
 
-  /// Whether the sender says that this member is not alive.
+  /// Whether the packet reports the named member as suspected, failed or left.
   func doubts(_ name: MemberName) -> Bool { updates.contains { $0.name == name && $0.state != .alive } }
 }
 
+/// A request or response of the failure detector.
 public enum Message: Hashable, Sendable {
-  /// Answer `acknowledge` if you are `target`: a member may have another's address by now.
+  /// Requests an `acknowledge` from `target`. It names the target because the address may have been reused.
   case ping(ProbeNumber, target: MemberName)
-  /// Ping `target` for me; answer `acknowledge` if it answers, `negative` if it has not after 80 % of the timeout.
+  /// Asks a proxy to ping `target`. The proxy relays `acknowledge`, or sends `negative` after 80 % of the timeout.
   case pingRequest(ProbeNumber, target: MemberName, address: MemberAddress)
-  /// The same, at once: my link to `target` broke. `negative` comes after a fraction of a second.
+  /// An urgent `pingRequest` after the sender's link to `target` broke. `negative` comes in a fraction of a second.
   case crashPingRequest(ProbeNumber, target: MemberName, address: MemberAddress)
   case acknowledge(ProbeNumber)
-  /// I live, but the target does not answer me either (Lifeguard, §III-A).
+  /// The proxy is alive but got no response from the target either (Lifeguard, §III-A).
   case negative(ProbeNumber)
 }
 
-/// Tells the answers to one member's probes apart.
+/// A sequence number that matches responses to a member's probes.
 public struct ProbeNumber: Hashable, Sendable {
   public var rawValue: UInt32
+  /// Wraps a sequence number as it appears on the wire.
   public init(_ rawValue: UInt32) { self.rawValue = rawValue }
 }

@@ -10,12 +10,13 @@ extension Packet {
   static let version: UInt8 = 2
   /// Version, kind of message, counts of updates, claims and records.
   static let headerBytes = 5
-  /// Of the digest, if there is one.
+  /// The size of the optional digest.
   static let digestBytes = 8
   /// Added to the kind of message when a digest follows it.
   private static let digestFlag: UInt8 = 0x80
 
-  /// - Precondition: at most 255 updates, 255 claims and 255 records, and texts as long as their types say.
+  /// Returns the packet's wire encoding, before encryption.
+  /// - Precondition: at most 255 updates, 255 claims and 255 records, and all strings within their length limits.
   public func encoded() -> [UInt8] {
     var writer = ByteWriter()
     writer.add(Self.version)
@@ -31,7 +32,8 @@ extension Packet {
     return writer.bytes
   }
 
-  /// - Throws: `MalformedPacket`, whatever the bytes are.
+  /// Decodes a decrypted packet.
+  /// - Throws: `MalformedPacket` for any invalid input.
   public init(decoding bytes: [UInt8]) throws(MalformedPacket) {
     self.init()
     var reader = ByteReader(bytes)
@@ -46,8 +48,9 @@ extension Packet {
   }
 }
 
-/// Why bytes are not a packet. Such packets are counted and dropped.
+/// An error in decoding gossip data. Malformed packets are counted and dropped.
 public struct MalformedPacket: Error, Hashable, Sendable {
+  /// What is wrong with the input, for diagnostics.
   public let reason: String
   init(_ reason: String) { self.reason = reason }
 }
@@ -63,7 +66,7 @@ extension Message {
     }
   }
 
-  /// Without its kind.
+  /// The encoded size in bytes, excluding the kind byte.
   var encodedSize: Int {
     switch self {
     case .ping(_, let target): 5 + target.rawValue.utf8.count

@@ -1,5 +1,5 @@
-/// The probes of this member: each asks another one whether it lives, directly, then through proxies, then over the peer link
-/// (SWIM, §3.1).
+/// This member's regular probes. Each pings its target directly, then falls back to proxies and the peer link (SWIM,
+/// §3.1).
 struct Probes: Sendable {
   private struct Probe {
     let number: ProbeNumber
@@ -9,7 +9,7 @@ struct Probes: Sendable {
     /// When the target is suspected.
     var until: Duration
     var proxies = 0
-    /// Proxies that have not said yet that they live.
+    /// The number of proxies that have not responded yet.
     var silentProxies = 0
 
     var nextDeadline: Duration { directUntil ?? until }
@@ -37,7 +37,7 @@ struct Probes: Sendable {
     context.ping(target, number)
   }
 
-  /// Asks proxies about targets that have not answered, and ends the probes whose time is over.
+  /// Starts indirect probes of targets that have not responded, and ends probes that have timed out.
   /// - Returns: a target that did not answer in time. To be called again until there is none.
   mutating func advance(_ context: inout ProtocolContext) -> MemberName? {
     for index in underWay.indices {
@@ -50,8 +50,8 @@ struct Probes: Sendable {
       let probe = underWay.remove(at: place)
       let member = context.members[probe.target]
       unanswered.note(probe.target, member, isDirect: false, at: context.now)
-      // When the proxies answered, the target alone is silent, and this member is healthy. When they are silent too, or there
-      // was none to ask, the fault may be here.
+      // When the proxies answered, the target alone is silent, and this member is healthy. When they are silent too, or
+      // there was none to ask, the fault may be here.
       context.health.add(probe.proxies == 0 ? 1 : probe.silentProxies)
       if member?.isPresent == true { return probe.target }
     }
@@ -70,8 +70,8 @@ struct Probes: Sendable {
     return proxies.count
   }
 
-  /// An answer came.
-  /// - Parameter sender: of the packet; `nil` when it came over the peer link.
+  /// Completes the probe that an acknowledgement belongs to.
+  /// - Parameter sender: the packet's source address; `nil` if the response came over the peer link.
   mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?, _ context: inout ProtocolContext) {
     guard let place = underWay.firstIndex(where: { $0.number == number }) else { return }
     let probe = underWay.remove(at: place)
@@ -82,18 +82,18 @@ struct Probes: Sendable {
     context.health.add(-1)
   }
 
-  /// A proxy lives, and got no answer from the target either.
+  /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
   mutating func deny(_ number: ProbeNumber) {
     guard let place = underWay.firstIndex(where: { $0.number == number }) else { return }
     underWay[place].silentProxies = max(0, underWay[place].silentProxies - 1)
   }
 
-  /// Nobody waits for this member's answer any more.
+  /// Cancels the probes of a target.
   mutating func end(of target: MemberName) { underWay.removeAll { $0.target == target } }
 
   mutating func forget(_ member: MemberName) { unanswered.forget(member) }
 
-  /// Time in which this member could hear nothing does not count.
+  /// Extends all deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
     for index in underWay.indices {
       underWay[index].directUntil? += pause

@@ -1,5 +1,5 @@
-/// What the parts of `SWIM` work with during a call: the time, everything random, the member table, the updates to be
-/// disseminated, and the directives that the call leads to. A part gets it as an argument and keeps its own state private.
+/// The state that the parts of `SWIM` share: the time, the random generator, the member table, pending gossip and the
+/// directives of the current call. Each part receives it as an argument and keeps its own state private.
 struct ProtocolContext: Sendable {
   let name: MemberName
   let settings: GossipSettings
@@ -10,11 +10,11 @@ struct ProtocolContext: Sendable {
   var health: LocalHealth
   private(set) var members: MemberTable
   var dissemination: Dissemination
-  /// Whether everything that is learned at this moment is known to all other members.
+  /// Whether this member is merging its first push-pull, whose contents the other members already have.
   var isJoining = false
-  /// When anything was last learned.
+  /// When the replicated state last changed.
   private(set) var lastChange: Duration
-  /// How many statements were refused because a counter was higher than it can be.
+  /// How many updates, claims and records were rejected for an implausibly high counter.
   private(set) var refusedLeaps = 0
   var verdicts = Verdicts()
   private var lastNumber: UInt32
@@ -37,14 +37,14 @@ struct ProtocolContext: Sendable {
 
   // MARK: Time
 
-  /// The date by this machine's clock, in milliseconds since 1970. It says when records may be forgotten and how far
-  /// counters may have come; it never decides between two members.
+  /// The local wall-clock time, in milliseconds since 1970. It expires records and bounds counters, but never resolves
+  /// a conflict between members.
   var date: UInt64 {
     let (seconds, attoseconds) = (now + dateAtZero).components
     return UInt64(clamping: seconds * 1000 + attoseconds / 1_000_000_000_000_000)
   }
 
-  /// The machine's clock may have been set.
+  /// Resynchronises with the wall clock, which may have been adjusted.
   mutating func set(date: UInt64, at time: Duration) {
     dateAtZero = .milliseconds(Int64(clamping: date)) - time
   }
@@ -60,7 +60,7 @@ struct ProtocolContext: Sendable {
     noteChange()
   }
 
-  /// Takes over what an update says of another member.
+  /// Applies an update about a peer to the member table.
   /// - Returns: the member as it is known now.
   mutating func learn(_ update: MemberUpdate) -> Member {
     noteChange()
@@ -81,7 +81,7 @@ struct ProtocolContext: Sendable {
 
   mutating func takeProbeTarget() -> MemberName? { members.takeProbeTarget(using: &generator) }
 
-  /// Members that are asked to probe another.
+  /// Picks random proxies for an indirect probe of `target`.
   mutating func chooseProxies(for target: MemberName) -> [Member] {
     generator.choose(settings.indirectProbes + 1, of: members.presentOthers).filter { $0 != target }
       .prefix(settings.indirectProbes).compactMap { members[$0] }
@@ -96,7 +96,7 @@ struct ProtocolContext: Sendable {
 
   // MARK: Statements
 
-  /// What this member says of another, or of itself.
+  /// Returns an update with a member's current state and this member as its source.
   func update(of member: Member) -> MemberUpdate {
     var update = MemberUpdate(
       name: member.name, state: member.state, incarnation: member.incarnation, profile: member.profile, source: name)
@@ -112,13 +112,13 @@ struct ProtocolContext: Sendable {
     return update
   }
 
-  /// Passes on what this member has learned. While it joins, all others know that already.
+  /// Enqueues an item for gossip, except while joining, when the other members already have it.
   mutating func passOn(_ update: MemberUpdate) { if !isJoining { dissemination.add(update) } }
   mutating func passOn(_ claim: RunnerClaim) { if !isJoining { dissemination.add(claim) } }
   mutating func passOn(_ record: Record) { if !isJoining { dissemination.add(record) } }
 
-  /// Whether a statement is refused because one of its counters is higher than it can be. Everything that comes in, and
-  /// everything that this member states itself, is checked here.
+  /// Returns whether a counter is implausibly high, and reports it if so. Both received and locally published items
+  /// pass through this check.
   mutating func refuses(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName) -> Bool {
     guard let value = counters.first(where: { $0 > SWIM.highestCounter(at: date) }) else { return false }
     refusedLeaps += 1
@@ -135,7 +135,7 @@ struct ProtocolContext: Sendable {
 
   mutating func send(_ packet: Packet, to address: MemberAddress) { emit(.send(packet, to: address)) }
 
-  /// Sends a message with the updates that fit in besides.
+  /// Sends a message and piggybacks as much gossip as fits.
   /// - Parameter first: an update that the receiver must get with it.
   mutating func send(_ message: Message, to address: MemberAddress, first: MemberUpdate? = nil, digest: UInt64? = nil) {
     send(dissemination.packet(message, first: first, digest: digest, limit: retransmissions), to: address)
@@ -146,14 +146,14 @@ struct ProtocolContext: Sendable {
     send(.ping(number, target: target), to: member.profile.address, first: doubt(of: target))
   }
 
-  /// What a suspect must be told first, so that it can refute it (Lifeguard, §III-C, "buddy system").
+  /// Returns the suspicion to send to a suspect so that it can refute it (Lifeguard, §III-C, "buddy system").
   func doubt(of target: MemberName) -> MemberUpdate? {
     guard let member = members[target], member.state == .suspect, settings.tellsSuspectFirst else { return nil }
     return update(of: member)
   }
 
-  /// Sends the same updates to a few members, so that in a small cluster nearly everybody gets them at once; and to one of
-  /// those that failed recently: it may be alive, and has to hear what is said of it.
+  /// Sends the same updates to a few peers, which in a small cluster reaches nearly everyone at once. Also sends to one
+  /// recently failed member, which may be alive and need to refute its failure.
   mutating func gossip() {
     guard !dissemination.isEmpty else { return }
     let present = generator.choose(settings.gossipFanout, of: members.presentOthers)

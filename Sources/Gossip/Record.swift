@@ -1,35 +1,38 @@
 import ExactText
 
-// Small facts that every node keeps: a key, a member that an operator had forgotten. What a kind means, and which of two
-// records wins, is known to who made the kind (`RecordRule`); here they are only carried and kept.
+// Records are small facts that every node keeps, such as a key or a forgotten member. The module that defines a kind
+// gives it its meaning and its conflict rule (`RecordRule`); gossip only replicates and stores it.
 
-/// What sort of fact a record is. Kinds of later versions are carried like all others.
+/// The type tag of a record. Unknown kinds, from later program versions, are replicated too.
 public struct RecordKind: RawRepresentable, Hashable, Sendable {
   public let rawValue: UInt8
   public init(rawValue: UInt8) { self.rawValue = rawValue }
 }
 
-/// One fact, as one node last stated it. Of all statements about one (kind, name) the same one wins at every node, in
-/// whatever order they arrive.
+/// One version of a small cluster-wide fact. Among records with the same kind and name, every node picks the same
+/// winner regardless of arrival order.
 public struct Record: Hashable, Sendable {
   /// Longest name, in bytes.
   public static let maximumNameBytes = 128
+  /// Longest body, in bytes; chosen so that any record fits into one packet.
   public static let maximumBodyBytes = 1024
 
+  /// Determines the body's format and the `RecordRule` that applies.
   public let kind: RecordKind
-  /// 1 to 128 bytes.
+  /// Identifies the record within its kind; 1 to 128 bytes.
   public let name: ExactText
-  /// Grows with each statement about the name; at least the date of the statement, in milliseconds since 1970, so that one
-  /// that was made after all others were forgotten wins over an old copy of them.
+  /// Grows with each change. It is at least the time of the change, in milliseconds since 1970, so that a record
+  /// written after its predecessors expired still overrides stale copies of them.
   public let version: UInt64
-  /// The node that made the statement.
+  /// The node that wrote this version.
   public let author: MemberName
-  /// The fact is no more. Such a record is kept so that an older one does not bring the fact back.
+  /// Whether this is a tombstone, which is kept so that an older version cannot restore the fact.
   public let isRemoved: Bool
   /// At most 1 KiB, in a form that the kind defines.
   public let body: [UInt8]
 
-  /// - Precondition: name and body are as long as they may be.
+  /// Creates a record without publishing it.
+  /// - Precondition: the name has 1 to 128 bytes and the body at most 1 KiB.
   public init(
     kind: RecordKind, name: ExactText, version: UInt64, author: MemberName, isRemoved: Bool = false, body: [UInt8]
   ) {
@@ -45,9 +48,12 @@ public struct Record: Hashable, Sendable {
 
   /// What a record is about: of two records with the same subject one wins.
   public struct Subject: Hashable, Comparable, Sendable {
+    /// The record's kind, which is the namespace of `name`.
     public let kind: RecordKind
+    /// The record's name, compared byte by byte.
     public let name: ExactText
 
+    /// Creates the key for looking up or changing a record.
     public init(kind: RecordKind, name: ExactText) {
       self.kind = kind
       self.name = name
@@ -58,10 +64,11 @@ public struct Record: Hashable, Sendable {
     }
   }
 
+  /// The key that all versions of this record share.
   public var subject: Subject { Subject(kind: kind, name: name) }
 
-  /// The order of most kinds: the higher version; of one version a removal, then the greater body, then the greater author.
-  /// A total order, else two nodes could disagree for ever.
+  /// The default conflict rule: the higher version wins; ties go to a removal, then the greater body, then the greater
+  /// author. The order must be total, or two nodes could disagree forever.
   public func isNewer(than other: Record) -> Bool {
     if version != other.version { return version > other.version }
     if isRemoved != other.isRemoved { return isRemoved }
@@ -70,13 +77,17 @@ public struct Record: Hashable, Sendable {
   }
 }
 
-/// What a kind of record says of itself.
+/// The conflict resolution and expiry policy of one kind of record.
 public struct RecordRule: Sendable {
   /// Whether the first of two different records about one subject wins. Of any two exactly one must win, at all nodes.
   let overrides: @Sendable (Record, Record) -> Bool
-  /// From when on the record may be forgotten, in milliseconds since 1970; `nil` for never. The same at all nodes.
+  /// When the record expires, in milliseconds since 1970; `nil` for never. Must be the same at all nodes.
   let forgottenFrom: @Sendable (Record) -> UInt64?
 
+  /// Creates a rule. Both closures must give the same results at all nodes.
+  /// - Parameters:
+  ///   - overrides: whether the first record wins over the second; must be a total order.
+  ///   - forgottenFrom: when a record expires, in milliseconds since 1970; `nil` for never.
   public init(
     overrides: @escaping @Sendable (Record, Record) -> Bool = { $0.isNewer(than: $1) },
     forgottenFrom: @escaping @Sendable (Record) -> UInt64? = { _ in nil }
@@ -91,7 +102,8 @@ public struct RecordRules: Sendable {
   private var rules: [RecordKind: RecordRule]
   private let standard = RecordRule()
 
-  /// - Parameter rules: of the kinds that are not gossip's own.
+  /// Combines the given rules with those of gossip's built-in kinds.
+  /// - Parameter rules: the rules of the kinds that other modules define.
   public init(_ rules: [RecordKind: RecordRule] = [:]) {
     self.rules = rules
     self.rules[.forgottenMember] = .forgottenMember
@@ -100,6 +112,6 @@ public struct RecordRules: Sendable {
 
   subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? standard }
 
-  /// Whether this program knows what such a record is about.
+  /// Whether a rule is registered for the kind.
   func knows(_ kind: RecordKind) -> Bool { rules[kind] != nil }
 }

@@ -5,9 +5,9 @@ import ExactText
 //   kind (1)  flags (1: removed)  version (8)  name  author  length of the body (2)  body
 
 extension Record: Spreadable {
-  /// With names of one byte and an empty body.
+  /// The encoded size with one-byte names and an empty body.
   static let smallestSize = 16
-  /// With everything as long as it may be: it fits into the smallest packet, without a message.
+  /// The maximum encoded size. It fits into the smallest packet if that has no message.
   static let largestSize = smallestSize - 2 + maximumNameBytes + MemberName.maximumBytes + maximumBodyBytes
 
   var encodedSize: Int { Self.smallestSize - 2 + name.rawValue.utf8.count + author.rawValue.utf8.count + body.count }
@@ -39,7 +39,7 @@ extension Record: Spreadable {
 }
 
 extension Record {
-  /// Records one after the other, their count in four bytes before them.
+  /// Encodes a four-byte count followed by the records.
   public static func encoded(_ records: [Record]) -> [UInt8] {
     var writer = ByteWriter()
     writer.add(UInt32(records.count))
@@ -47,7 +47,8 @@ extension Record {
     return writer.bytes
   }
 
-  /// - Throws: `MalformedPacket`, whatever the bytes are.
+  /// Decodes the output of `encoded(_:)`.
+  /// - Throws: `MalformedPacket` for any invalid input.
   public static func decode(_ bytes: [UInt8]) throws(MalformedPacket) -> [Record] {
     var reader = ByteReader(bytes)
     let records = try read(from: &reader)
@@ -57,7 +58,7 @@ extension Record {
 
   static func read(from reader: inout ByteReader) throws(MalformedPacket) -> [Record] {
     var records: [Record] = []
-    // Nothing is reserved for a count that bytes may not follow.
+    // The count is untrusted, so do not reserve capacity for it.
     for _ in 0..<(try reader.integer() as UInt32) { records.append(try Record(from: &reader)) }
     return records
   }

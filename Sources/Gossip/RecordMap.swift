@@ -1,31 +1,33 @@
-/// All records, one a subject: the one that wins. Nodes that hold the same have the same digest.
+/// The winning record for each subject. Nodes with the same records have the same digest.
 public struct RecordMap: Sendable {
-  /// More are not kept of a kind: a member that floods others must not take their memory. Well above what the kinds allow
-  /// themselves.
+  /// The maximum number of records per kind, so that a flooding member cannot exhaust memory. It is well above the
+  /// kinds' own limits.
   public static let maximumOfKind = 32_768
-  /// Of all kinds together that this program does not know: they take no room from those that it does.
+  /// The maximum number of records of all unknown kinds together. They do not count against known kinds.
   public static let maximumOfUnknownKinds = 4096
 
   private var entries: [Record.Subject: Record] = [:]
   private var counts: [RecordKind: Int] = [:]
   private var unknown = 0
   private let rules: RecordRules
-  /// 0 when there is no record; the order in which they came makes no difference.
+  /// An order-independent hash of the records; 0 if there are none.
   private(set) var digest: UInt64 = 0
 
+  /// Creates an empty map that resolves conflicts and expires records by `rules`.
   public init(rules: RecordRules = RecordRules()) { self.rules = rules }
 
+  /// The winning record for a subject, which may be a tombstone.
   public subscript(subject: Record.Subject) -> Record? { entries[subject] }
 
-  /// By kind and name.
+  /// All records, including tombstones, sorted by kind and name.
   public var all: [Record] { entries.values.sorted { $0.subject < $1.subject } }
 
-  /// Those of one kind, by name; removed ones too.
+  /// Returns the records of one kind, including tombstones, sorted by name.
   public func all(of kind: RecordKind) -> [Record] { all.filter { $0.kind == kind } }
 
-  /// Takes a record that wins over what is known.
-  /// - Parameter date: of now, in milliseconds since 1970; what may be forgotten by then is not learned again.
-  /// - Returns: whether it was new, or won over the one that was known.
+  /// Stores a record if it overrides the stored one, or is new and within the limit of its kind.
+  /// - Parameter date: the current time, in milliseconds since 1970. Records that have expired by then are ignored.
+  /// - Returns: whether the record was stored.
   public mutating func merge(_ record: Record, date: UInt64) -> Bool {
     let rule = rules[record.kind]
     if let end = rule.forgottenFrom(record), end <= date { return false }
@@ -45,9 +47,10 @@ public struct RecordMap: Sendable {
     return true
   }
 
-  /// Forgets what may be forgotten.
-  /// - Parameter keepingTrace: of a kind of which nothing would be left, the newest stays: that there was one is a fact, too.
-  /// - Returns: what was forgotten.
+  /// Drops the records that have expired by `date`, in milliseconds since 1970.
+  /// - Parameter keepingTrace: keeps the newest record of a kind that would become empty, as evidence that the kind was
+  ///   in use.
+  /// - Returns: the dropped records.
   @discardableResult
   public mutating func reap(date: UInt64, keepingTrace: Bool = false) -> [Record] {
     var over = entries.values.filter { record in

@@ -19,7 +19,7 @@ struct Relays: Sendable {
 
   var nextDeadline: Duration? { underWay.values.lazy.map(\.nextDeadline).min() }
 
-  /// Passes on a request to probe.
+  /// Pings the target on behalf of the requester.
   /// - Parameter isDoubted: whether the requester suspects the target.
   mutating func start(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
@@ -33,7 +33,7 @@ struct Relays: Sendable {
       at: address, updates: [context.doubt(of: target)].compactMap(\.self), &context)
   }
 
-  /// Passes on a request that follows a broken link: three pings, within the time in which the answer is of use.
+  /// Handles an urgent request after a broken link: sends three pings before the requester's deadline.
   mutating func startAtOnce(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
     _ context: inout ProtocolContext
@@ -49,7 +49,7 @@ struct Relays: Sendable {
   private mutating func start(
     _ relay: Relay, at address: MemberAddress, updates: [MemberUpdate], _ context: inout ProtocolContext
   ) {
-    // As many as the members could ask for at the same time; more are no honest requests.
+    // Cap the relays at what all members could legitimately request at once.
     guard underWay.count < 4 * max(8, context.members.count) else { return }
     let number = context.takeNumber()
     underWay[number] = relay
@@ -64,7 +64,7 @@ struct Relays: Sendable {
   }
 
   mutating func advance(_ context: inout ProtocolContext) {
-    // Sorted, so that a seed repeats the order.
+    // Sorted, so that runs with the same seed are reproducible.
     for (number, relay) in underWay.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
       if let repeats = relay.repeats, let time = repeats.times.first, context.now >= time {
         underWay[number]!.repeats!.times.removeAll { context.now >= $0 }
@@ -78,13 +78,13 @@ struct Relays: Sendable {
     }
   }
 
-  /// Answers the requester, with what is known of the target if it was doubted.
+  /// Responds to the requester, adding the target's known state if the requester suspects it.
   private static func answer(_ message: Message, _ relay: Relay, _ context: inout ProtocolContext) {
     let known = relay.isDoubted ? context.members[relay.target].map(context.update(of:)) : nil
     context.send(Packet(message, updates: [known].compactMap(\.self)), to: relay.requester)
   }
 
-  /// Time in which this member could hear nothing does not count.
+  /// Extends the deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
     for number in underWay.keys {
       underWay[number]!.negativeAt? += pause

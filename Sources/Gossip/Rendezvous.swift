@@ -1,19 +1,21 @@
-/// Who of several members a queue belongs to when nobody decides: each member has a weight for each queue, the same
-/// wherever it is computed, and the highest wins. A member that goes moves only its own queues, and they spread evenly
-/// over the others (Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998: highest random
-/// weight).
+/// Assigns queues to members without coordination, by rendezvous hashing.
+///
+/// Each member has a deterministic weight for each queue, and the highest wins. When a member departs, only its own
+/// queues move, and they spread evenly over the others (Thaler and Ravishankar, "Using name-based mappings to increase
+/// hit rates", 1998: highest random weight).
 public enum Rendezvous {
-  /// Part of the protocol: every member, whatever its version, must compute the same.
+  /// Returns a member's weight for a queue. This is part of the protocol: all versions must compute the same value.
   public static func weight(_ queue: String, _ member: MemberName) -> UInt64 {
     var hash = StableHash()
     hash.add(queue.utf8)
-    // No byte of UTF-8, so that no two pairs give the same bytes.
+    // 0xFF never occurs in UTF-8, so it separates the two names unambiguously.
     hash.add(CollectionOfOne(0xFF))
     hash.add(member.rawValue.utf8)
     return hash.value
   }
 
-  /// - Returns: `nil` when there is nobody.
+  /// Returns the member with the highest weight for a queue; ties go to the greater name.
+  /// - Returns: `nil` if `members` is empty.
   public static func winner(of queue: String, among members: [MemberName]) -> MemberName? {
     members.max { a, b in
       let (weightOfA, weightOfB) = (weight(queue, a), weight(queue, b))
@@ -22,8 +24,8 @@ public enum Rendezvous {
   }
 }
 
-/// A hash that is the same on every machine and in every version: FNV-1a, with the finish of SplitMix64, since FNV alone
-/// leaves the high bits of similar strings alike.
+/// A hash that is the same on every machine and in every version: FNV-1a, with the finish of SplitMix64, since FNV
+/// alone leaves the high bits of similar strings alike.
 struct StableHash {
   private var state: UInt64 = 0xCBF2_9CE4_8422_2325
 

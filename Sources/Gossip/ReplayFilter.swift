@@ -1,11 +1,10 @@
-/// The packets that were opened last, so that one that somebody recorded, and sends again, is not taken for another. What
-/// is older than the filter remembers does no harm but to be answered once more: updates carry incarnations, and answers
-/// carry the number of a probe that is over.
+/// Remembers recent packets in order to drop replays. Replaying an older packet causes at most one more response:
+/// updates carry incarnations, and old responses carry the number of a finished probe.
 struct ReplayFilter: Sendable {
-  /// By their nonces, which are random. Two sets, so that the older half can be forgotten at once.
+  /// The random nonces of recent packets, in two generations so that the older can be dropped in one step.
   private var recent: Set<UInt64> = []
   private var older: Set<UInt64> = []
-  /// Some minutes of a node in a large cluster.
+  /// Nonces per generation: a few minutes of one node's traffic in a large cluster.
   static let generation = 8192
 
   /// - Returns: whether it is new.

@@ -32,11 +32,11 @@ struct ReplicatedFacts: Sendable {
     return true
   }
 
-  /// Takes back a record that this member had on its disk. Others have it, or get it by an exchange.
-  /// - Returns: whether it was taken.
+  /// Restores a record from disk without gossiping it. Peers already have it or get it by push-pull.
+  /// - Returns: whether the record was stored.
   mutating func restore(_ record: Record, date: UInt64) -> Bool { records.merge(record, date: date) }
 
-  /// Forgets what may be forgotten.
+  /// Drops expired claims and records.
   mutating func reap(_ context: ProtocolContext) {
     claims.reap(before: context.now - context.settings.reapAfter)
     records.reap(date: context.date)

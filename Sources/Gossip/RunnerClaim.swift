@@ -1,33 +1,34 @@
 import ExactText
 
-// Who owns which runner, as members tell each other.
-
-/// What the owner says of its runner.
+/// A runner's state as its owner reports it.
 public enum RunnerClaimState: UInt8, Hashable, Sendable, CaseIterable {
   case running, stopped
-  /// Nobody owns it any more. Kept for `reapAfter`, so that what was said before cannot bring it back.
+  /// A tombstone: the runner has no owner. Kept for `reapAfter`, so that older claims cannot restore it.
   case removed
 }
 
-/// A statement about a runner. Of all statements about one runner the same one wins everywhere, in whatever order they
-/// arrive.
+/// A gossiped statement of which member owns a runner. Among the claims for one runner, every member picks the same
+/// winner regardless of arrival order.
 public struct RunnerClaim: Hashable, Sendable {
   /// Longest name of a runner or queue, in bytes.
   public static let maximumNameBytes = 128
 
-  /// 1 to 128 bytes.
+  /// The runner's name; 1 to 128 bytes.
   public let runner: String
-  /// 1 to 128 bytes. It may change with the epoch only.
+  /// The queue that the runner drains; 1 to 128 bytes. It may change only with the epoch.
   public let queue: String
+  /// The node that hosts the runner's actor.
   public var owner: MemberName
   /// Grows with each change of owner, and when the runner is removed.
   public var epoch: UInt64
   /// Grows with each change that the owner makes within an epoch.
   public var revision: UInt64
+  /// Whether the runner is running, stopped or removed.
   public var state: RunnerClaimState
-  /// For how many seconds it has been removed: a member forgets it in time, from whomever it heard of it, and whenever.
+  /// Seconds since the removal, so that receivers reap the claim on time however late they learn of it.
   var age: UInt32 = 0
 
+  /// Creates a claim without publishing it.
   /// - Precondition: the names have 1 to 128 bytes.
   public init(
     runner: String, queue: String, owner: MemberName, epoch: UInt64, revision: UInt64, state: RunnerClaimState
@@ -43,13 +44,14 @@ public struct RunnerClaim: Hashable, Sendable {
 
   static func isValid(_ name: String) -> Bool { (1...maximumNameBytes).contains(name.utf8.count) }
 
-  /// Whether this statement wins over another about the same runner: by epoch; in one epoch the owner of higher
-  /// rendezvous weight, so that members that claim a runner at the same time end with an even spread; of one owner the
-  /// later. A total order, down to the last byte: of two different statements exactly one overrides the other, else two
-  /// members could disagree for ever.
+  /// Whether this claim wins over another for the same runner.
+  ///
+  /// The higher epoch wins; then the owner with the higher rendezvous weight, so that concurrent claims spread evenly;
+  /// then the higher revision. The order is total: of two different claims exactly one overrides the other, or two
+  /// members could disagree forever.
   public func overrides(_ other: RunnerClaim) -> Bool {
     if epoch != other.epoch { return epoch > other.epoch }
-    // The owner alone is not enough: with queues apart, owner and revision could beat each other in a circle.
+    // Check the queue too: with different queues, ordering by owner and revision alone could form a cycle.
     if owner != other.owner || !queue.isExactly(other.queue) {
       let (mine, its) = (Rendezvous.weight(queue, owner), Rendezvous.weight(other.queue, other.owner))
       if mine != its { return mine > its }

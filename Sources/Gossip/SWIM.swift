@@ -2,8 +2,8 @@
 /// process group membership protocol", 2002) with Lifeguard (Dadgar, Phillips and Currey, "Lifeguard: local health
 /// awareness for more accurate failure detection", 2018).
 ///
-/// Time and the seed of all randomness come in as arguments; what is to be done goes out as directives. This type decides
-/// what becomes of an update, and wires the parts, each of which has its state to itself:
+/// The time and the random seed come in as arguments; side effects go out as directives. This type applies updates and
+/// wires the following parts, each of which keeps its state private:
 ///
 /// | part | question |
 /// | --- | --- |
@@ -16,7 +16,7 @@
 public struct SWIM: Sendable {
   /// Versions of the protocol, lowest and highest, that this program speaks.
   public static let supportedProtocols: ClosedRange<UInt8> = 5...5
-  /// What `maximumPacketBytes` may be: at least a probe with one update and one claim.
+  /// The valid range of `maximumPacketBytes`. The minimum holds a probe with one update and one claim.
   public static let packetBytes = 1300...1400
 
   /// The member table and the updates to be disseminated are in here, since all other parts work with them.
@@ -31,14 +31,16 @@ public struct SWIM: Sendable {
   private var nextGossip: Duration
   private var nextExchange: Duration
 
-  /// - Precondition: the name and the texts of the profile are as long as their types say.
+  /// Creates the state of a member that knows only itself.
+  /// - Precondition: the name and the profile's strings are within their length limits.
   /// - Parameters:
   ///   - incarnation: higher than any that this member had before.
   ///   - maximumPacketBytes: the largest packet: 1,400 less what encryption adds.
   ///   - records: the rules of the kinds of records.
-  ///   - seed: of everything random.
-  ///   - now: from any origin; it must never go back.
-  ///   - date: at that time, in milliseconds since 1970; some date, for simulations, unless it is given.
+  ///   - seed: seeds all of the protocol's random choices.
+  ///   - now: the monotonic time, from any origin.
+  ///   - date: the wall-clock time at `now`, in milliseconds since 1970. The default is an arbitrary date for
+  ///     simulations.
   public init(
     name: MemberName, profile: MemberProfile, incarnation: Incarnation = Incarnation(1),
     settings: GossipSettings = .lan, maximumPacketBytes: Int = 1400, records: RecordRules = RecordRules(), seed: UInt64,
@@ -51,7 +53,7 @@ public struct SWIM: Sendable {
       me: me, settings: settings, maximumPacketBytes: maximumPacketBytes, seed: seed, now: now, date: date)
     antiEntropy = AntiEntropy(at: now, settings: settings)
     facts = ReplicatedFacts(rules: records)
-    // Members that start together shall not speak together.
+    // Add jitter, so that members that start together do not send in lockstep.
     nextProbe = now + settings.probeInterval * Double.random(in: 0..<1, using: &context.generator)
     nextGossip = now + settings.gossipInterval * Double.random(in: 0..<1, using: &context.generator)
     nextExchange = now + settings.pushPullInterval * Double.random(in: 0..<1, using: &context.generator)
@@ -60,58 +62,64 @@ public struct SWIM: Sendable {
 
   // MARK: What is known
 
+  /// The local member's name.
   public var name: MemberName { context.name }
+  /// The protocol's parameters, fixed at creation.
   public var settings: GossipSettings { context.settings }
+  /// The local member's entry in the member table.
   public var me: Member { context.me }
-  /// Every member, this one among them, by name.
+  /// All known members, including this one, sorted by name.
   public var members: [Member] { context.members.all }
+  /// The local view of a member; `nil` if it is unknown or forgotten.
   public subscript(name: MemberName) -> Member? { context.members[name] }
   /// How many members are present, this one among them.
   public var present: Int { context.members.presentCount }
-  /// Who owns which runner, by name of the runner; removed runners too, until they are forgotten.
+  /// The winning claims, sorted by runner name, including removals that have not expired.
   public var claims: [RunnerClaim] { facts.claims.all }
+  /// Returns the winning claim for a runner, which may be a removal.
   public func claim(of runner: String) -> RunnerClaim? { facts.claims[runner] }
-  /// All records, by kind and name; removed ones too, until they may be forgotten.
+  /// All records, including tombstones that have not expired.
   public var records: RecordMap { facts.records }
-  /// 0 is healthy; what the operator sees.
+  /// Lifeguard's local health score, as shown to operators; 0 is healthy.
   public var healthScore: Int { context.health.score }
-  /// How many statements were refused because a counter was higher than it can be.
+  /// How many updates, claims and records were rejected for an implausibly high counter.
   public var refusedLeaps: Int { context.refusedLeaps }
+  /// Counts of the suspicions, failures and refutations that this member has seen.
   public var verdicts: Verdicts { context.verdicts }
 
-  /// Where members of the cluster may be found; asked now and then as long as no member that is present is there.
+  /// Seed addresses. A seed is contacted periodically unless a present member has its address.
   public var seeds: [MemberAddress] {
     get { antiEntropy.seeds }
     set { antiEntropy.seeds = newValue }
   }
 
-  /// Since when probes of a member have been answered only by proxies or over the peer link, and never by itself: it lives,
-  /// and packets between it and this member are lost. `nil` when that is not so.
+  /// Returns since when a present member has not responded to direct probes, which indicates packet loss between it and
+  /// this member. Returns `nil` unless it has missed several in a row.
   public func unansweredSince(_ target: MemberName) -> Duration? {
     context.members[target].flatMap(detector.unansweredSince)
   }
 
-  /// All that is known, for an exchange.
+  /// The full replicated state, for a push-pull.
   public var state: MembershipState {
     MembershipState(
       updates: members.map(context.update(of:)), claims: facts.claims.all(at: context.now), records: facts.records.all)
   }
 
-  /// Equal for members that know the same.
+  /// A hash that is equal for members with the same replicated state.
   var digest: UInt64 { context.members.digest &+ facts.digest }
-  /// For an acknowledgement; `nil` while there is something new that others may not know yet.
+  /// The digest to send in an acknowledgement; `nil` while a recent change may still be spreading.
   private var settledDigest: UInt64? {
     hasToSpread || context.now - context.lastChange < settings.settleTime ? nil : digest
   }
   var hasToSpread: Bool { !context.dissemination.isEmpty }
   var isProbing: Bool { detector.isProbing }
   var date: UInt64 { context.date }
-  /// The highest counter that is believed now.
+  /// The highest counter value that is currently acceptable.
   var highestCounter: UInt64 { Self.highestCounter(at: date) }
 
   // MARK: Time
 
-  /// The machine's clock may have been set.
+  /// Resynchronises with the wall clock, which may have been adjusted.
   /// - Parameter date: in milliseconds since 1970.
   public mutating func set(date: UInt64, at time: Duration) { context.set(date: date, at: time) }
 
@@ -120,7 +128,7 @@ public struct SWIM: Sendable {
     min(nextGossip, nextExchange, nextProbe, detector.nextDeadline ?? nextGossip)
   }
 
-  /// Does what is due. A late call does each thing once.
+  /// Runs the timeouts, probes, gossip and push-pulls that are due. A late call does not make up for missed rounds.
   public mutating func advance(to time: Duration) -> [Directive] {
     proceed(to: time)
     while let update = detector.advance(&context) { apply(update) }
@@ -141,8 +149,8 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
-  /// Every call begins here. If this member did nothing for a while, it was stopped, or its machine slept or had too much to
-  /// do.
+  /// Advances the clock at the start of every call. If the call is very late, the process was stopped, suspended or
+  /// starved, so the failure detector's deadlines are extended.
   private mutating func proceed(to time: Duration) {
     let late = time - nextGossip
     context.proceed(to: time)
@@ -154,8 +162,8 @@ public struct SWIM: Sendable {
 
   // MARK: Packets and links
 
-  /// A packet that was decrypted and decoded.
-  /// - Parameter sender: from whom it says it is.
+  /// Applies a decoded packet's gossip and handles its message.
+  /// - Parameter sender: the packet's source address, which is not authenticated.
   public mutating func receive(_ packet: Packet, from sender: MemberAddress, at time: Duration) -> [Directive] {
     proceed(to: time)
     for update in packet.updates { apply(update) }
@@ -164,7 +172,7 @@ public struct SWIM: Sendable {
     switch packet.message {
     case .ping(let number, let target):
       if target == name && !hasLeft && !conflict.isOwnPing(number) {
-        // Who thinks that this member does not live has to hear of the refutation.
+        // A sender that suspects this member needs the refutation.
         let refutation = packet.doubts(name) ? context.update(of: me) : nil
         context.send(.acknowledge(number), to: sender, first: refutation, digest: settledDigest)
       }
@@ -183,7 +191,7 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
-  /// The peer link's answer to `probeByPeerLink`.
+  /// Reports that a `probeByPeerLink` got a response.
   public mutating func acknowledged(_ number: ProbeNumber, at time: Duration) -> [Directive] {
     proceed(to: time)
     acknowledge(number, by: nil)
@@ -193,12 +201,12 @@ public struct SWIM: Sendable {
   private mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?) {
     guard let other = conflict.acknowledge(number) else { return detector.acknowledge(number, by: sender, &context) }
     context.emit(.nameConflict(other))
-    // The other process has to hear of this one, to know that it must stop. No clock decides which: both were members of
-    // parts of the cluster that knew nothing of each other, and one of them has to.
+    // Raise the incarnation so that the other process learns of this one and stops. Both were members of separate
+    // partitions and one must yield, so the address breaks the tie rather than a clock.
     if me.profile.address < other.profile.address { raiseIncarnation(above: other.incarnation) }
   }
 
-  /// The peer link to a member ended, and the member has not said that it leaves.
+  /// Probes a member whose peer link broke without a leave announcement.
   public mutating func linkLost(_ target: MemberName, at time: Duration) -> [Directive] {
     proceed(to: time)
     detector.linkLost(target, &context)
@@ -207,8 +215,8 @@ public struct SWIM: Sendable {
 
   // MARK: This member's own statements
 
-  /// This member's own profile is another: it drains, or has another address.
-  /// - Precondition: its texts are as long as their types say.
+  /// Publishes a changed local profile, such as a drain or a new address, under a new incarnation.
+  /// - Precondition: the profile's strings are within their length limits.
   public mutating func update(_ profile: MemberProfile, at time: Duration) -> [Directive] {
     precondition(profile.isValid)
     proceed(to: time)
@@ -218,7 +226,7 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
-  /// This member leaves on purpose; what `advance` sends from now on says so.
+  /// Marks this member as having left. Subsequent calls of `advance` gossip that.
   public mutating func leave(at time: Duration) -> [Directive] {
     proceed(to: time)
     hasLeft = true
@@ -230,36 +238,36 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
-  /// This member claims a runner, changes it or removes it. Nothing happens when another claim wins over it.
+  /// Publishes a claim that takes, changes or removes a runner. Does nothing if a known claim overrides it.
   public mutating func claim(_ claim: RunnerClaim, at time: Duration) -> [Directive] {
     proceed(to: time)
     facts.apply(claim, &context)
     return context.takeDirectives()
   }
 
-  /// This member states a record. Nothing happens when another record wins over it.
+  /// Publishes a record. Does nothing if a known record overrides it.
   public mutating func record(_ record: Record, at time: Duration) -> [Directive] {
     proceed(to: time)
     apply(record)
     return context.takeDirectives()
   }
 
-  /// Takes back the records that this member had on its disk.
+  /// Restores records from disk without gossiping them.
   public mutating func restore(_ records: [Record]) {
     for record in records {
-      // One about this member holds for it as well, whosoever file it was.
+      // A record that forgets this member applies even if the file was copied from another node.
       if facts.restore(record, date: date), record.name.rawValue.isExactly(name.rawValue) { followForgetting(record) }
     }
   }
 
-  /// Joins by what members of the cluster know: their answer to an exchange of all that is known.
+  /// Merges the state that a peer sent in a push-pull. This is also how a member joins.
   public mutating func merge(_ state: MembershipState, at time: Duration) -> [Directive] {
     proceed(to: time)
-    // A member that knows nobody learns only what the others know already.
+    // A joining member learns only what the cluster already knows, so it need not gossip it.
     context.isJoining = context.members.count == 1
     defer { context.isJoining = false }
     for var update in state.updates {
-      // What another member believes is no proof: a failure learned at second hand is a suspicion first, which can be refuted.
+      // Downgrade a second-hand failure to a suspicion, so that the member can refute it.
       if update.state == .failed && self[update.name]?.isPresent == true {
         update.state = .suspect
         update.age = 0
@@ -296,11 +304,11 @@ public struct SWIM: Sendable {
     dropIfForgotten(member)
   }
 
-  /// If somebody says something else of this member than what it is, it raises its incarnation, and everybody hears of that
-  /// (SWIM, §4.2). Being suspected is a sign of being slow.
+  /// Refutes an incorrect update about this member by gossiping a higher incarnation (SWIM, §4.2). Being suspected
+  /// suggests that this member is slow, so it also worsens the health score.
   private mutating func defend(against update: MemberUpdate) {
     conflict.examine(update, &context)
-    // Another profile of the same incarnation never gives way to the true one, wherever it was heard first.
+    // Refute a wrong profile too: within one incarnation, peers keep whichever profile they received first.
     let isWrong = update.state != me.state && !(hasLeft && update.state == .failed) || update.profile != me.profile
     guard update.incarnation >= me.incarnation, isWrong || update.incarnation > me.incarnation else { return }
     if update.state == .suspect || update.state == .failed {
@@ -324,8 +332,8 @@ public struct SWIM: Sendable {
     if facts.apply(record, &context) { followForgetting(record) }
   }
 
-  /// Forgets the member that a record is about, if it is a record of that kind. If it is this member itself, nobody believes
-  /// what it said before, so it goes on with a higher incarnation.
+  /// Applies a `forgottenMember` record and ignores other kinds. If the record names this member, raises the
+  /// incarnation, because peers now ignore the earlier ones.
   private mutating func followForgetting(_ record: Record) {
     guard let incarnation = record.forgottenIncarnation else { return }
     let subject = MemberName(record.name.rawValue)
@@ -337,7 +345,7 @@ public struct SWIM: Sendable {
     }
   }
 
-  /// Whether what is said of a member in this incarnation is out of date, because an operator had it forgotten.
+  /// Whether updates about this incarnation are obsolete because an operator had the member forgotten.
   private func isForgotten(_ name: MemberName, _ incarnation: Incarnation) -> Bool {
     guard let bound = facts.records.forgottenIncarnation(of: name), bound.rawValue <= highestCounter else {
       return false
@@ -354,7 +362,7 @@ public struct SWIM: Sendable {
 
   // MARK: Simulation
 
-  /// Takes over what another member knows, and has nothing to tell: for simulated clusters that are there already. Ten
-  /// thousand members share the memory of it. A real node joins by `merge`.
+  /// Copies another member's table and drops pending updates, to simulate an established cluster. The copies share
+  /// storage, which allows ten thousand members. A real node joins through `merge`.
   package mutating func acquaint(with other: SWIM) { context.acquaint(with: other.context) }
 }

@@ -1,7 +1,8 @@
-/// Random numbers that a seed repeats: all randomness of the protocol comes from here. SplitMix64 (Steele, Lea and Flood,
-/// "Fast splittable pseudorandom number generators", 2014); nothing secret may be made of it.
+/// The reproducible source of all randomness in the protocol: SplitMix64 (Steele, Lea and Flood, "Fast splittable
+/// pseudorandom number generators", 2014). It is not cryptographically secure.
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
   private var state: UInt64
+  /// Creates a generator. Equal seeds produce equal sequences.
   public init(seed: UInt64) { state = seed }
 
   public mutating func next() -> UInt64 {

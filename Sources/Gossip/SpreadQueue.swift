@@ -1,17 +1,17 @@
 import HeapModule
 
-/// What a queue passes on.
+/// An item that a `SpreadQueue` can gossip.
 protocol Spreadable: Sendable {
   associatedtype Subject: Hashable & Sendable
-  /// Of two pieces about one subject only the later is passed on.
+  /// The deduplication key: a later item replaces a pending one with the same subject.
   var subject: Subject { get }
-  /// In a packet, in bytes.
+  /// The item's size in a packet, in bytes.
   var encodedSize: Int { get }
-  /// The least that any piece takes.
+  /// The lower bound of `encodedSize`.
   static var smallestSize: Int { get }
 }
 
-/// What is to be passed on, at most one piece a subject: what was sent least often goes first, of that the newest (SWIM,
+/// A gossip queue with at most one item per subject, ordered least transmitted first and then newest first (SWIM,
 /// §4.1).
 struct SpreadQueue<Piece: Spreadable>: Sendable {
   private struct Entry {
@@ -20,7 +20,7 @@ struct SpreadQueue<Piece: Spreadable>: Sendable {
     let number: Int
   }
 
-  /// A place in the order; out of date when the entry has another number or was sent since.
+  /// A heap element. It is stale if its entry has since been replaced or sent.
   private struct Place: Comparable {
     let sent: Int
     let number: Int
@@ -36,12 +36,12 @@ struct SpreadQueue<Piece: Spreadable>: Sendable {
   var isEmpty: Bool { entries.isEmpty }
   var count: Int { entries.count }
 
-  /// Adds a piece; what was said of the same subject before is out of date.
+  /// Enqueues an item, replacing any pending item about the same subject.
   mutating func add(_ piece: Piece) {
     entries[piece.subject] = Entry(piece: piece, sent: 0, number: nextNumber)
     order.insert(Place(sent: 0, number: nextNumber, subject: piece.subject))
     nextNumber += 1
-    // Places out of date go when their turn comes; it may never come.
+    // Stale elements are dropped only when popped, which may never happen, so rebuild a heap that has too many.
     if order.count > 2 * entries.count + 64 {
       order = Heap(entries.values.map { Place(sent: $0.sent, number: $0.number, subject: $0.piece.subject) })
     }
@@ -49,16 +49,16 @@ struct SpreadQueue<Piece: Spreadable>: Sendable {
 
   mutating func remove(_ subject: Piece.Subject) { entries[subject] = nil }
 
-  /// What fits into packets, each piece once. It is forgotten when it was sent `limit` times.
+  /// Distributes items over packets, each at most once, and drops those that have been sent `limit` times.
   /// - Parameters:
-  ///   - rooms: the bytes that are free in each packet, which grow less.
+  ///   - rooms: the free bytes in each packet; reduced by the items taken.
   ///   - copies: to how many members these packets go.
   mutating func take(into rooms: inout [Int], limit: Int, copies: Int = 1) -> [[Piece]] {
     var packets = [[Piece]](repeating: [], count: rooms.count)
     var packet = 0
     var taken: [Place] = []
     var tooLarge: [Place] = []
-    // A few are tried for what is left of the last packet, not all of thousands.
+    // Try only a few items for the space left in the last packet; the queue may hold thousands.
     while packet < rooms.count, tooLarge.count < 4, let place = order.popMin() {
       guard let entry = entries[place.subject], entry.number == place.number, entry.sent == place.sent else { continue }
       let size = entry.piece.encodedSize

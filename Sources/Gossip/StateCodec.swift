@@ -11,12 +11,13 @@ import ExactText
 extension MembershipState {
   static let format: UInt8 = 2
 
-  /// Of `encoded`, in bytes.
+  /// The size of `encoded()` in bytes, computed without encoding.
   package var encodedSize: Int {
     updates.reduce(13) { $0 + $1.encodedSize } + claims.reduce(0) { $0 + $1.encodedSize }
       + records.reduce(0) { $0 + $1.encodedSize }
   }
 
+  /// Returns the wire encoding for a push-pull.
   public func encoded() -> [UInt8] {
     var writer = ByteWriter()
     writer.add(Self.format)
@@ -28,12 +29,13 @@ extension MembershipState {
     return writer.bytes
   }
 
-  /// - Throws: `MalformedPacket`, whatever the bytes are.
+  /// Decodes the output of `encoded()`.
+  /// - Throws: `MalformedPacket` for any invalid input.
   public init(decoding bytes: [UInt8]) throws(MalformedPacket) {
     var reader = ByteReader(bytes)
     guard try reader.byte() == Self.format else { throw MalformedPacket("unknown format") }
     self.init()
-    // Nothing is reserved for a count that bytes may not follow.
+    // The counts are untrusted, so do not reserve capacity for them.
     for _ in 0..<(try reader.integer() as UInt32) { updates.append(try MemberUpdate(from: &reader)) }
     for _ in 0..<(try reader.integer() as UInt32) { claims.append(try RunnerClaim(from: &reader)) }
     records = try Record.read(from: &reader)
@@ -42,11 +44,11 @@ extension MembershipState {
 }
 
 extension MemberUpdate: Spreadable {
-  /// Largest incarnation, epoch and revision that is accepted: it must be possible to count on.
+  /// The largest accepted incarnation, epoch or revision. It leaves headroom for increments.
   static let maximumCounter = UInt64.max / 2
-  /// With a name and an address of one byte.
+  /// The encoded size with one-byte names and a one-byte address.
   static let smallestSize = 29
-  /// With all texts as long as they may be.
+  /// The encoded size with all strings at their maximum length.
   static let largestSize =
     smallestSize - 3 + 4 + 2 * MemberName.maximumBytes + MemberAddress.maximumBytes
     + MemberProfile.maximumAPIBytes + 2 * MemberProfile.maximumTextBytes
@@ -96,9 +98,9 @@ extension MemberUpdate: Spreadable {
 }
 
 extension RunnerClaim: Spreadable {
-  /// With names of one byte.
+  /// The encoded size with one-byte names.
   static let smallestSize = 23
-  /// With names as long as they may be.
+  /// The encoded size with all names at their maximum length.
   static let largestSize = smallestSize - 3 + 4 + 2 * maximumNameBytes + MemberName.maximumBytes
 
   var subject: ExactText { ExactText(runner) }

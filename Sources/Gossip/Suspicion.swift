@@ -1,24 +1,24 @@
 import Glibc
 
-/// One suspicion, and how long it lasts: the more members confirm it, the shorter (Lifeguard, §III-B, "dynamic suspicion
-/// timeout"). Shortly before its end the suspect is asked once more: its refutation may have got lost on the way here.
+/// The timeout of one suspicion, which shrinks as more members confirm it (Lifeguard, §III-B, "dynamic suspicion
+/// timeout"). Shortly before it expires the suspect is pinged again, in case its refutation was lost.
 struct Suspicion: Hashable, Sendable {
   private let start: Duration
   private let minimum: Duration
   private let maximum: Duration
-  /// As many confirmations as bring the timeout down to its minimum.
+  /// The number of confirmations that reduce the timeout to its minimum.
   private let expected: Int
   private var accusers: Set<MemberName>
-  /// How long before the end the first question is asked.
+  /// How long before the deadline the final pings begin.
   private let lead: Duration
   private let questions: Int
   private var asked = 0
-  /// What pauses of this member added, and the time that a last question needs.
+  /// The time added to the deadline for local pauses and for the final pings.
   private var postponed = Duration.zero
 
   /// - Parameters:
   ///   - expected: confirmations by others; 0 when there are not enough others to wait for.
-  ///   - lead: how long before the end the first of the questions is asked.
+  ///   - lead: how long before the deadline the final pings begin.
   init(
     by accuser: MemberName, at start: Duration, minimum: Duration, maximum: Duration, expected: Int,
     lead: Duration = .zero, questions: Int = 0
@@ -39,29 +39,29 @@ struct Suspicion: Hashable, Sendable {
     return start + max(minimum, maximum - (maximum - minimum) * share) + postponed
   }
 
-  /// When something is to be done next: the suspect to be asked, or to be called failed.
+  /// When to ping the suspect next, or else to declare it failed.
   var nextEvent: Duration { hasQuestion ? deadline - lead / (questions + 1) * (questions - asked + 1) : deadline }
 
   var hasQuestion: Bool { asked < questions }
 
   mutating func ask() { asked += 1 }
 
-  /// Another member says so too.
-  /// - Returns: whether that was new, so that others should hear of it.
+  /// Records another member's confirmation.
+  /// - Returns: whether the confirmation counted and should be gossiped.
   mutating func confirm(by accuser: MemberName, at now: Duration) -> Bool {
     guard accusers.count <= expected && accusers.insert(accuser).inserted else { return false }
     if hasQuestion { postpone(by: .zero, atLeastUntil: now + lead) }
     return true
   }
 
-  /// The suspect answered, though its refutation is not here yet: it has as long again as the questions take, and is asked
-  /// again.
+  /// Extends the deadline and restarts the final pings, for a suspect that responded but whose refutation has not
+  /// arrived.
   mutating func reprieve(at now: Duration) {
     asked = 0
     postpone(by: .zero, atLeastUntil: now + lead * 2)
   }
 
-  /// The time in which nothing could be heard does not count.
+  /// Extends the deadline by `pause`, and at least until `time`.
   mutating func postpone(by pause: Duration, atLeastUntil time: Duration) {
     postponed += max(pause, time - deadline)
   }

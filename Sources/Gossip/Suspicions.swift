@@ -1,15 +1,15 @@
 import HeapModule
 
-/// All members under suspicion, and what is to be done about whom next.
+/// The active suspicions, scheduled by their next event.
 struct Suspicions: Sendable {
   enum Event: Hashable {
-    /// Ask it once more whether it lives, by the number that is given to `expect`.
+    /// Ping the suspect again. The number is the one registered with `expect`, if any.
     case ask(MemberName, ProbeNumber?)
-    /// Its time is over, and so is the suspicion: it has failed.
+    /// The suspicion timed out: the member has failed.
     case fail(MemberName)
   }
 
-  /// Out of date when the suspicion ended, or its time is another by now.
+  /// A heap element. It is stale if the suspicion ended or was rescheduled.
   private struct Due: Comparable {
     let time: Duration
     let name: MemberName
@@ -18,7 +18,7 @@ struct Suspicions: Sendable {
 
   private var byName: [MemberName: Suspicion] = [:]
   private var order = Heap<Due>()
-  /// The number of the questions to each suspect that was asked.
+  /// The probe number of each suspect's final pings.
   private var numbers: [MemberName: ProbeNumber] = [:]
   private var asked: [ProbeNumber: MemberName] = [:]
 
@@ -36,14 +36,14 @@ struct Suspicions: Sendable {
     if byName.isEmpty { order = Heap() }
   }
 
-  /// - Returns: whether it was new, so that others should hear of it.
+  /// - Returns: whether the confirmation counted and should be gossiped.
   mutating func confirm(_ name: MemberName, by accuser: MemberName, at now: Duration) -> Bool {
     guard byName[name]?.confirm(by: accuser, at: now) == true else { return false }
     order.insert(Due(time: byName[name]!.nextEvent, name: name))
     return true
   }
 
-  /// What is due, one by one.
+  /// Removes and returns the next event that is due.
   mutating func next(at now: Duration) -> Event? {
     while let due = order.min, due.time <= now {
       order.removeMin()
@@ -59,13 +59,13 @@ struct Suspicions: Sendable {
     return nil
   }
 
-  /// The suspect is asked by this number.
+  /// Registers the probe number with which the suspect is pinged.
   mutating func expect(_ number: ProbeNumber, from name: MemberName) {
     numbers[name] = number
     asked[number] = name
   }
 
-  /// - Returns: whether this is a suspect's answer; it lasts longer then.
+  /// - Returns: whether the number belongs to a suspect's ping, in which case its deadline is extended.
   mutating func answered(_ number: ProbeNumber, at now: Duration) -> Bool {
     guard let name = asked.removeValue(forKey: number) else { return false }
     numbers[name] = nil
@@ -74,8 +74,7 @@ struct Suspicions: Sendable {
     return true
   }
 
-  /// This member did nothing for a while, and could not have heard a refutation: all last longer, and at least until the
-  /// given time.
+  /// Extends all deadlines by a local pause, during which no refutation could be read, and at least until `time`.
   mutating func postpone(by pause: Duration, atLeastUntil time: Duration) {
     for name in byName.keys { byName[name]!.postpone(by: pause, atLeastUntil: time) }
     order = Heap(byName.map { Due(time: $1.nextEvent, name: $0) })

@@ -1,19 +1,19 @@
-/// Members that answer probes only through proxies or over the peer link, or not at all: packets between them and this member
-/// are lost, though they live.
+/// Members that answer probes only through proxies or over the peer link, or not at all: packets between them and this
+/// member are lost, though they live.
 struct UnansweredProbes: Sendable {
   /// Probes in a row that the member itself did not answer.
   private struct Run {
     var count = 0
     let since: Duration
-    /// Of that process.
+    /// The start time of the probed process; a restart resets the count.
     let startedAt: UInt64
   }
 
-  /// So many in a row are no accident.
+  /// The number of consecutive misses that indicates a fault rather than random loss.
   private static let threshold = 3
   private var runs: [MemberName: Run] = [:]
 
-  /// Since when a member has not answered by itself; `nil` if it has, or if it is gone.
+  /// Returns since when a member has missed direct probes; `nil` below the threshold or if the member is gone.
   func since(_ member: Member) -> Duration? {
     guard let run = runs[member.name], run.count >= Self.threshold, member.isPresent,
       member.profile.startedAt == run.startedAt
@@ -21,10 +21,10 @@ struct UnansweredProbes: Sendable {
     return run.since
   }
 
-  /// A probe ended.
+  /// Records the outcome of a probe.
   /// - Parameters:
   ///   - member: what is known of the target, if anything.
-  ///   - isDirect: whether the target answered by itself.
+  ///   - isDirect: whether the target responded directly over UDP.
   mutating func note(_ name: MemberName, _ member: Member?, isDirect: Bool, at now: Duration) {
     guard !isDirect, let member else { return forget(name) }
     if runs[name]?.startedAt != member.profile.startedAt {

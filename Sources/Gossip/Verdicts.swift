@@ -1,4 +1,4 @@
-/// How often members were doubted, for whoever runs the cluster.
+/// Cumulative counts of failure detection outcomes, for metrics.
 public struct Verdicts: Hashable, Sendable {
   /// Members that were suspected of having failed.
   public private(set) var suspicions = 0
@@ -6,12 +6,13 @@ public struct Verdicts: Hashable, Sendable {
   public private(set) var falseAlarms = 0
   /// Members that failed.
   public private(set) var failures = 0
-  /// How often this member had to say that it is alive.
+  /// How often this member refuted a report that it was suspected or had failed.
   public private(set) var refutations = 0
 
+  /// Creates counters that are all zero.
   public init() {}
 
-  /// - Parameter known: the member as it was; what became of one before it was known is not counted.
+  /// - Parameter known: the member's previous state. Nothing is counted for a member that was unknown.
   mutating func count(_ member: Member, from known: Member?) {
     guard let before = known?.state, member.state != before else { return }
     switch member.state {

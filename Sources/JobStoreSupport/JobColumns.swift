@@ -2,7 +2,7 @@ import JSONRPC
 import Supervisor
 
 extension JobStatus {
-  /// As the column `status` has it; the partial indexes of both schemas count on these numbers.
+  /// The value stored in the `status` column. The partial indexes of both schemas depend on these numbers.
   public var number: Int64 {
     switch self {
     case .created: 0
@@ -14,24 +14,26 @@ extension JobStatus {
     }
   }
 
-  /// A state that only a newer node knows is shown as the nearest that says that the job is none of this node's business.
+  /// Decodes the `status` column. A status that only a newer node knows maps to `failed`, so this node leaves the job
+  /// alone.
   public init(number: Int64) { self = Self.allCases.first { $0.number == number } ?? .failed }
 }
 
-/// A job's record as columns of a query, and the values that need more than their type to be stored.
+/// The columns of a job record, and codecs for the values that need encoding.
 public enum JobColumns {
-  /// How many there are; what a query adds begins here.
+  /// The number of columns in `list`, which is also the index of the first extra column of a query.
   public static let count = 23
 
-  /// How long the history of a job may become, in characters, before its beginning goes; and how much of it at a time.
+  /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384
+  /// Roughly how many characters are trimmed at a time from a history that exceeds `maximumHistory`.
   public static let forgottenHistory = 4096
 
-  /// The columns that `JobRecord.init(_:environment:)` reads, without the output.
+  /// Returns the SQL list of the columns that `JobRecord.init(_:environment:)` reads. It excludes the output.
   /// - Parameters:
-  ///   - parts: what is not among them stays in the database.
-  ///   - table: the name of the table of jobs in the query, with its dot.
-  ///   - bytes: the database's type for bytes.
+  ///   - parts: the large columns to fetch; the others are selected as NULL.
+  ///   - table: the name of the jobs table in the query, including the trailing dot.
+  ///   - bytes: the database's binary type.
   public static func list(_ parts: JobParts = .all, table: String = "", bytes: String) -> String {
     let data: [String: JobParts] = [
       "caller_id": [], "context_id": [], "payload": .payload, "environment": .environment, "result": .result,
@@ -46,12 +48,12 @@ public enum JobColumns {
     }.joined(separator: ", ")
   }
 
-  /// Where a list goes on behind the job of this row.
+  /// Returns the cursor that continues a listing after this row's job.
   public static func cursor(_ row: some StoredRow) -> String {
     JobCursor(createdAt: Timestamp(milliseconds: row.time(10)!), seq: row.int(19)!).text
   }
 
-  /// What decides when a waiting job starts, from the columns `not_before` and `options`.
+  /// Reads a waiting job's timing from `not_before` at `column` and `options` in the next column.
   public static func timing(_ row: some StoredRow, at column: Int) -> JobTiming? {
     JobTiming(
       row.text(column + 1).map(JobOptions.init(text:)), notBefore: row.time(column).map(Timestamp.init(milliseconds:)))
@@ -64,7 +66,8 @@ public enum JobColumns {
       .serialized()
   }
 
-  /// Reads what `encode` wrote.
+  /// Decodes the `environment` column written by `encode`.
+  /// - Throws: `JSONParseError` if the column is not valid JSON.
   public static func environment(_ row: some StoredRow) throws -> [VariableName: String] {
     guard let bytes = row.data(7) else { return [:] }
     let members = try JSON.parse(bytes).objectValue?.members ?? []
@@ -74,8 +77,8 @@ public enum JobColumns {
 }
 
 extension ExportPosition {
-  /// The columns that order its part of an export.
-  /// - Throws: `invalidCursor` for a position of another kind of store.
+  /// Returns the columns by which this position's part of an export is sorted.
+  /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
     let columns = part == .inLine ? ["queue_order"] : ["created_at", "seq"]
     guard place.isEmpty || place.count == columns.count else { throw .invalidCursor("\(self)") }

@@ -5,24 +5,27 @@ import Supervisor
 ///
 /// Belongs to one actor on the loop.
 public final class JobEnds {
+  /// The job's final record, or the reason why the wait failed.
   public typealias End = Result<JobRecord, JobStoreError>
 
   private let loop: EventLoop
   private var waits: [JobID: [ObjectIdentifier: Promise<End>]] = [:]
 
+  /// Creates an empty set of waiters, to be used on `loop` only.
   public init(on loop: EventLoop) { self.loop = loop }
 
-  /// The jobs whose end somebody waits for.
+  /// The jobs that have at least one waiter.
   public var jobs: some Collection<JobID> { waits.keys }
-  /// How many calls wait.
+  /// The number of waiters across all jobs.
   public var count: Int { waits.values.reduce(0) { $0 + $1.count } }
-  /// How many of them wait for this job.
+  /// Returns the number of waiters for one job.
   public func count(of id: JobID) -> Int { waits[id]?.count ?? 0 }
 
   /// Waits until a job has ended.
-  /// - Parameter look: starts a look at the job's present state, which resolves the promise if the job has ended already.
-  ///   The wait is registered before, so that an end between the two is not missed.
-  /// - Throws: `cancelled` when the calling task is; no wait is left behind.
+  /// - Parameter look: starts a read of the job's current state, and resolves the promise if the job has already ended.
+  ///   The waiter is registered first, so it cannot miss an end in between.
+  /// - Throws: the error that the store reports, or `cancelled` if the calling task is cancelled. The waiter is removed
+  ///   either way.
   public func wait(for id: JobID, _ look: (Promise<End>) -> Void) async throws(JobStoreError) -> JobRecord {
     if Task.isCancelled { throw .cancelled }
     let end = Promise<End>(on: loop)
@@ -36,18 +39,18 @@ public final class JobEnds {
     return try result.get()
   }
 
-  /// Ends all waits for a job.
+  /// Resumes all waiters for a job with `end`.
   public func tell(_ id: JobID, _ end: End) {
     for wait in (waits.removeValue(forKey: id) ?? [:]).values { wait.resolve(end) }
   }
 
-  /// Ends all waits, because the store is closed.
+  /// Fails all waiters with `closed`.
   public func close() {
     for id in Array(jobs) { tell(id, .failure(.closed)) }
   }
 
-  /// The end of a job as its record shows it; `nil` while the job has not ended.
-  /// - Parameter record: as the store has it; `nil` when there is no such job.
+  /// Returns the outcome for a job's waiters, or `nil` if the job has not ended.
+  /// - Parameter record: the stored record; `nil` if there is no such job.
   public static func end(_ id: JobID, found record: JobRecord?) -> End? {
     guard let record else { return .failure(.notFound(id)) }
     return record.status.isFinal ? .success(record) : nil
@@ -55,6 +58,7 @@ public final class JobEnds {
 }
 
 extension JobStoreError {
+  /// The `unavailable` error for calls that a closed store can no longer serve.
   public static let closed = JobStoreError.unavailable("the store is closed")
 }
 

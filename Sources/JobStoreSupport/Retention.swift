@@ -1,14 +1,15 @@
 /// How long finished jobs are kept.
 public struct Retention: Sendable {
-  /// Those that ended longer ago are deleted; 0 keeps them.
+  /// Jobs that ended more than this many days ago are deleted; 0 disables the age limit.
   public var days: Double
-  /// The newest that are kept.
+  /// The maximum number of finished jobs to keep; the oldest are deleted first.
   public var maximumJobs: Int
-  /// The newest steps of jobs that stay in the log of a node.
+  /// How many of the most recent job steps stay in a node's event log.
   public var events: Int
   /// How often a store looks for jobs to delete.
   public var interval: Duration
 
+  /// Creates a policy that deletes a finished job once either the age limit or the count limit is exceeded.
   public init(days: Double = 7, maximumJobs: Int = 1_000_000, events: Int = 100_000, interval: Duration = .seconds(600))
   {
     self.days = days
@@ -17,6 +18,6 @@ public struct Retention: Sendable {
     self.interval = interval
   }
 
-  /// Keeps all, and never looks as long as a copy takes.
+  /// Deletes nothing. The interval is far longer than any export or import.
   public static let keepingAll = Retention(days: 0, maximumJobs: .max, events: .max, interval: .seconds(365 * 86400))
 }

@@ -7,22 +7,27 @@ public protocol QueuedStep: Sendable {
 
 /// Steps that are not stored yet, in the order of their requests.
 ///
-/// This is group commit: while one transaction is under way, the steps for the next one gather, so that its fsync is shared
-/// by all callers.
+/// This is group commit: while one transaction is under way, the steps for the next one gather, so that its fsync is
+/// shared by all callers.
 public struct StepQueue<Step: QueuedStep>: Sendable {
   /// The steps of the next transactions.
   public private(set) var waiting: [Step] = []
   /// The steps of the transaction that is under way.
   public private(set) var inFlight: [Step] = []
 
+  /// Creates an empty queue with no transaction in flight.
   public init() {}
 
+  /// Whether no step is waiting or in flight.
   public var isEmpty: Bool { waiting.isEmpty && inFlight.isEmpty }
+  /// The oldest step, whether in flight or waiting.
   public var first: Step? { inFlight.first ?? waiting.first }
 
+  /// Appends a step for a later transaction.
   public mutating func add(_ step: Step) { waiting.append(step) }
 
-  /// Begins a transaction with the first steps.
+  /// Moves up to `count` of the oldest waiting steps to `inFlight`.
+  /// - Precondition: no transaction is in flight.
   public mutating func begin(upTo count: Int = .max) {
     precondition(inFlight.isEmpty, "one transaction at a time")
     if count >= waiting.count { return swap(&inFlight, &waiting) }
@@ -30,14 +35,14 @@ public struct StepQueue<Step: QueuedStep>: Sendable {
     waiting.removeFirst(count)
   }
 
-  /// Ends the transaction, whatever became of its steps.
+  /// Clears `inFlight`, whether or not the transaction committed.
   public mutating func end() { inFlight.removeAll(keepingCapacity: inFlight.count < 1024) }
 
   /// Queues steps of the present transaction again, ahead of all that wait.
   public mutating func putBack(_ steps: [Step]) { waiting = steps + waiting }
 
-  /// Refuses the steps that wait, and drops them.
-  /// - Parameter isKept: whether a step stays in the queue; called once for each, in their order.
+  /// Fails the waiting steps with `error` and removes them.
+  /// - Parameter isKept: whether a step stays queued instead; called once per step, in order.
   public mutating func refuse(_ error: JobStoreError, unless isKept: (Step) -> Bool = { _ in false }) {
     waiting = waiting.filter { step in
       if isKept(step) { return true }

@@ -1,11 +1,11 @@
 import JSONRPC
 import Supervisor
 
-/// A row of what a database answered, by the number of a column; `nil` for NULL.
+/// A row of a query result. Accessors take a zero-based column index and return `nil` for NULL.
 public protocol StoredRow {
   /// A column of text.
   func text(_ column: Int) -> String?
-  /// A column of bytes that holds text: what a client wrote may contain any character, NUL among them.
+  /// A binary column decoded as UTF-8. Client text is stored as bytes because it may contain NUL.
   func encodedText(_ column: Int) -> String?
   func data(_ column: Int) -> [UInt8]?
   func int(_ column: Int) -> Int64?
@@ -17,7 +17,7 @@ public protocol StoredRow {
 
 extension JobRecord {
   /// Reads the columns of `JobColumns.list`.
-  /// - Parameter environment: what `JobColumns.environment` made of column 7.
+  /// - Parameter environment: column 7, decoded by `JobColumns.environment`.
   public init(_ row: some StoredRow, environment: [VariableName: String]) {
     let status = JobStatus(number: row.int(8)!)
     let job = Job(
@@ -36,13 +36,13 @@ extension JobRecord {
 }
 
 extension JobResult {
-  /// Reads the text of a stored result; `nil` of a job that has not ended.
+  /// Decodes a stored result; returns `nil` if the job has not ended.
   public init?(_ text: String, of status: JobStatus) {
     guard status.isFinal else { return nil }
     self = status == .completed ? .success(text) : .error(text)
   }
 
-  /// As it is stored.
+  /// The value of the `result` column; the job's status distinguishes success from error.
   public var text: String {
     switch self {
     case .success(let text), .error(let text): text
@@ -51,7 +51,7 @@ extension JobResult {
 }
 
 extension ProcessIdentity {
-  /// Reads `pid`, `start_ticks` and `boot_id` from a column on.
+  /// Reads `pid`, `start_ticks` and `boot_id`, starting at `column`; returns `nil` if no process is recorded.
   public init?(_ row: some StoredRow, at column: Int) {
     guard let pid = row.int(column), let ticks = row.int(column + 1) else { return nil }
     self.init(pid: Int32(pid), startTicks: UInt64(bitPattern: ticks), bootID: row.text(column + 2) ?? "")
@@ -59,8 +59,8 @@ extension ProcessIdentity {
 }
 
 extension WaitingJob {
-  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options` and the bytes of `caller_id`, the first columns of
-  /// a row.
+  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options` and the bytes of `caller_id`, the first
+  /// columns of a row.
   public init(_ row: some StoredRow) {
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
@@ -79,12 +79,13 @@ extension RegisteredRunner {
 }
 
 extension JobOutput {
-  /// What a job wrote when nothing is stored but its result.
+  /// Reconstructs the output of a job for which only the result is stored: a successful result is its stdout.
   public init(saidBy result: JobResult?) {
     if case .success(let text)? = result { self.init(stdout: Array(text.utf8)) } else { self.init() }
   }
 
-  /// Reads `stdout`, `stderr`, `stdout_dropped` and `stderr_dropped` from a column on.
+  /// Reads `stdout`, `stderr`, `stdout_dropped` and `stderr_dropped`, starting at `column`.
+  /// - Parameter result: supplies standard output if that column is NULL.
   public init(_ row: some StoredRow, at column: Int, result: JobResult?) {
     let (output, errors) = (StoredGap(row.int(column + 2) ?? 0), StoredGap(row.int(column + 3) ?? 0))
     self.init(
@@ -97,7 +98,7 @@ extension JobOutput {
     (StoredGap(dropped: stdoutDropped, end: stdoutEnd).number, StoredGap(dropped: stderrDropped, end: stderrEnd).number)
   }
 
-  /// What the pieces say together, in the order of their numbers.
+  /// Concatenates output pieces, which must be sorted by piece number.
   public init(pieces: some Sequence<JobOutput>) {
     self.init()
     for piece in pieces {
@@ -110,15 +111,15 @@ extension JobOutput {
     }
   }
 
-  /// Standard output as it is stored: `nil` when the result says it already.
+  /// Returns the standard output to store, or `nil` if `init(saidBy:)` can reconstruct it from the result.
   public func storedStdout(result: JobResult?) -> [UInt8]? {
     if case .success(let text)? = result { return text.utf8.elementsEqual(stdout) ? nil : stdout }
     return stdout.isEmpty ? nil : stdout
   }
 }
 
-/// How many bytes of a stream were dropped, and how many of those that are there came after them, as one column: the second
-/// number stands above 44 bits. It is 0 where only the beginning was kept, as former versions did.
+/// Packs two counts into one column: the bytes dropped from a stream (low 44 bits), and the bytes kept after the gap
+/// (high bits). The second is 0 if only the beginning was kept, as in earlier versions.
 struct StoredGap {
   var dropped: Int
   var end: Int

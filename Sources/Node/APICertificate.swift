@@ -4,22 +4,21 @@ import Glibc
 import Logging
 import TLS
 
-/// The certificate of the API while the node runs: read again on SIGHUP, its end looked at once a day. All calls are made on
-/// the loop.
+/// The API's current TLS certificate, reloaded on SIGHUP and checked daily for expiry. Use it only on the loop.
 final class APICertificate {
   private let files: TLSFiles
   private let logger: Logger
   private let timer: Timer
   private var loaded: TLSFiles.Loaded
-  /// What is wrong with the files, as they were read last: what was in force before is in its place.
+  /// The problems found in the last reload. The previous contents of the affected files stay in use.
   private(set) var problems: [TLSFileProblem] = []
 
   var context: TLSContext { loaded.context }
   var validity: CertificateValidity { loaded.validity }
   var revocations: RevocationLists? { loaded.revocations }
 
-  /// Loads it, and begins to watch it.
-  /// - Parameter interval: how often its end is looked at.
+  /// Loads the certificate and starts the expiry checks.
+  /// - Parameter interval: the time between expiry checks.
   init(_ files: TLSFiles, on loop: EventLoop, logger: Logger, interval: Duration = .seconds(86_400))
     throws(TLSFileFailure)
   {
@@ -31,7 +30,7 @@ final class APICertificate {
   }
 
   /// Reads the files again.
-  /// - Returns: what new connections are to use.
+  /// - Returns: the TLS context for new connections.
   func reload() -> TLSContext {
     (loaded, problems) = files.reload(after: loaded)
     for warning in loaded.warnings { logger.warning("\(warning)") }

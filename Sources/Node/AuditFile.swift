@@ -5,10 +5,10 @@ import Logging
 import Synchronization
 import Terminal
 
-/// The file of `log.audit_file`, which only ever grows.
+/// The append-only file named by `log.audit_file`.
 ///
-/// Lines gather while one write is under way on the thread pool: a slow disk holds up neither the node nor a call. What
-/// cannot be written is counted, and said in the log every ten seconds; no call fails by it.
+/// Lines are buffered while a write runs on the thread pool, so a slow disk blocks neither the node nor a call. Lines
+/// that cannot be written are counted and reported at most every ten seconds; they never fail a call.
 final class AuditFile: Sendable {
   struct Statistics: Sendable {
     var writtenLines = 0
@@ -33,7 +33,7 @@ final class AuditFile: Sendable {
     var nextComplaint = ContinuousClock.now
   }
 
-  /// How many bytes may wait for a disk that does not answer; further lines are lost.
+  /// The maximum backlog for a stalled disk, in bytes; further lines are dropped.
   private static let maximumBytes = 8 << 20
 
   private let path: String
@@ -41,7 +41,7 @@ final class AuditFile: Sendable {
   private let logger: Logger
   private let state: Mutex<State>
 
-  /// Opens the file, or makes it for its owner alone (0600). Blocks.
+  /// Opens the file, creating it with mode 0600 if necessary. Blocking.
   init(_ path: String, on loop: EventLoop, logger: Logger) throws(FileBytes.Failure) {
     self.path = path
     self.loop = loop
@@ -64,8 +64,8 @@ final class AuditFile: Sendable {
 
   var statistics: Statistics { state.withLock { $0.statistics } }
 
-  /// Has a line written soon.
-  /// - Parameter line: with its end.
+  /// Queues a line for writing in the background.
+  /// - Parameter line: includes the trailing newline.
   func append(_ line: [UInt8]) {
     let isLost = state.withLock { state in
       guard state.waiting.count + line.count <= Self.maximumBytes else { return true }
@@ -76,8 +76,8 @@ final class AuditFile: Sendable {
     if isLost { lost(1, "the disk does not answer") }
   }
 
-  /// Opens the path anew and writes there from now on, after the file was renamed (logrotate).
-  /// - Throws: when that cannot be opened; then it goes on in the former one.
+  /// Reopens the path after the file was renamed (logrotate).
+  /// - Throws: if the path cannot be opened; writing then continues in the previous file.
   func reopen() async throws {
     let descriptor = try await loop.blocking { [path] in try Self.open(path) }
     state.withLock { state in
@@ -94,7 +94,7 @@ final class AuditFile: Sendable {
   private func writeAll() async {
     let lineEnd = UInt8(ascii: "\n")
     while let next = takeWaiting() {
-      // What is left of a line that the disk took in part stays a line of its own.
+      // Terminate a partially written line, so that it does not merge with the next one.
       let start = next.endsLine ? [lineEnd] : []
       let outcome = try? await loop.blocking { Self.write(start + next.lines, to: next.descriptor) }
       let (count, code) = outcome ?? (0, EIO)
@@ -110,7 +110,7 @@ final class AuditFile: Sendable {
     }
   }
 
-  /// The next lines to write; without any, the writer ends.
+  /// Takes the buffered lines, or marks the writer as finished if there are none.
   private func takeWaiting() -> (descriptor: Descriptor, endsLine: Bool, lines: [UInt8])? {
     state.withLock { state in
       guard !state.waiting.isEmpty else {

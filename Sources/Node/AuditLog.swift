@@ -7,8 +7,8 @@ import Synchronization
 
 /// Keeps the record of who did what: in the log, and with `log.audit_file` in a file of its own as well.
 ///
-/// What every job makes its caller do (`frequent`) is in the file only. Refusals of keys are all in the file, and in the
-/// log as many as anyone would read: a stranger must not fill a disk.
+/// Per-job calls (`frequent`) go only to the file. Refused keys always go to the file, but are rate-limited in the log
+/// so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
   /// Calls that come by the thousand a second: a line of the log would cost more than the call is worth.
   private static let frequent = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
@@ -22,7 +22,7 @@ final class AuditLog: Sendable {
     self.file = file
   }
 
-  /// - Parameter hasOnlyLocalKey: whether the one key is the node's own, which nobody configured.
+  /// - Parameter hasOnlyLocalKey: whether the only key is the one that the node generated itself.
   func trail(hasOnlyLocalKey: Bool) -> AuditTrail {
     let keepsFrequent = file != nil
     return AuditTrail(
@@ -30,10 +30,10 @@ final class AuditLog: Sendable {
       record: { self.record($0) })
   }
 
-  /// Counts of the file; `nil` without one.
+  /// The audit file's line counters; `nil` if there is no file.
   var statistics: AuditFile.Statistics? { file?.statistics }
 
-  /// SIGHUP: the file may have been renamed.
+  /// Reopens the audit file on SIGHUP, since it may have been rotated.
   func reopen() async {
     guard let file else { return }
     do {
@@ -76,7 +76,7 @@ struct RefusalWindow {
   private var count = 0
   private var omitted = 0
 
-  /// - Returns: `nil` for one that shall not be logged, else how many were not since the last one that was.
+  /// - Returns: `nil` to suppress the refusal; otherwise the number suppressed since the last logged one.
   mutating func admit(at now: ContinuousClock.Instant) -> Int? {
     if now >= end {
       end = now + .seconds(1)

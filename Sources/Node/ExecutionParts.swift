@@ -5,16 +5,22 @@ import Logging
 import Supervisor
 import Terminal
 
-/// What jobs are executed with, at a node and at a worker on another machine, as the configuration says.
+/// The components that execute jobs, built from the configuration for a node or a remote worker.
 package struct ExecutionParts: Sendable {
+  /// The limits and base environment that apply to all jobs.
   package let settings: JobSettings
+  /// The helper program that starts each job's process.
   package let launcher: Launcher
+  /// The control groups that contain jobs; `nil` if they are disabled or unavailable.
   package let groups: ControlGroups?
+  /// The jobs' working directories, under `work` in the given directory.
   package let workspaces: Workspaces
 
+  /// Builds the components and checks that every configured sandbox works on this machine.
   /// - Parameters:
-  ///   - instance: which every process of a job carries.
-  ///   - directory: where jobs have their workspaces; nobody else's.
+  ///   - instance: the identity with which every job process is tagged.
+  ///   - directory: holds the jobs' workspaces; must not be shared.
+  /// - Throws: `CommandFailure` if the launcher, the directory, a sandbox or required control groups are unusable.
   package init(
     _ configuration: NodeConfiguration, executors: Executors, instance: String, in directory: String,
     on loop: EventLoop, logger: Logger
@@ -35,7 +41,7 @@ package struct ExecutionParts: Sendable {
       throw CommandFailure(
         message: "cannot use \(error)", hints: ["it is installed beside hero-supervisor"], status: .failed)
     }
-    // Jobs of another user walk through it to their working directory; what lies in it stays the node's alone.
+    // Jobs of other users must traverse the directory to reach their workspaces; its contents stay private.
     if !executors.ofOtherUsers.isEmpty { chmod(directory, 0o711) }
     do throws(UnusableWorkDirectory) {
       workspaces = try Workspaces(at: "\(directory)/work", loop: loop, logger: logger)
@@ -43,7 +49,7 @@ package struct ExecutionParts: Sendable {
       throw CommandFailure(message: "cannot use the directory of the jobs' workspaces: \(error)", status: .usage)
     }
     try await Self.trySandboxes(of: executors, by: launcher, in: "\(directory)/work", on: loop, logger)
-    // The last, since they are to be removed.
+    // Create the control groups last, so that no later failure leaves them behind.
     groups = try await Self.controlGroups(
       configuration.jobs.controlGroups, of: instance, for: executors, on: loop, logger)
   }
@@ -75,7 +81,7 @@ package struct ExecutionParts: Sendable {
     }
   }
 
-  /// Shows before any job that each sandbox can be built here: none is ever run without.
+  /// Verifies at startup that each sandbox can be built, since a job never runs without its sandbox.
   private static func trySandboxes(
     of executors: Executors, by launcher: Launcher, in directory: String, on loop: EventLoop, _ logger: Logger
   ) async throws(CommandFailure) {

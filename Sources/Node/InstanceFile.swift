@@ -9,7 +9,7 @@ struct InstanceFile {
   let identity: String
   private let lock: FileLock
 
-  /// Takes the directory, and reads the identity or makes one.
+  /// Locks the directory, then reads or creates the identity.
   init(in dataDirectory: String) throws(CommandFailure) {
     do throws(FileLock.Failure) { lock = try FileLock(path: "\(dataDirectory)/instance.lock") } catch {
       switch error {

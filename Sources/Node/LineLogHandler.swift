@@ -3,8 +3,8 @@ import Glibc
 import Logging
 import Supervisor
 
-/// Writes each event as one line to standard error, by one write(2), so that lines of several threads never mix and a
-/// crash loses nothing. What is a line is `LogLine`'s affair.
+/// Writes each event to standard error as one line with one write(2), so that lines from different threads never mix
+/// and a crash loses nothing. `LogLine` does the formatting.
 ///
 ///     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: configuration.log) }
 package struct LineLogHandler: LogHandler {
@@ -15,6 +15,8 @@ package struct LineLogHandler: LogHandler {
   let format: LogConfiguration.Format
   private let write: @Sendable ([UInt8]) -> Void
 
+  /// Creates a handler with the configured level and format.
+  /// - Parameter write: receives each formatted line, including its newline.
   package init(
     label: String, configuration: LogConfiguration,
     write: @escaping @Sendable ([UInt8]) -> Void = { LineLogHandler.writeToStandardError($0) }
@@ -39,7 +41,7 @@ package struct LineLogHandler: LogHandler {
     write(line.bytes(format))
   }
 
-  /// One write(2); a line that standard error takes only in part (a full pipe) is continued.
+  /// Writes a line with one write(2), continuing after a partial write (a full pipe).
   package static func writeToStandardError(_ line: [UInt8]) {
     line.withUnsafeBytes { bytes in
       var rest = bytes[...]

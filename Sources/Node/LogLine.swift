@@ -11,7 +11,7 @@ struct LogLine {
   var message: String
   var fields: Logger.Metadata
 
-  /// The line with its end.
+  /// Returns the formatted line, including the trailing newline.
   func bytes(_ format: LogConfiguration.Format) -> [UInt8] {
     switch format {
     case .text: text
@@ -46,7 +46,7 @@ struct LogLine {
     Self.appendJSON(message, to: &line)
     for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
       line += ","
-      // The three names of the line itself are taken.
+      // Rename fields that collide with the three built-in keys.
       Self.appendJSON(["time", "level", "message"].contains(key) ? "\(key)_" : key, to: &line)
       line += ":"
       Self.appendJSON(value, to: &line)

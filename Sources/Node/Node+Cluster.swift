@@ -7,7 +7,7 @@ import Gossip
 import Supervisor
 import Terminal
 
-// How a node takes part in a cluster: what it tells `ClusterNode`, and what it does on its account.
+// Configures and starts the node's `ClusterNode`, and handles its events.
 
 extension Node {
   /// Calls to other nodes go through the cluster, once there is one.
@@ -43,7 +43,7 @@ extension Node {
     await registry.join(cluster)
   }
 
-  /// States what runners may want of this node: a record, which all nodes will know.
+  /// Publishes this node's labels as a replicated record, for runner placement to match against.
   func publishLabels() async throws(CommandFailure) {
     let settings = configuration.cluster
     let place = settings.zone.isEmpty ? [] : ["zone=\(settings.zone)"]
@@ -65,7 +65,7 @@ extension Node {
 
   private func clusterConfiguration(_ api: SocketAddress) async throws -> ClusterNode.Configuration {
     let settings = configuration.cluster
-    // Without a key the node listens on loopback only, where everybody may be trusted: a key that everybody knows.
+    // Without a key the node listens only on loopback, which is trusted, so it uses a well-known all-zero key.
     let keys = settings.keys.isEmpty ? [[UInt8](repeating: 0, count: Keyring.keyBytes)] : settings.keys.reveal()
     let host = settings.listen.host == "localhost" ? "127.0.0.1" : settings.listen.host
     var cluster = ClusterNode.Configuration(
@@ -84,7 +84,7 @@ extension Node {
     }
     if let advertise = settings.advertise {
       do {
-        // SIGTERM does not wait for a name server.
+        // Resolve in a cancellable task, so that SIGTERM does not wait for DNS.
         let lookup = Task(executorPreference: loop) { [loop] in
           try await SocketAddress.resolve(host: advertise.host, port: advertise.port, on: loop).first
         }
@@ -116,7 +116,7 @@ extension Node {
     untilStop.resumeAll()
   }
 
-  /// SIGHUP: files are read again, whose contents may change while the node runs.
+  /// Reloads certificates and cluster keys on SIGHUP.
   func reload() async {
     if cluster == nil, certificate == nil {
       return logger.info("SIGHUP: nothing to read again, this node has no cluster and no api.tls")
@@ -141,7 +141,7 @@ extension Node {
     logger.notice("the certificates of the cluster were read again")
   }
 
-  /// What `/ready` says of files of certificates, without their paths.
+  /// The notice in `/ready` about unusable or outdated TLS files. It names settings, never paths.
   var certificateRemark: String? {
     let unused = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
     let now = Int64(time(nil))

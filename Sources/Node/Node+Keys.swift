@@ -6,11 +6,11 @@ import Supervisor
 import SupervisorAPI
 import Terminal
 
-// The keys of a node: those of its configuration, those in the cluster's records, and to whom it is open without a key.
-// The records have schedules and settings of runners as well.
+// Sets up API authentication: configured keys, keys from replicated records, and access without a key. The records also
+// hold schedules and runner settings.
 
 extension Node {
-  /// The keys, and a new one when none is configured.
+  /// Builds the authenticator from the configured keys. If there are none, loads or creates a local admin key.
   func authentication(_ executors: Executors) throws -> Authenticator {
     let auth = configuration.auth
     let isLoopback = configuration.api.listen.isLoopback
@@ -63,7 +63,7 @@ extension Node {
     }
   }
 
-  /// To whom methods are open that take no key by their contract.
+  /// Decides who may call the methods for which the API contract requires no key.
   private func openMethods(_ executors: Executors) throws -> OpenMethods {
     var openings = configuration.openings
     openings.listeners = [try configuration.api.listen.socketAddress]
@@ -72,7 +72,7 @@ extension Node {
     return OpenMethods.decide(configuration.auth.openMethods, openings)
   }
 
-  /// At each start: an operator must be able to see whether the API is open.
+  /// Logs at each start whether the API is open, so that an operator can see it.
   func say(_ decision: OpenMethods) {
     switch decision {
     case .toAll:

@@ -4,7 +4,7 @@ import Gossip
 import Supervisor
 
 extension Node {
-  /// States the schedules of the configuration, as it is from this start on. Whether one is paused stays as it was.
+  /// Publishes the configured schedules as records at startup, preserving whether each is paused.
   func publishSchedules() async {
     for schedule in configuration.schedules {
       let subject = Record.Subject(kind: Schedule.kind, name: ExactText(schedule.name.rawValue))

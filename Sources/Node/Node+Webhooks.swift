@@ -4,7 +4,7 @@ import Terminal
 import Webhooks
 
 extension Node {
-  /// Begins to tell servers of the ends of jobs.
+  /// Starts delivering the configured webhooks for finished jobs.
   func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
     guard !configuration.webhooks.isEmpty else { return }
     let hooks = configuration.webhooks.map { hook in

@@ -11,8 +11,7 @@ import SupervisorAPI
 import Terminal
 import Webhooks
 
-// The composition root: the only place that knows all the parts of a node, and the order in which they start and stop.
-
+/// The composition root: the only type that knows all parts of a node and the order in which they start and stop.
 package actor Node {
   nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -21,30 +20,30 @@ package actor Node {
   let started = Timestamp.now
   private var signals: [SignalSource] = []
   private var stopRequests = 0
-  /// Of `cluster.advertise`, while the node starts.
+  /// The DNS lookup of `cluster.advertise` at startup, kept so that a stop request can cancel it.
   var lookup: Task<SocketAddress?, any Error>?
-  /// `live`, while the node does its work.
+  /// Suspends `live` until the node has to stop.
   let untilStop: Waiters
   private(set) var server: HTTPServer?
-  /// How late the loop is, while the API listens.
+  /// Measures the event loop's lag while the API listens.
   private(set) var lag: LoopLag?
-  /// Who did what.
+  /// Records API calls and refused keys.
   private(set) var audit: AuditLog?
-  /// With `api.tls`.
+  /// The API's certificate; `nil` without `api.tls`.
   private(set) var certificate: APICertificate?
   var cluster: ClusterNode?
   /// The keys that were made at run time.
   let createdKeys = KeyDirectory()
-  /// What was said of runners at run time.
+  /// The runner settings that were changed at run time.
   let runnerOverrides = RunnerDirectory()
   let schedules = ScheduleDirectory()
   let labels = LabelDirectory()
   var webhooks: Webhooks?
-  /// Facts of the whole cluster, on this node's disk.
+  /// The replicated records, persisted on this node's disk.
   private(set) var records: RecordKeeper?
-  /// With `cluster.tls`: what is in force for peer links, and what is wrong with the files as they were read last.
+  /// The peer links' current certificates and the problems found in the last reload; `nil` without `cluster.tls`.
   var linkFiles: (loaded: ClusterTLSFiles.Loaded, problems: [TLSFileProblem])?
-  /// Of the jobs, where this process may make some.
+  /// The jobs' control groups; `nil` if they are disabled or unavailable.
   private(set) var groups: ControlGroups?
   /// Why the node stops by itself.
   var failure: CommandFailure?
@@ -99,7 +98,7 @@ package actor Node {
       let system = configuration.cluster.isConfigured ? clusterSystem() : nil
       let registry = try await startDomain(store, processes, executors, system)
       do {
-        // Before any job can end.
+        // Start webhooks before any job can finish.
         try await startWebhooks(store, registry)
         let (server, address) = try await listen(registry, store, auth)
         try watchSignals()
@@ -228,8 +227,8 @@ package actor Node {
     }
   }
 
-  /// The command line's way in. The lock of the data directory has shown that no other node has it; a listener all the
-  /// same is none of ours. A file system that has no sockets is no reason not to start.
+  /// Listens on the Unix socket that the command line uses. This node holds the data directory's lock, so an existing
+  /// listener is a foreign process, which is an error. A file system without sockets causes only a warning.
   private func listenLocally(_ server: HTTPServer) async throws(CommandFailure) {
     let socket = DataDirectory.socket(in: configuration.dataDirectory)
     do throws(UVError) {
@@ -288,7 +287,7 @@ package actor Node {
       })
   }
 
-  /// Of signals, and of the certificate's end.
+  /// Stops watching signals, loop lag and certificate expiry.
   private func stopWatching() {
     lag?.close()
     for signal in signals { signal.close() }
@@ -299,20 +298,20 @@ package actor Node {
   private func requestStop() {
     stopRequests += 1
     if stopRequests > 1 {
-      // Asked twice: not waiting any longer. The guard ends the jobs, and the next start brings them back.
+      // Exit immediately on a second signal. The guard kills the jobs, and the next start recovers them.
       logger.warning("stopped at once, running jobs are killed")
       _exit(1)
     }
     lookup?.cancel()
     if let cluster, untilStop.isEmpty {
-      // Not waiting for seeds any longer.
+      // The node is still starting: stop waiting for seeds.
       Task(executorPreference: loop) { await cluster.close() }
     }
     untilStop.resumeAll()
   }
 
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
-    // A node whose name is another's must not say that it leaves, or gives anything away, under that name.
+    // A node that lost a name conflict must not announce a leave or transfer runners under that name.
     if failure != nil { await cluster?.close() }
     let seconds = configuration.jobs.drainSeconds
     logger.info("node stopping, running jobs may end", metadata: ["drain_seconds": "\(seconds)"])

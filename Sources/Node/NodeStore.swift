@@ -8,7 +8,7 @@ import Supervisor
 import SupervisorAPI
 import Terminal
 
-/// The store that the configuration chose, from its opening to its end.
+/// The configured job store, with the lifecycle and metrics that differ between backends.
 enum NodeStore: Sendable {
   case sqlite(SQLiteJobStore)
   case postgres(PostgresJobStore, InstanceFile)
@@ -53,7 +53,7 @@ enum NodeStore: Sendable {
     }
   }
 
-  /// Identity of the store's owner; every child carries it.
+  /// The identity of the store's owner, with which every child process is tagged.
   var instance: String {
     switch self {
     case .sqlite(let store): store.instance
@@ -70,7 +70,7 @@ enum NodeStore: Sendable {
     }
   }
 
-  /// For `GET /metrics`.
+  /// Returns the store's metrics for `GET /metrics`.
   func families() async -> [Metrics.Family] {
     let isWritable = await jobs.unavailability() == nil
     let writable = Metrics.Family(
@@ -109,14 +109,14 @@ enum NodeStore: Sendable {
     }
   }
 
-  /// An operator says that the date is right.
-  /// - Returns: how far it had leapt, in milliseconds.
+  /// Accepts the current wall-clock time as correct, at an operator's request.
+  /// - Returns: how far the clock had jumped, in milliseconds.
   func confirmClock() async -> Int64 {
     guard case .sqlite(let store) = self else { return 0 }
     return await store.confirmClock()
   }
 
-  /// What an operator should know of a store that works.
+  /// Returns a notice for the operator if the store has seen an unconfirmed clock jump.
   func remark() async -> String? {
     guard case .sqlite(let store) = self, let leap = await store.unconfirmedLeap else { return nil }
     return """

@@ -1,19 +1,18 @@
 import Glibc
 
-/// How the node's open files (getrlimit(2), RLIMIT_NOFILE) are shared: what clients may take, and what is kept for jobs,
-/// the store and peers, so that idle clients never make a job fail.
+/// Divides the file descriptor limit (getrlimit(2), RLIMIT_NOFILE) between clients and a reserve for jobs, the store
+/// and peers, so that idle clients never make a job fail.
 struct OpenFiles: Equatable {
-  /// The limit.
+  /// The soft limit on open files.
   let limit: Int
-  /// Connections of clients.
+  /// The maximum number of client connections.
   let connections: Int
-  /// What is kept for all else.
+  /// The descriptors reserved for everything else.
   let kept: Int
 
-  /// What a node keeps at least, when the limit allows it: for its store, its peers, and the jobs of runners that are
-  /// registered later.
+  /// The minimum reserve, if the limit allows it: for the store, peers and the jobs of runners registered later.
   private static let leastKept = 1024
-  /// A running job has up to five.
+  /// The most descriptors that a running job uses.
   private static let filesOfJob = 5
 
   /// - Parameters:
@@ -21,14 +20,14 @@ struct OpenFiles: Equatable {
   ///   - slots: jobs that configured runners may run at a time.
   init(limit: Int, connections wanted: Int, slots: Int) {
     self.limit = limit
-    // With a low limit, half of it: clients could not be served at all otherwise.
+    // Reserve at most half, or a low limit would leave nothing for clients.
     kept = min(max(Self.leastKept, 256 + Self.filesOfJob * slots), limit / 2)
     let room = limit - kept
-    // Clients that are being told that there are too many have a file as well (`HTTPServerConfiguration.maxRejections`).
+    // Connections that are being rejected need descriptors too (`HTTPServerConfiguration.maxRejections`).
     connections = min(wanted, max(1, room - min(256, room / 9 + 1)))
   }
 
-  /// What they take together.
+  /// Returns the number of descriptors that clients and the reserve need together.
   private static func wanted(connections: Int, slots: Int) -> Int {
     connections + 256 + max(leastKept, 256 + filesOfJob * slots)
   }

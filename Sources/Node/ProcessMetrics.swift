@@ -4,8 +4,7 @@ import Supervisor
 import SupervisorAPI
 import Terminal
 
-// What Prometheus' own clients tell of their process, by the same names.
-
+/// Process metrics, under the same names that Prometheus client libraries use.
 enum ProcessMetrics {
   /// Read from /proc (proc(5)); what cannot be read is left out.
   static func families(started: Timestamp) -> [Metrics.Family] {

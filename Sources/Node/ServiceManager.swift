@@ -1,10 +1,10 @@
 import Glibc
 
-/// What systemd is told of this process, which it started as a service of `Type=notify` (sd_notify(3)).
+/// Notifies systemd when the process runs as a `Type=notify` service (sd_notify(3)).
 enum ServiceManager {
-  /// Says that the node has started: `systemctl start` returns, and what is ordered after the unit starts.
+  /// Reports readiness, which lets `systemctl start` return and dependent units start.
   /// - Parameter path: `NOTIFY_SOCKET`; an "@" in front stands for the zero byte of an abstract address (unix(7)).
-  /// - Returns: whether that was said; `errno` says why not.
+  /// - Returns: whether the message was sent; if not, `errno` holds the reason.
   static func announceReady(at path: String) -> Bool {
     let state = Array("READY=1".utf8)
     var name = Array(path.utf8)

@@ -1,29 +1,29 @@
 import Supervisor
 
-/// Jobs that other nodes have queued for runners of this one, since they could not reach it: what is to be read of them.
+/// Tracks unread jobs that other nodes enqueued for this node's runners because they could not reach it.
 ///
-/// Who queues such a job holds the runner's row, so that no step of the owner is written beside it, and leaves the job's
-/// position there. The owner reads the row with each of its own transactions, and so knows of the job before it answers
-/// whoever comes later.
+/// The enqueuing node locks the runner's row, which excludes concurrent steps of the owner, and records the job's
+/// position there. The owner reads that row in each of its transactions, so it learns of the job before it responds to
+/// any later request.
 struct Arrivals {
   private struct Known {
     /// The position that the runner's row had when it was read last.
     var last: Int64
-    /// Every job up to this position is here.
+    /// This node knows every job up to this position.
     var floor: Int64
   }
-  /// Jobs that are to be read: those after one position and up to another.
+  /// A range of positions whose jobs have not been read yet.
   struct Gap {
     let runner: RunnerName
     let after: Int64
     let upTo: Int64
   }
   private var runners: [RunnerName: Known] = [:]
-  /// Those of which jobs are missing.
+  /// The runners that have unread jobs.
   private var incomplete: Set<RunnerName> = []
 
-  /// This process has claimed a runner, and reads all of its jobs next.
-  /// - Parameter last: as its row says.
+  /// Starts tracking a runner that this process has just claimed and whose jobs it reads next.
+  /// - Parameter last: the `last_arrival` of the runner's row.
   mutating func begin(_ runner: RunnerName, last: Int64) {
     if runners[runner] == nil { runners[runner] = Known(last: last, floor: last) }
   }
@@ -33,8 +33,8 @@ struct Arrivals {
     incomplete.remove(runner)
   }
 
-  /// A runner's row was read.
-  /// - Returns: after which position jobs are missing here, if that is news.
+  /// Records the `last_arrival` read from a runner's row.
+  /// - Returns: the position after which jobs are unread, or `nil` if nothing new has arrived.
   mutating func saw(_ last: Int64, of runner: RunnerName) -> Int64? {
     guard let known = runners[runner], last > known.last else { return nil }
     runners[runner]!.last = last
@@ -42,20 +42,20 @@ struct Arrivals {
     return known.floor
   }
 
-  /// This process has queued a job; of what others queued before, nothing is missing.
+  /// Records that this process enqueued a job. Advances the floor unless earlier arrivals are still unread.
   mutating func gave(_ position: Int64, of runner: RunnerName) {
     guard let known = runners[runner], !incomplete.contains(runner) else { return }
     runners[runner]!.floor = max(known.floor, position)
   }
 
-  /// What is to be read next.
+  /// The next range to read, if any.
   var gap: Gap? {
     guard let runner = incomplete.first, let known = runners[runner] else { return nil }
     return Gap(runner: runner, after: known.floor, upTo: known.last)
   }
 
-  /// A gap was read.
-  /// - Returns: whether nothing of its runner is missing any more.
+  /// Marks a gap as read.
+  /// - Returns: whether its runner has no unread jobs left.
   mutating func read(_ gap: Gap) -> Bool {
     guard let known = runners[gap.runner] else { return true }
     runners[gap.runner]!.floor = max(known.floor, gap.upTo)

@@ -1,36 +1,35 @@
 import Supervisor
 
-/// What was found when a runner's jobs were read last, so that the next look begins there.
+/// Remembers where each runner's backlog began at the last scan, so that the next scan can start there.
 ///
-/// The index of unfinished jobs keeps an entry for every state that a job has left, for as long as any transaction of
-/// the whole server may still look at it (a backup, a report). A look that begins at the head of the backlog walks over
-/// all of them. Positions grow, and only the owner starts a runner's jobs. So nothing waits below the position at which
-/// something waited last, but a job that is queued again; and no job runs elsewhere but one that did when the runner
-/// was read first. Whoever queues a job again says so (`reopen`). Since that news may be lost, a look begins at the
-/// head now and then.
+/// The index of unfinished jobs keeps a dead entry for every state that a job has left, for as long as any transaction
+/// on the server (a backup, a report) may still see it. A scan from the start walks over all of them. Positions only
+/// grow, and only the owner starts a runner's jobs. So only a requeued job can wait below the last known head, and a
+/// job can run elsewhere only if it already did when the runner was first read. Requeues are reported through `reopen`.
+/// Because such a notification can be lost, a full scan runs periodically.
 struct BacklogReadings {
   private struct Reading {
-    /// No job waits below.
+    /// No job waits below this position.
     var floor: Int64
     /// Jobs that other processes were running.
     var elsewhere: Set<JobID>
   }
   private var readings: [RunnerName: Reading] = [:]
-  /// The highest position that this process has given.
+  /// The highest position that this process has assigned.
   private var lastPosition: Int64 = 0
   private var checks = 0
-  /// How often jobs were queued again: what was read before that is old.
+  /// Counts requeues. A scan that began at a lower count is stale.
   private(set) var reopenings = 0
 
   private static let checksBetweenWholeLooks = 20
 
-  /// What a look has to know.
+  /// The inputs of one scan.
   struct Look {
-    /// By runner: from where to look. Of a runner that is missing here nothing is known.
+    /// The position at which to start, by runner. A runner without an entry needs a full scan.
     let floors: [RunnerName: Int64]
     /// Which jobs may run elsewhere.
     let elsewhere: [JobID]
-    /// Every position that this process had given before the look began is at most this.
+    /// The highest position that this process had assigned when the scan began.
     fileprivate let lastPosition: Int64
     fileprivate let reopenings: Int
   }
@@ -41,18 +40,18 @@ struct BacklogReadings {
     return look
   }
 
-  /// What is known at present.
+  /// The inputs for a scan that starts now.
   var look: Look {
     Look(
       floors: readings.mapValues(\.floor), elsewhere: readings.values.flatMap(\.elsewhere), lastPosition: lastPosition,
       reopenings: reopenings)
   }
 
-  /// A job was written with a position.
+  /// Records a position that this process has committed.
   mutating func gave(_ position: Int64?) { lastPosition = max(lastPosition, position ?? 0) }
 
-  /// Everything that runs of these runners was read at one instant, and the first of what waits.
-  /// - Parameter reopenings: when the reading began.
+  /// Records a consistent snapshot of these runners' running jobs and first waiting jobs.
+  /// - Parameter reopenings: the value of `reopenings` when the read began.
   mutating func read(_ runners: [RunnerName], _ backlog: SharedBacklog, since reopenings: Int) {
     let heads = Dictionary(backlog.waiting.map { ($0.runner, $0.position) }, uniquingKeysWith: { first, _ in first })
     let elsewhere = Dictionary(grouping: backlog.running.filter { !$0.isMine }, by: \.runner)
@@ -63,7 +62,7 @@ struct BacklogReadings {
     }
   }
 
-  /// The first waiting jobs of all runners, found by a look.
+  /// Advances the floors to the first waiting jobs that a scan found, unless the scan is stale.
   mutating func found(_ first: [WaitingJob], by look: Look) {
     guard look.reopenings == reopenings else { return }
     var heads: [RunnerName: Int64] = [:]
@@ -73,14 +72,14 @@ struct BacklogReadings {
     }
   }
 
-  /// A job of this runner was queued again.
+  /// Lowers a runner's floor to a requeued job's position, or to 0 if the position is unknown.
   mutating func reopen(_ runner: RunnerName, at position: Int64?) {
     reopenings += 1
     guard let reading = readings[runner] else { return }
     readings[runner]!.floor = min(reading.floor, position ?? 0)
   }
 
-  /// News of jobs that were queued again may have been lost.
+  /// Resets all floors, in case a requeue notification was lost.
   mutating func reopenAll() {
     for runner in readings.keys { reopen(runner, at: nil) }
   }

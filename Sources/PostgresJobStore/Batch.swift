@@ -1,18 +1,6 @@
 import JobStoreSupport
 import Supervisor
 
-// One transaction for many steps of many jobs, at most one step a job: a fence, then one statement for each kind of step
-// with an array a column, each answering the rows that it changed. What is missing in the answers was refused by a guard,
-// or done before; `Settlement` says which.
-//
-// Guards: the fence is this process's row in `hero_nodes` with the number of its present connection, so that what an older
-// connection left in the network cannot be done later; nor does a process write that does not know the schema. Nobody else
-// may own the job's runner: the rows of runners are locked (FOR SHARE), so that a change of owner comes wholly before or
-// wholly after. A running job belongs to the process that runs it, as long as that has a lease.
-//
-// Times are the database's, in milliseconds, as cursors have them: machines whose clocks differ share it, and its own clock
-// says when a job is too old. Only what is imported keeps the times that it had.
-
 /// One accepted step that is not on disk yet, with whoever waits for it.
 struct PendingStep: QueuedStep {
   enum Kind {
@@ -22,21 +10,21 @@ struct PendingStep: QueuedStep {
   }
   let id: JobID
   let kind: Kind
-  /// Grows in the order in which steps are asked for.
+  /// A sequence number that increases in request order.
   let number: UInt64
-  /// Written beside the step: a step whose answer was lost is known again by it.
+  /// Stored in the job's row, so that a retry after a lost response can detect that the step was applied.
   let token: Int64
   let caller: StepCaller
-  /// Whether another node owns the job's runner, and is to hear of the job (`Arrivals`).
+  /// Whether another node owns the job's runner and must be notified of the job (`Arrivals`).
   var isForOwner = false
   var who = JobEvent.caller
-  /// Whether it was sent once without an answer.
+  /// Whether the step was sent before and its outcome is unknown.
   var isInDoubt = false
 
   func refuse(_ error: JobStoreError) { caller.resume(returning: .failure(error)) }
 
-  /// Whether it is kept until the database takes it: the end of a job cannot be refused, and a job that may have been
-  /// marked as running must run.
+  /// Whether the step is retried until the database accepts it: a job's end must not be lost, and a job that may have
+  /// been marked as running must run.
   var isEssential: Bool {
     switch kind {
     case .transition(.finish), .transition(.requeue), .transition(.again), .transition(.putBack), .transition(.spawned),
@@ -47,7 +35,7 @@ struct PendingStep: QueuedStep {
   }
 }
 
-/// Whoever waits for a step; told once, perhaps before the step has been answered. On the loop.
+/// The caller waiting for a step. It is resumed once, on the loop, possibly before the database responds.
 final class StepCaller: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
   private var continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?
@@ -62,30 +50,43 @@ final class StepCaller: @unchecked Sendable {
   }
 }
 
-/// Who writes, as the fence knows it.
+/// The identity of the writing process, which the fence checks.
 struct Writer: Sendable {
   let session: Int64
   let node: String
-  /// Of the connection; grows with each.
+  /// Identifies the writer connection; increases with each reconnect.
   var number: Int64
-  /// Whether creations need not look who owns the runner.
+  /// Whether creations skip the check of the runner's owner.
   let createsForOwners: Bool
   /// Whether jobs keep the times that callers give.
   let keepsTimes: Bool
 }
 
+/// One transaction for the steps of many jobs, with at most one step per job.
+///
+/// It runs a fence, then one statement per kind of step, with one array parameter per column. Each statement returns
+/// the rows that it changed. A step without a returned row was rejected by a guard or applied earlier; `Settlement`
+/// decides which.
+///
+/// The fence checks that this process's row in `hero_nodes` has the number of the current connection, so a delayed
+/// request from an older connection cannot commit. It also rejects a process that is too old for the schema. No other
+/// process may own the job's runner: runner rows are locked (FOR SHARE), which serializes the transaction with a change
+/// of owner. A running job belongs to the process that runs it for as long as that process has a lease.
+///
+/// Timestamps come from the database, truncated to milliseconds to match cursors, because the nodes' clocks may differ
+/// and retention uses the database's clock. Only imported jobs keep their original timestamps.
 struct Batch {
   let steps: [PendingStep]
   let writer: Writer
-  /// All steps of a batch are, or none.
+  /// Whether the steps enqueue jobs on behalf of the runners' owners. A batch never mixes the two kinds.
   private var areForOwners: Bool { steps.first?.isForOwner ?? false }
-  // With the place of each among the steps.
+  // `place` is the step's index in `steps`.
   private var creations: [(PendingStep, JobRecord, JobOutput?, place: Int)] = []
   private var enqueues: [(PendingStep, Timestamp, place: Int)] = []
   private var retries: [(PendingStep, Timestamp, place: Int)] = []
   private var starts: [(PendingStep, Timestamp, JobLease?)] = []
   private var spawns: [(PendingStep, ProcessIdentity, Timestamp)] = []
-  // With how many attempts are taken back, and until when the job waits at least.
+  // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
   private var requeues: [(PendingStep, Timestamp, undone: Int64, notBefore: Timestamp?)] = []
   private var hurries: [(PendingStep, Timestamp)] = []
   private var finishes: [(PendingStep, JobStatus, JobResult, JobOutput?, Timestamp)] = []
@@ -129,18 +130,19 @@ struct Batch {
     return all + [.commit]
   }
 
-  /// What comes before the steps: the number is drawn once the locks are had, so that it grows with each owner's commits.
+  /// The statements that precede the steps. The sequence number is drawn after the locks are acquired, so that it
+  /// increases with each owner's commits.
   private var guards: [Statement] {
     [Statement.begin, fence, locks] + (creations.isEmpty && enqueues.isEmpty && retries.isEmpty ? [] : [number])
       + (areForOwners ? [arrival] : [])
   }
 
-  /// Of each runner that the transaction concerns the position of the last job that others than its owner have queued.
+  /// Returns, for each runner in the transaction, the position of the last job that a non-owner enqueued.
   func arrivals(_ results: [QueryResult]) -> [(runner: RunnerName, last: Int64)] {
     results[2].rows.map { (RunnerName(trusted: $0.text(0)!), $0.int(1)!) }
   }
 
-  /// What the transaction changed: each record as it is now, by job; for deletions a record of no meaning.
+  /// Returns the new record of each job that the transaction changed, with placeholders for deleted jobs.
   func changed(_ results: [QueryResult]) -> [JobID: JobRecord] {
     var changed: [JobID: JobRecord] = [:]
     var created: [JobID: JobRecord] = [:]
@@ -162,8 +164,8 @@ struct Batch {
 
   // MARK: Guards
 
-  /// The row is locked against another connection that begins to write and against its removal, but not against the
-  /// renewal of the lease, which must not wait for a transaction that waits for a lock or for a standby.
+  /// Locks this process's row against a new writer connection and against deletion. The lock allows lease renewals,
+  /// which must not block behind a transaction that waits for a lock or a standby.
   private var fence: Statement {
     .fence(
       name: "fence", "a newer connection of this node writes",
@@ -173,8 +175,8 @@ struct Batch {
         """, [.int(writer.session), .int(writer.number), .int(Int64(Schema.migrations.count))])
   }
 
-  /// In the order of their names, so that two transactions do not wait for each other. Who queues jobs for an owner keeps
-  /// the owner out meanwhile.
+  /// Locks the runners' rows in name order to avoid deadlocks. Enqueuing on behalf of an owner takes an exclusive lock,
+  /// which blocks the owner's writes.
   private var locks: Statement {
     Statement(
       name: areForOwners ? "locks for owners" : "locks",
@@ -184,7 +186,7 @@ struct Batch {
         """, parameters: concerned)
   }
 
-  /// Every position that the owner gives from now on is higher, and all that it has given are lower.
+  /// Sets `last_arrival` above every position that the owner has assigned, and below every later one.
   private var arrival: Statement {
     Statement(
       name: "arrival", sql: "UPDATE hero_runners SET last_arrival = \(Self.base) + 1048575 WHERE \(Self.isConcerned)",
@@ -199,17 +201,17 @@ struct Batch {
     ]
   }
 
-  /// Who may queue jobs of a runner: its owner, or whoever does it for an owner that there is.
+  /// SQL condition for enqueuing: no other process owns the runner or, on behalf of an owner, the runner exists.
   private func mayQueue(_ runner: String) -> String {
     areForOwners ? "EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = \(runner))" : Self.isOurs(runner, "$1")
   }
 
-  /// Nobody else owns the runner.
+  /// SQL condition: no other process owns the runner.
   private static func isOurs(_ runner: String, _ session: String) -> String {
     "NOT EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = \(runner) AND r.session <> \(session))"
   }
 
-  /// It runs here, or nowhere any more.
+  /// SQL condition: the job runs in this process, or its process has no lease and no other process owns its runner.
   private static func runsHere(_ session: String) -> String {
     """
     (j.session = \(session) OR (\(isOurs("j.runner", session)) AND NOT EXISTS (
@@ -217,11 +219,11 @@ struct Batch {
     """
   }
 
-  /// The instant of a step.
+  /// The SQL expression for a step's timestamp.
   private var at: String { writer.keepsTimes ? "x.at" : Self.now }
   static let now = "date_trunc('milliseconds', now())"
 
-  /// A time of a record that is created.
+  /// Returns the SQL expression for a timestamp column of a new record.
   private func date(_ column: String) -> String {
     writer.keepsTimes ? "x.\(column)" : "CASE WHEN x.\(column) IS NOT NULL THEN \(Self.now) END"
   }
@@ -232,11 +234,12 @@ struct Batch {
 
   // MARK: Statements
 
-  /// One number for the transaction; with the place of a step it makes the position of a job. Not part of a statement
-  /// that joins: the join's plan would decide how often it is drawn, and in which order.
+  /// Draws one sequence number per transaction; combined with a step's index, it gives a job's position. It is a
+  /// separate statement because in a join the query plan would decide how often and in which order it is drawn.
   private var number: Statement { Statement(name: "number", sql: "SELECT nextval('hero_order')") }
-  /// The column in a form that no index has: a job's row is to be found by its id. A planner may think that few jobs are
-  /// unfinished, and walk over all entries of their index, which are as many as ended since the oldest transaction began.
+  /// The status column in a form that keeps the planner on the primary key. Otherwise it may assume that few jobs are
+  /// unfinished and scan their index, which has a dead entry for every job that ended since the oldest transaction
+  /// began.
   private static let status = "(j.status * 1)"
   private static let base = "currval('hero_order') * 1048576"
 
@@ -299,7 +302,7 @@ struct Batch {
       ])
   }
 
-  /// Before another attempt of ended jobs: what the last one wrote becomes a piece.
+  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried.
   private var moveOutputs: [Statement] {
     let isStored = "j.id = ANY($1) AND \(Self.status) IN (3, 4, 5) AND (\(Self.status) = 3 OR j.stderr IS NOT NULL)"
     let ids = Self.ids(retries.map(\.0))
@@ -320,7 +323,7 @@ struct Batch {
     ]
   }
 
-  /// At the end of the queue, without what the last attempt left.
+  /// Enqueues finished jobs at the back of the queue and clears the last attempt's result and output.
   private var retry: Statement {
     Statement(
       name: "retry",
@@ -428,7 +431,7 @@ struct Batch {
       ])
   }
 
-  /// What the ended attempts wrote stands as a whole beside their jobs.
+  /// Deletes the output pieces of finished attempts whose complete output is now in the job's row.
   private var deletePieces: Statement {
     let ended = finishes.filter { $0.3?.replacesPieces == true }.map(\.0)
     return Statement(
@@ -439,7 +442,7 @@ struct Batch {
         """, parameters: [Self.ids(ended), Self.tokens(ended)])
   }
 
-  /// Whoever forgets a job that waits need not own its runner: the owner finds it gone when its turn comes.
+  /// Deleting a waiting job does not require owning its runner: the owner notices when it tries to start the job.
   private var deletion: Statement {
     Statement(
       name: "delete",
@@ -457,18 +460,18 @@ struct Batch {
 
   // MARK: Events
 
-  // The database knows the time of an event, and how often the job was started: they stand in the line of the event as
-  // characters that no reason contains (`JobEvent`).
+  // Placeholders for an event's timestamp and attempt number, which the database fills in. An event's reason never
+  // contains these characters (`JobEvent`).
   static let timeMark = "\u{1}"
   static let attemptMark = "\u{2}"
 
-  /// Lines with a time in them.
+  /// Returns SQL that replaces `timeMark` in event lines with `time`, in milliseconds since 1970.
   static func dated(_ lines: String, _ time: String) -> String {
     "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
   }
 
-  /// Puts into the log what the query `told` has: `id`, `runner`, `caller_id`, `at`, `events` and the job's `options`.
-  /// - Parameter node: in SQL.
+  /// Returns SQL that logs the rows of the CTE `told`: `id`, `runner`, `caller_id`, `at`, `events` and `options`.
+  /// - Parameter node: an SQL expression for the node's name.
   static func logTold(by node: String) -> String {
     """
     INSERT INTO hero_log (node, seq, at, job, runner, caller_id, events, trace)
@@ -477,7 +480,7 @@ struct Batch {
     """
   }
 
-  /// What a job has been told of so far; of a very long history the beginning goes, some lines at a time.
+  /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
   static let historySoFar = """
     CASE WHEN length(j.history) > \(JobColumns.maximumHistory)
     THEN substr(j.history, \(JobColumns.forgottenHistory)
@@ -485,13 +488,13 @@ struct Batch {
     ELSE COALESCE(j.history, '') END
     """
 
-  /// The history of a job with what is told of this step, `x.events`.
-  /// - Parameter attempt: how often it was started by then, in SQL.
+  /// Returns SQL that appends this step's events, `x.events`, to the job's history.
+  /// - Parameter attempt: an SQL expression for the attempt number after the step.
   private func history(_ attempt: String) -> String {
     "\(Self.historySoFar) || replace(\(Self.dated("x.events", at)), E'\\x02', CAST(\(attempt) AS TEXT))"
   }
 
-  /// What is told of a record that is created.
+  /// Returns the initial history of a new record.
   private func history(_ record: JobRecord, by who: String) -> String {
     JobEvent.creation(of: record, at: NodeName(trusted: writer.node), by: who).map {
       $0.text(at: writer.keepsTimes ? nil : Self.timeMark)
@@ -507,7 +510,7 @@ struct Batch {
       })
   }
 
-  /// Steps that are told, and leave their job there.
+  /// The steps that produce events, except deletions, which log their own.
   private var told: [PendingStep] {
     steps.filter { step in
       switch step.kind {
@@ -517,7 +520,7 @@ struct Batch {
     }
   }
 
-  /// The rows that the steps have changed have their tokens. One that was sent before may be in the log already.
+  /// Logs the events of applied steps, identified by their tokens. Skips a resent step that is already in the log.
   private var log: Statement {
     let told = self.told
     return Statement(
@@ -549,7 +552,7 @@ extension QueryResult {
 enum Settlement {
   case done(JobRecord)
   case refused(JobStoreError)
-  /// The row has changed since: once more.
+  /// The row has changed since the step ran, so the step should be retried.
   case again
 
   /// - Parameters:

@@ -1,10 +1,9 @@
 import EventLoop
 import Logging
 
-// A connection that is made again whenever it ends, until it is closed. One that ends while nobody uses it is no outage: it
-// is made again at once, and only if that fails is there a reason to tell.
-
-/// On its loop.
+/// A connection that reconnects automatically until it is closed. Use it on its loop only.
+///
+/// Losing an idle connection is not an outage: the line reconnects at once, and reports only if that fails.
 final class ConnectionLine: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
@@ -17,16 +16,16 @@ final class ConnectionLine: @unchecked Sendable {
   private var current: PostgresConnection?
   /// The connection, while there is one that has not ended.
   var connection: PostgresConnection? { current?.end == nil ? current : nil }
-  /// Calls under way, as its users count them.
+  /// The number of calls in flight, maintained by the callers.
   var use = 0
-  /// For how long the server has been at the present call.
+  /// How long the current call has been in flight.
   private var age: Duration { connection?.busySince?.duration(to: .now) ?? .zero }
-  /// How much there is to do before another call has its turn. A call that takes long will take longer: each tenth of a
-  /// second counts as one more.
+  /// An estimate of the work ahead of a new call. A slow call tends to stay slow, so each 100 ms of its age counts as
+  /// one more call.
   var load: Int { max(use, connection?.busySince == nil ? 0 : 1) + Int(age / .milliseconds(100)) }
-  /// Whether there is a connection that has answered lately, or has nothing to answer.
+  /// Whether the line is connected, and is idle or has been busy for less than `time`.
   func isAnswering(within time: Duration) -> Bool { connection != nil && age < time }
-  /// Why there is none, once it could not be made again; `nil` while there is one, or a lost one is being made again.
+  /// Why connecting failed; `nil` while connected and during the first attempt to reconnect.
   private(set) var outage: PostgresError? = .notConnected("not connected yet")
   private var task: Task<Void, Never>?
   /// Resumed when the connection has ended, it is worth another try, or the line is closed.
@@ -37,8 +36,8 @@ final class ConnectionLine: @unchecked Sendable {
   private var isClosed = false
 
   /// - Parameters:
-  ///   - setUp: prepares a fresh connection, or says why it is of no use.
-  ///   - isDown: it could not be made; called after each attempt.
+  ///   - setUp: prepares a new connection, and returns an error if it is unusable.
+  ///   - isDown: called after each failed attempt to connect.
   init(
     on loop: EventLoop, open: @escaping @Sendable () async throws(PostgresError) -> PostgresConnection,
     setUp: @escaping (PostgresConnection) async -> PostgresError?, isUp: @escaping () -> Void,
@@ -52,7 +51,7 @@ final class ConnectionLine: @unchecked Sendable {
     self.isDown = isDown
   }
 
-  /// Whether there is to be a connection.
+  /// Whether `start` has been called.
   var isStarted: Bool { task != nil }
 
   func start() { task = Task(executorPreference: loop) { await self.live() } }
@@ -71,7 +70,7 @@ final class ConnectionLine: @unchecked Sendable {
         guard !isClosed else { return fresh.close() }
         let start = ContinuousClock.now
         let end = await use(fresh)
-        // One that ends at once is not made again at once.
+        // Back off if the connection ended right after it opened.
         guard start.duration(to: .now) > .milliseconds(500) else { throw end }
         pause = .milliseconds(20)
       } catch {
@@ -89,14 +88,14 @@ final class ConnectionLine: @unchecked Sendable {
     await changes.waitUnlessCancelled(while: { !isWorthATry && !isClosed }, atMost: time)
   }
 
-  /// Another line has found the server: it is worth a try at once.
+  /// Skips the current backoff, because another line has reached the server.
   func retryNow() {
     isWorthATry = true
     changes.resumeAll()
   }
 
-  /// Until it ends.
-  /// - Returns: why it has ended.
+  /// Makes a connection available and waits until it ends.
+  /// - Returns: why it ended.
   private func use(_ fresh: PostgresConnection) async -> PostgresError {
     current = fresh
     outage = nil
@@ -111,7 +110,7 @@ final class ConnectionLine: @unchecked Sendable {
     return lastEnd ?? .lost("the connection was closed")
   }
 
-  /// The server is of no use at present: looks for another connection, perhaps to another host.
+  /// Closes `used` if it is still the current connection, and reconnects, possibly to another host.
   func replace(_ used: PostgresConnection, because error: PostgresError) {
     guard current === used else { return }
     let onEnd = used.onEnd
@@ -119,7 +118,7 @@ final class ConnectionLine: @unchecked Sendable {
     onEnd?(error)
   }
 
-  /// Ends the connection, and makes no other; `close` follows.
+  /// Closes the connection and stops reconnecting. Call `close` afterwards.
   func end() {
     guard !isClosed else { return }
     isClosed = true
@@ -127,10 +126,10 @@ final class ConnectionLine: @unchecked Sendable {
     changes.resumeAll()
   }
 
-  /// Returns when nothing of it is left on the loop.
+  /// Ends the line and waits for its task to finish.
   func close() async {
     end()
-    // What is being connected is left.
+    // Abandon a connection attempt in progress.
     task?.cancel()
     await task?.value
   }

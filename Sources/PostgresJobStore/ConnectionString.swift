@@ -1,13 +1,12 @@
 import CLibPQ
 
-// libpq quotes what it cannot read: with a password that holds a "%", a space or an "@" that is the password, in the log
-// and on the terminal. So its words about a connection string are never shown, only what kind of words they were.
-
-/// What is wrong with a connection string, said without any part of it.
+/// Describes errors in a connection string without revealing any part of it.
+///
+/// libpq quotes the text that it cannot parse, which would leak a password containing "%", "@" or a space to the log
+/// and the terminal. So only the kind of error is reported, never libpq's quotation.
 public enum ConnectionString {
-  /// Looks at a string without connecting.
-  /// - Returns: why it is no connection string (libpq documentation, "Connection Strings"), to stand after a colon; `nil`
-  ///   when it is one.
+  /// Validates a connection string without connecting (libpq documentation, "Connection Strings").
+  /// - Returns: why it is invalid, phrased to follow a colon; `nil` if it is valid.
   public static func problem(with text: String) -> String? {
     if text.utf8.contains(0) { return "it contains NUL" }
     var complaint: UnsafeMutablePointer<CChar>?
@@ -19,8 +18,8 @@ public enum ConnectionString {
     return problem(inURL: text) ?? problem(with: options)
   }
 
-  /// What libpq says of a connection that it could not make. What it says before it tried quotes values of the string,
-  /// and is cut where the first of them begins.
+  /// Redacts a connection error from libpq. Errors raised before the attempt to connect quote option values, so they
+  /// are truncated at the first value.
   static func shown(_ message: String) -> String {
     let lines = message.split(whereSeparator: \.isNewline).map(withoutRefusedValue)
     let line = PostgresError.inOneLine(lines.joined(separator: "\n"))
@@ -29,13 +28,13 @@ public enum ConnectionString {
     return "the connection string: libpq says \"\(words.trimmingTrailingSpaces)\" of an option"
   }
 
-  /// Some values are looked at with each host only: `connection to server … failed: invalid integer value "…" for …`.
+  /// Redacts values that libpq validates per host: `connection to server … failed: invalid integer value "…" for …`.
   private static func withoutRefusedValue(_ line: Substring) -> Substring {
     guard let start = line.firstRange(of: "failed: invalid ")?.upperBound else { return line }
     return line[..<(line[start...].firstIndex(of: "\"") ?? line.endIndex)] + "of an option"
   }
 
-  /// A complaint of `PQconninfoParse` in words of ours, chosen by how it begins.
+  /// Maps an error from `PQconninfoParse` to a safe message, by its prefix.
   private static func words(for complaint: String) -> String {
     let quoting = "a value with a space is written in single quotes, in a URL with %20"
     let known: [(beginning: String, words: String)] = [
@@ -57,7 +56,8 @@ public enum ConnectionString {
     return known.first { complaint.hasPrefix($0.beginning) }?.words ?? "libpq cannot read it"
   }
 
-  /// A password with a bare "@" or "/" is read as a part of the host or of the database's name, and these are shown.
+  /// Detects an unescaped "@" or "/" in a password. libpq would parse part of the password as the host or database
+  /// name, and those appear in messages.
   private static func problem(inURL text: String) -> String? {
     guard let scheme = ["postgresql://", "postgres://"].first(where: text.hasPrefix) else { return nil }
     var rest = text.utf8.dropFirst(scheme.utf8.count)

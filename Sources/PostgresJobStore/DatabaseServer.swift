@@ -1,14 +1,14 @@
-/// Which of several servers a connection is to, so that reads and writes are of the same one.
+/// Identifies the server behind a connection, so that reads and writes go to the same one.
 ///
-/// After a failover the old primary may still be up, and answer what it knew: "no such job" for one that was acknowledged
-/// by the new primary. Addresses tell servers apart badly (one server has several, a proxy has one for many), and a
-/// standby has its primary's system identifier. The instant at which the server was started is its own, to a microsecond.
+/// After a failover the old primary may still serve stale reads, such as "no such job" for a job that the new primary
+/// acknowledged. Addresses are unreliable (one server has several, a proxy has one for many), and a standby shares its
+/// primary's system identifier. So the server's start time, in microseconds, serves as its identity.
 struct DatabaseServer: Sendable {
   /// Host and port that libpq chose from the connection string, for logs.
   let name: String
-  /// Microseconds since 2000; `nil` of a database that does not say (CockroachDB, where every node is the same database).
+  /// The start time in microseconds since 2000; `nil` if not reported (CockroachDB, whose nodes are one database).
   let started: Int64?
-  /// Process of the connection's session at the server; `nil` of a database that does not say.
+  /// The process ID of the connection's backend; `nil` if the database does not report it.
   let session: Int64?
   /// Whether it took no writes when the connection was made: a standby, or a primary that was set to refuse them.
   let isReadOnly: Bool
@@ -19,7 +19,7 @@ struct DatabaseServer: Sendable {
     return started != other
   }
 
-  /// Asks a fresh connection.
+  /// Queries the server's identity on a new connection.
   static func ask(_ connection: PostgresConnection) async throws(PostgresError) -> DatabaseServer {
     let name = connection.hostAndPort
     let query = Statement(
@@ -31,7 +31,7 @@ struct DatabaseServer: Sendable {
       let row = results[0].first
       return DatabaseServer(
         name: name, started: row?.int(0), session: row?.int(2), isReadOnly: row?.bool(1) ?? false)
-    // A function that is not there, or must not be called.
+    // A function is missing, unsupported or not permitted.
     case .failure(.refused(let state, _)) where state.hasPrefix("42") || state == "0A000":
       return DatabaseServer(name: name, started: nil, session: nil, isReadOnly: false)
     case .failure(let error): throw error

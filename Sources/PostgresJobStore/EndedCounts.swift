@@ -1,17 +1,17 @@
 import JobStoreSupport
 import Supervisor
 
-/// How many jobs of runners had ended when they were counted last. The database counts from an index, in time that grows with
-/// their number: what took long is not asked for again at once.
+/// Caches the number of finished jobs per runner. Counting scans an index in linear time, so larger counts stay cached
+/// longer.
 struct EndedCounts {
   private var known: [RunnerName: (jobs: EndedJobs, at: ContinuousClock.Instant)] = [:]
-  /// Fewer are counted within a millisecond or two.
+  /// Smaller counts take a millisecond or two and are not cached.
   static let few = 10_000
 
-  /// For how long a count is good: a hundred times what counting takes, at some twenty million a second.
+  /// How long a count stays cached: 100 times the cost of counting, at about 20 million rows per second.
   private static func lifetime(of jobs: EndedJobs) -> Duration { .microseconds(5 * jobs.total) }
 
-  /// Those that need not be counted again.
+  /// Evicts expired counts and returns the remaining ones for these runners.
   mutating func fresh(of runners: [RunnerName], at now: ContinuousClock.Instant) -> [RunnerName: EndedJobs] {
     known = known.filter { now - $0.value.at < Self.lifetime(of: $0.value.jobs) }
     if known.isEmpty { return [:] }
@@ -24,14 +24,14 @@ struct EndedCounts {
 }
 
 extension PostgresJobStore {
-  /// For how long a runner's state waits for the database; without an answer it says what ended at its owner.
+  /// The timeout for counting. After it, a runner's status falls back to the jobs that ended at its owner.
   private static var countingTime: Duration { .seconds(1) }
 
   public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let fresh = endedCounts.fresh(of: runners, at: .now)
     let asked = runners.filter { fresh[$0] == nil }
     guard !asked.isEmpty else { return fresh }
-    // The status is no constant here: of all indexes only that by runner serves it (`Schema`).
+    // The status is not a constant here, so only the index by runner can serve the query (`Schema`).
     let query = Statement(
       name: "ended",
       sql: """

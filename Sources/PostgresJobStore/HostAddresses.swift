@@ -3,18 +3,17 @@ import EventLoop
 import ExactText
 import Synchronization
 
-/// Looks up the names in connection strings, and knows what they meant last.
+/// Resolves the host names in connection strings, and caches the last result for each.
 ///
-/// libpq would look them up itself, for as long as a name server is silent. Here one that does not answer soon costs no
-/// connection whose server has not moved: it is made to the address of before. Certificates are still held to the name
-/// (libpq documentation, "hostaddr").
+/// libpq's own lookup blocks for as long as a name server is unresponsive. Here a lookup that fails or times out falls
+/// back to the cached addresses. Certificates are still verified against the name (libpq documentation, "hostaddr").
 final class HostAddresses: Sendable {
   typealias LookUp = @Sendable (String, EventLoop) async throws(UVError) -> [SocketAddress]
 
   private let lookUp: LookUp
   private let known = Mutex<[ExactText: [String]]>([:])
 
-  /// A name server that works answers within this, and one that has lost a packet does not.
+  /// The lookup timeout: long enough for a healthy name server, too short for a retransmission.
   private static var patience: Duration { .seconds(2) }
 
   init(
@@ -25,9 +24,9 @@ final class HostAddresses: Sendable {
     self.lookUp = lookUp
   }
 
-  /// What to add to a connection string, so that libpq needs no name server: each host with each of its addresses.
-  /// - Returns: nothing for a string without names.
-  /// - Throws: when no host has an address.
+  /// Returns connection parameters that pair each host with each of its addresses, so that libpq needs no DNS.
+  /// - Returns: an empty array if the string has no names to resolve.
+  /// - Throws: `notConnected` if no host has an address.
   func parameters(for text: String, on loop: EventLoop) async throws(PostgresError) -> [(String, String)] {
     guard let (hosts, ports) = Self.hosts(in: text) else { return [] }
     var entries: [(host: String, address: String, port: String)] = []
@@ -47,7 +46,7 @@ final class HostAddresses: Sendable {
     let lists = [
       ("host", entries.map { $0.host }), ("hostaddr", entries.map { $0.address }), ("port", entries.map { $0.port }),
     ]
-    // What is nowhere given is left to libpq.
+    // Omit a parameter that no host sets, so that libpq uses its default.
     return lists.filter { !$0.1.allSatisfy(\.isEmpty) }.map { ($0.0, $0.1.joined(separator: ",")) }
   }
 
@@ -74,7 +73,7 @@ final class HostAddresses: Sendable {
     }
   }
 
-  /// The hosts of a connection string that names some, and their ports; `nil` when it says nothing to look up.
+  /// Returns the hosts and ports of a connection string, or `nil` if there is nothing to resolve.
   private static func hosts(in text: String) -> (hosts: [String], ports: [String])? {
     guard let options = PQconninfoParse(text, nil) else { return nil }
     defer { PQconninfoFree(options) }
@@ -90,12 +89,12 @@ final class HostAddresses: Sendable {
     let hosts = list("host")
     var ports = list("port")
     if ports.count == 1 { ports = Array(repeating: ports[0], count: hosts.count) }
-    // libpq says what is wrong with another number of ports.
+    // Let libpq report a mismatch between the numbers of hosts and ports.
     guard values["hostaddr"] == nil, hosts.contains(where: isName), ports.count == hosts.count else { return nil }
     return (hosts, ports)
   }
 
-  /// Whether it is neither an address nor the directory of a socket, nor left to libpq.
+  /// Whether `host` is a name to resolve, rather than an address, a Unix socket directory or empty.
   private static func isName(_ host: String) -> Bool {
     !host.isEmpty && !host.hasPrefix("/") && !host.hasPrefix("@") && (try? SocketAddress(host: host, port: 0)) == nil
   }

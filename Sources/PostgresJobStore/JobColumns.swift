@@ -2,7 +2,7 @@ import JobStoreSupport
 import Supervisor
 
 extension JobColumns {
-  /// All of a table named `j`.
+  /// All record columns, qualified with the table alias `j`.
   static let all = list(.all)
   static func list(_ parts: JobParts) -> String { list(parts, table: "j.", bytes: "BYTEA") }
 
@@ -10,13 +10,13 @@ extension JobColumns {
     JobRecord(row, environment: (try? environment(row)) ?? [:])
   }
 
-  /// Standard output as it is stored: NULL only when a result says it, or there is no output.
+  /// Returns the standard output to store: NULL only if it equals the result or `output` is `nil`.
   static func stdout(_ output: JobOutput?, _ result: JobResult?) -> [UInt8]? {
     if case .success? = result { return output?.storedStdout(result: result) }
     return output?.stdout
   }
 
-  /// A record as it was created: with the place and the times that the database gave it.
+  /// Returns a new record with the position and timestamps that the database assigned.
   static func created(_ record: JobRecord, _ row: QueryResult.Row) -> JobRecord {
     func time(_ column: Int) -> Timestamp? { row.time(column).map(Timestamp.init(milliseconds:)) }
     return JobRecord(

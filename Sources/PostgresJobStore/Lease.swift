@@ -1,7 +1,7 @@
 import Supervisor
 
-// The lease of a process as two values: what the process itself knows of it, and what it has seen of the leases of others.
-// Neither has a clock or a database, so that `LeaseHistoryTests` can try what pauses, lost answers and partitions do.
+// Lease state as two values: this process's own lease, and its observations of other leases. Neither reads a clock or a
+// database, so `LeaseHistoryTests` can simulate pauses, lost responses and partitions.
 
 /// This process's permission to run jobs, by this machine's clock (CLOCK_BOOTTIME).
 struct Lease: Sendable {
@@ -12,23 +12,25 @@ struct Lease: Sendable {
   }
 
   private(set) var state = State.none
-  /// For how long a renewal is good for those who read it.
+  /// How long other processes treat a renewal as valid.
   let length: Duration
-  /// When it was last said that it is over. A renewal that was sent before may be in the database already: whoever was
-  /// told must be able to end the lease with the beat that it read before it asked.
+  /// When this process last told a peer that the lease is over. Renewals sent before then do not count: they may
+  /// already be in the database, and the peer must be able to end the lease with the beat that it read before asking.
   private var saidOver: ContinuousClock.Instant?
 
   init(length: Duration) { self.length = length }
 
-  /// How long before the end of the lease everything of this process is stopped.
+  /// How long before the lease expires this process stops all its work.
   var margin: Duration { length - PeerLease.workingTime(of: length) }
 
-  /// When jobs must be gone, if this renewal was the last; a little after the process has begun to end them.
+  /// The deadline by which jobs must be dead if this renewal is the last: shortly after the process starts stopping
+  /// them.
   func end(sent: ContinuousClock.Instant) -> ContinuousClock.Instant { sent + length - margin / 2 }
 
-  /// A renewal was done.
-  /// - Parameter sent: from before it was sent.
-  /// - Returns: until when this process may work; `nil` when it came too late, or does not count.
+  /// Records a successful renewal.
+  /// - Parameter sent: an instant taken before the renewal was sent.
+  /// - Returns: until when this process may work; `nil` if the response came too late or the renewal predates
+  ///   `saidOver`.
   mutating func renewed(sent: ContinuousClock.Instant, now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     let until = sent + length - margin
     if until <= now { return nil }
@@ -39,10 +41,10 @@ struct Lease: Sendable {
 
   mutating func lose(_ reason: String) { state = .lost(reason: reason) }
 
-  /// It was given back.
+  /// Records that the lease was released voluntarily.
   mutating func giveBack() { state = .none }
 
-  /// Whether it may be said that the lease is over.
+  /// Returns whether a peer may be told that the lease is over. If so, renewals in flight no longer count.
   mutating func sayOver(now: ContinuousClock.Instant) -> Bool {
     guard case .lost = state else { return false }
     saidOver = now
@@ -64,17 +66,18 @@ struct LeaseWatch: Sendable {
   /// Grows with each connection.
   private(set) var connection = 0
 
-  /// There is another connection, perhaps to another server, whose rows may be older: all is measured anew.
+  /// Restarts all measurements, because a new connection may lead to another server with older rows.
   mutating func connected(at now: ContinuousClock.Instant) {
     connected = now
     connection += 1
     seen = [:]
   }
 
+  /// Records the leases read, and returns them with the time for which each has gone unrenewed.
   /// - Parameters:
-  ///   - rows: every lease of others that is in force.
-  ///   - now: from after the answer has come. A renewal that is read was sent before that, so what is measured from here is
-  ///     never longer than the time since it was sent.
+  ///   - rows: every active lease of other processes.
+  ///   - now: an instant taken after the response arrived. Every renewal in it was sent earlier, so the measured
+  ///     silence never exceeds the real one.
   mutating func saw(_ rows: [Row], now: ContinuousClock.Instant) -> [PeerLease] {
     var present: [Int64: (beat: Int64, since: ContinuousClock.Instant)] = [:]
     for row in rows {

@@ -1,7 +1,7 @@
-// What is bound to a statement, in PostgreSQL's binary format (PostgreSQL documentation, "Message Data Types" and the
-// send and receive functions of each type): a payload may hold any byte, and nothing needs quoting.
-
-/// A value for a parameter, or one array for a column of many rows.
+/// A value bound to a statement: a scalar, or an array that holds one column of many rows.
+///
+/// Values use PostgreSQL's binary format, so a payload may hold any byte and nothing needs quoting (PostgreSQL
+/// documentation, "Message Data Types", and the send and receive functions of each type).
 struct Parameter: Sendable {
   /// The type's object identifier (catalog pg_type), the same in every server.
   let type: UInt32
@@ -23,7 +23,7 @@ struct Parameter: Sendable {
   static func doubles(_ values: [Double]) -> Parameter { array(1022, of: 701, values) { bigEndian($0.bitPattern) } }
   static func times(_ values: [Int64?]) -> Parameter { array(1185, of: 1184, values, timeBytes) }
 
-  /// One dimension, counted from 1.
+  /// Encodes a one-dimensional array with lower bound 1.
   private static func array<Value>(
     _ type: UInt32, of element: UInt32, _ values: [Value?], _ encode: (Value) -> [UInt8]
   ) -> Parameter {
@@ -57,18 +57,18 @@ struct Parameter: Sendable {
 
 /// One statement of a transaction.
 struct Statement: Sendable {
-  /// Under which it is prepared once on each connection; `nil` plans it anew each time, with its parameters known.
+  /// The name under which it is prepared, once per connection. With `nil` it is planned for its parameters each time.
   var name: String?
   var sql: String
   var parameters: [Parameter] = []
 
   static let begin = Statement(name: "begin", sql: "BEGIN")
   static let commit = Statement(name: "commit", sql: "COMMIT")
-  /// What a fence calls itself in the database's log.
+  /// The prefix of a fence's error message, which also appears in the database's log.
   static let fenceName = "hero-supervisor fence"
 
-  /// A statement that fails, and ends its transaction, when a query finds no row: with SQLSTATE 22P02, and a message that
-  /// says which fence it was. Standard SQL has no statement that raises an error; a text that is no number does.
+  /// Returns a statement that aborts its transaction if `query` finds no row, with SQLSTATE 22P02 and a message that
+  /// names the fence. Standard SQL cannot raise an error directly, so it casts the message to a number.
   static func fence(name: String? = nil, _ reason: String, unless query: String, _ parameters: [Parameter]) -> Statement
   {
     Statement(

@@ -1,27 +1,27 @@
-/// Whether a pooler between node and database keeps a connection's session together.
+/// Detects connection poolers that do not pin a connection to one server session.
 ///
-/// What a node sets for its session, what it has prepared and what it listens to is of no use where each transaction goes to
-/// any session that is free. Such a pooler would take the node's calls one by one and refuse them later, so it is refused
-/// at the start.
+/// Session settings, prepared statements and LISTEN break if each transaction may run in a different session. Such a
+/// pooler would work at first and fail later, so the store rejects it at startup.
 enum Pooler {
+  /// Throws if the connection goes through such a pooler.
   /// - Parameters:
-  ///   - first: a connection in no transaction.
-  ///   - another: makes a second one.
-  /// - Throws: `notConnected`, in one sentence that says what to do.
+  ///   - first: a connection with no open transaction.
+  ///   - another: opens a second connection.
+  /// - Throws: `notConnected`, with a message that says how to fix the pooler.
   static func refuse(
     behind first: PostgresConnection, another: () async throws(PostgresError) -> PostgresConnection
   ) async throws(PostgresError) {
     let token = "\(UInt64.random(in: .min ... .max))"
     let mark = Statement(
       sql: "SELECT pg_backend_pid()::bigint, set_config('hero.session', $1, false)", parameters: [.text(token)])
-    // A database that does not know these is none of PostgreSQL's, nor has its poolers.
+    // A database without these functions is not PostgreSQL, so its poolers do not apply.
     guard let row = try? await first.run([mark], within: .seconds(5)).get()[0].first, let session = row.int(0),
       session != first.announcedSession
     else { return }
     let second = try await another()
     defer { second.close() }
     let look = Statement(sql: "SELECT coalesce(current_setting('hero.session', true), '')")
-    // The second is in a transaction, and has a session to itself: the first one's, if that is not kept for the first.
+    // The open transaction holds a session. A transaction-mode pooler reuses the one that `first` has marked.
     switch await second.run([.begin, look], within: .seconds(5)) {
     case .success(let results): if results[1].first?.text(0) == token { throw inTransactionMode }
     case .failure(.unanswered):

@@ -3,17 +3,17 @@ import DequeModule
 import EventLoop
 import Glibc
 
-// One connection to PostgreSQL: libpq in pipeline mode, its socket watched by the loop (libpq documentation, "Pipeline
-// Mode", "Asynchronous Command Processing"). A call sends all statements of a transaction at once and waits for their
-// answers together, so that a transaction costs one round trip.
-
-/// A connection in use; it ends once, and then every call fails. On its loop.
+/// One connection to PostgreSQL: libpq in pipeline mode, with its socket watched by the loop.
+///
+/// A call sends all its statements at once and awaits their results together, so a transaction costs one round trip
+/// (libpq documentation, "Pipeline Mode", "Asynchronous Command Processing"). Once the connection has ended, every call
+/// fails. Use it on its loop only.
 final class PostgresConnection: @unchecked Sendable {
   // @unchecked: used on the loop's thread only; opening happens on another thread before anyone has it.
 
   typealias Answer = Result<[QueryResult], PostgresError>
 
-  /// What is asked in one go, until whoever asked has an answer, or waits no longer.
+  /// Statements that are sent together, and the caller that waits for their results or a timeout.
   private final class Call {
     let statements: [Statement]
     private var continuation: CheckedContinuation<Answer, Never>?
@@ -37,7 +37,7 @@ final class PostgresConnection: @unchecked Sendable {
     }
   }
 
-  /// What was sent and not answered yet.
+  /// The call in flight and its results so far.
   private struct Flight {
     let call: Call
     let began: ContinuousClock.Instant
@@ -45,16 +45,16 @@ final class PostgresConnection: @unchecked Sendable {
     var messages: Deque<String?>
     var results: [QueryResult] = []
     var error: PostgresError?
-    /// What the server warned of: it did as it was told, but not all that belongs to it.
+    /// A server warning: the statement ran, but without its full guarantees (see `warned(by:)`).
     var warning: String?
   }
 
   let loop: EventLoop
-  /// Where libpq has connected, of several hosts in the connection string.
+  /// The host and port that libpq chose from the connection string.
   let hostAndPort: String
-  /// The process of its session, as it was said when the connection was made: a pooler says another than the session does.
+  /// The backend process ID announced in the handshake. Behind a pooler it differs from `pg_backend_pid()`.
   let announcedSession: Int64
-  /// Freed at the end of the connection: whoever uses it looks at `end` first.
+  /// Freed when the connection ends, so check `end` before each use.
   private let handle: OpaquePointer
   private let watch: DescriptorWatch
   private var waiting: Deque<Call> = []
@@ -62,26 +62,26 @@ final class PostgresConnection: @unchecked Sendable {
   /// The SQL of the prepared statements, by name.
   private var prepared: [String: String] = [:]
   private(set) var end: PostgresError?
-  /// Which server it is to, once it was asked.
+  /// The server's identity, once it has been queried.
   var server: DatabaseServer?
-  /// Called with the payload of each NOTIFY of others.
+  /// Called with the payload of each notification received.
   var onNotification: ((String) -> Void)?
-  /// Called once, when the connection has ended by itself.
+  /// Called once if the connection fails; not called by `close`.
   var onEnd: ((PostgresError) -> Void)?
 
   // MARK: Opening
 
-  /// Connects, on a thread of its own: libpq tries one host after another, which may take minutes.
+  /// Connects on a dedicated thread, because libpq tries the hosts in turn and may block for minutes.
   /// - Parameters:
-  ///   - addresses: what the hosts' names meant last.
-  ///   - url: answers whatever libpq takes (libpq documentation, "Connection Strings"); what it says beats `defaults`.
+  ///   - url: returns the connection string (libpq documentation, "Connection Strings"), which overrides `defaults`.
+  ///   - addresses: resolves and caches host names.
   static func open(
     _ url: @escaping @Sendable () throws -> String, defaults: [(String, String)],
     addresses: HostAddresses = HostAddresses(), on loop: EventLoop
   ) async throws(PostgresError) -> PostgresConnection {
     let text: String
     do { text = try await loop.blocking(url) } catch { throw .notConnected("the connection string: \(error)") }
-    // What is no connection string would be taken for a database's name, and a part of a password for a host's.
+    // libpq would treat a malformed string as a database name, or part of a password as a host name.
     if let problem = ConnectionString.problem(with: text) { throw .notConnected("the connection string: \(problem)") }
     let hosts = try await addresses.parameters(for: text, on: loop)
     let opened: Result<Opened, PostgresError>
@@ -120,7 +120,7 @@ final class PostgresConnection: @unchecked Sendable {
   private static func connect(
     _ url: String, _ defaults: [(String, String)], _ hosts: [(String, String)]
   ) throws(PostgresError) -> Opened {
-    // In an array that is processed from start to end, what the URL says wins against the defaults.
+    // Later entries override earlier ones, so the URL overrides the defaults.
     let words = defaults + [("dbname", url)] + hosts
     let keys = words.map { strdup($0.0) } + [nil]
     let values = words.map { strdup($0.1) } + [nil]
@@ -148,7 +148,7 @@ final class PostgresConnection: @unchecked Sendable {
     return Opened(handle: handle)
   }
 
-  /// libpq's words about a connection that was made: they hold nothing of the connection string.
+  /// libpq's last error on an established connection. It never quotes the connection string.
   private static func message(of handle: OpaquePointer) -> String {
     PostgresError.inOneLine(String(cString: PQerrorMessage(handle)))
   }
@@ -160,7 +160,7 @@ final class PostgresConnection: @unchecked Sendable {
     let host = PQhost(handle).map { String(cString: $0) } ?? ""
     hostAndPort = "\(host):\(PQport(handle).map { String(cString: $0) } ?? "")"
     announcedSession = Int64(PQbackendPID(handle))
-    // What the server remarks besides is not for standard error, which is the node's log.
+    // Keep server notices off standard error, which is the node's log.
     PQsetNoticeReceiver(
       handle,
       { connection, notice in
@@ -168,13 +168,13 @@ final class PostgresConnection: @unchecked Sendable {
       }, Unmanaged.passUnretained(self).toOpaque())
   }
 
-  /// What the server says of itself at the start, and whenever it changes: `server_version`, `in_hot_standby` … `nil` when the
-  /// connection has ended.
+  /// Returns a parameter that the server reports at startup and on change, such as `server_version` or
+  /// `in_hot_standby`; `nil` once the connection has ended.
   func parameter(_ name: String) -> String? {
     end == nil ? PQparameterStatus(handle, name).map { String(cString: $0) } : nil
   }
 
-  /// Whether the server takes no writes any more. It says so before the end of each answer, from PostgreSQL 14 on.
+  /// Whether the server has become read-only. PostgreSQL 14 and later report this before the end of each response.
   private var refusesWrites: Bool {
     server?.isReadOnly == false
       && (parameter("default_transaction_read_only") == "on" || parameter("in_hot_standby") == "on")
@@ -182,11 +182,11 @@ final class PostgresConnection: @unchecked Sendable {
 
   // MARK: Calls
 
-  /// Runs statements in one go, and answers what each returned.
+  /// Runs statements in one round trip and returns the result of each.
   ///
-  /// After an error nothing that follows in the same call is executed, and an open transaction is rolled back.
-  /// - Parameter limit: for how long to wait for the connection's turn and for the answer. After that the server still does
-  ///   what it was asked, and the connection is busy as long: to leave it would leave its session at the server.
+  /// An error skips the remaining statements and rolls back any open transaction.
+  /// - Parameter limit: the timeout, including time queued behind other calls. After a timeout the server still
+  ///   executes what was sent and the connection stays busy: dropping it would orphan the session on the server.
   func run(_ statements: [Statement], within limit: Duration? = .seconds(30)) async -> Answer {
     loop.preconditionCurrent()
     return await withCheckedContinuation { continuation in
@@ -203,7 +203,7 @@ final class PostgresConnection: @unchecked Sendable {
     call.answer(.failure(.unanswered("the server did not answer within \(limit)")))
   }
 
-  /// When the statements were sent that the server has not answered yet, if any.
+  /// When the call in flight was sent; `nil` if the connection is idle.
   var busySince: ContinuousClock.Instant? { flight?.began }
 
   private func sendNext() {
@@ -317,14 +317,14 @@ final class PostgresConnection: @unchecked Sendable {
     return .refused(state: field("C"), message: PostgresError.inOneLine(field("M")))
   }
 
-  /// A COMMIT that stops waiting for its standby, since somebody cancelled it, warns and succeeds (PostgreSQL documentation,
-  /// "Synchronous Replication"): such a success is none.
+  /// Records a warning. A COMMIT whose wait for the standby is cancelled succeeds with a warning (PostgreSQL
+  /// documentation, "Synchronous Replication"), and must not count as a success.
   private func warned(by notice: OpaquePointer) {
     guard flight != nil, case .refused("01000", let message) = Self.error(notice) else { return }
     flight!.warning = message
   }
 
-  /// All messages of the call are answered.
+  /// Completes the call in flight once all its results have arrived.
   private func finish() {
     guard var flight else { return }
     if flight.error == nil, let warning = flight.warning {
@@ -332,12 +332,12 @@ final class PostgresConnection: @unchecked Sendable {
       self.flight = flight
     }
     if flight.error != nil, PQtransactionStatus(handle) != PQTRANS_IDLE {
-      // The transaction is still open, and of no use.
+      // The aborted transaction is still open; roll it back first.
       self.flight = Flight(call: flight.call, began: flight.began, messages: [])
       self.flight!.error = flight.error
       return send([.rollback])
     }
-    // What was read there may be old, and what was written may be lost: it is asked for again elsewhere.
+    // Reads from this server may be stale and writes may be lost, so make the caller retry elsewhere.
     if flight.error == nil, refusesWrites { return fail("the server takes no writes any more") }
     self.flight = nil
     let answer: Answer = flight.error.map { .failure($0) } ?? .success(flight.results)
@@ -353,7 +353,7 @@ final class PostgresConnection: @unchecked Sendable {
     fail(reason.isEmpty ? "the server closed the connection" : reason)
   }
 
-  /// The server has nothing more to say to it.
+  /// Ends the connection as lost and calls `onEnd`.
   func fail(_ reason: String) {
     guard end == nil else { return }
     terminate(.lost(reason))
@@ -361,7 +361,7 @@ final class PostgresConnection: @unchecked Sendable {
     forget()
   }
 
-  /// Closes it. What is under way fails as lost.
+  /// Closes the connection. A call in flight fails with `lost`.
   func close() {
     loop.preconditionCurrent()
     guard end == nil else { return }

@@ -1,10 +1,10 @@
-/// Why PostgreSQL did not do what it was asked.
+/// Why a request to PostgreSQL failed.
 enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   /// There is no connection; nothing was sent.
   case notConnected(String)
-  /// The connection ended while an answer was due: what was sent may have been done.
+  /// The connection ended while the request was in flight; the outcome is unknown.
   case lost(String)
-  /// There was no answer in time; the connection is kept, and the server may still do what was asked.
+  /// The request timed out. The connection stays open, and the server may still execute the request.
   case unanswered(String)
   /// The server refused a statement, and nothing of its transaction was done.
   /// - Parameter state: SQLSTATE, five characters (PostgreSQL documentation, appendix A).
@@ -18,7 +18,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Words of libpq or of a server, in one line: they go into logs and answers.
+  /// Collapses a message from libpq or the server into one line, for logs and responses.
   static func inOneLine(_ words: String) -> String {
     let lines = words.split(whereSeparator: \.isNewline).map { line in
       line.split { $0.unicodeScalars.allSatisfy { $0.value <= 0x20 || $0.value == 0x7f } }.joined(separator: " ")
@@ -28,7 +28,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
 
   var state: String? { if case .refused(let state, _) = self { state } else { nil } }
 
-  /// Whether the same transaction may succeed at once: serialization failure, deadlock.
+  /// Whether an immediate retry may succeed: serialization failure, deadlock or lock timeout.
   var isConflict: Bool { state == "40001" || state == "40P01" || state == "55P03" }
 
   /// Whether the server, and not the statement, is at fault, so that it may succeed later or elsewhere: it is shutting
@@ -39,11 +39,11 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
       || state == "53300" || state.hasPrefix("08")
   }
 
-  /// Whether the server has no room for it at present, on its disk or in its memory. Another connection would find no more.
+  /// Whether the server is out of disk space or memory. Reconnecting would not help.
   var isShortage: Bool { state.map { $0.hasPrefix("53") && $0 != "53300" } ?? false }
 
-  /// Whether the server, or the role, has no connection to spare. What a server says of a connection that it refuses has no
-  /// code by libpq; one that speaks another language is not understood.
+  /// Whether the server or the role has reached its connection limit. libpq gives no SQLSTATE for a rejected
+  /// connection, so this matches the message, in English only.
   var isOutOfConnections: Bool {
     guard case .notConnected(let reason) = self else { return state == "53300" }
     return ["too many connections", "too many clients", "connection slots are reserved"].contains(
@@ -52,10 +52,10 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
 
   var isUnanswered: Bool { if case .unanswered = self { true } else { false } }
 
-  /// Somebody else holds a lock that was waited for in vain.
+  /// Whether the statement timed out waiting for a lock.
   var isLockedOut: Bool { state == "55P03" }
 
-  /// Whether it is not known if the transaction was done: the connection was lost, or the server says so (40003).
+  /// Whether the transaction's outcome is unknown: a lost connection, a timeout or SQLSTATE 40003.
   var isDoubtful: Bool {
     switch self {
     case .lost, .unanswered: true
@@ -64,14 +64,14 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether the statement itself is sound, and may be tried again later: cancelled, a lock not to be had, a right that is
-  /// missing, an internal error.
+  /// Whether the statement is valid and may succeed later: cancellation, lock timeout, missing privilege or internal
+  /// error.
   var isPassing: Bool { ["57014", "55P03", "42501", "XX000"].contains(state ?? "") }
 
-  /// The fence of `Batch`, or of a migration: the session is not this process's any more, or another was first.
+  /// Whether a fence failed: this connection may no longer write (`Batch`), or another node migrated first.
   var isFenced: Bool {
     if case .refused("22P02", let message) = self { message.contains(Statement.fenceName) } else { false }
   }
-  /// A table or a column is not there: the schema is another.
+  /// Whether a table or column is missing, so that the schema is not the expected one.
   var isForeignSchema: Bool { state == "42P01" || state == "42703" }
 }

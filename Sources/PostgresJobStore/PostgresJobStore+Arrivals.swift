@@ -1,9 +1,9 @@
 import EventLoop
 import Supervisor
 
-// Jobs for runners whose owner cannot be reached by whoever was asked, though both reach the database. The store takes
-// them, and the owner hears of them from the store: at once by its next transaction or by a notification, and should that be
-// lost, with its next look at the runners' rows (`ownedRunners`).
+// A node that reaches the database but not a runner's owner enqueues jobs directly in the store. The owner learns of
+// them from its next transaction or a notification or, if that is lost, from its next read of the runners' rows
+// (`ownedRunners`).
 
 extension PostgresJobStore {
   public func createForOwner(_ record: JobRecord) async throws(JobStoreError) -> JobCreation {
@@ -14,7 +14,7 @@ extension PostgresJobStore {
     try await submit(id, .transition(.enqueue(at: .now)), isForOwner: true).get()
   }
 
-  /// Rows of runners were read. What this process lacks is read, and what stands behind it waits until then.
+  /// Starts fetching the unread jobs that these runner rows reveal. Jobs behind them wait until they are fetched.
   func sawArrivals(_ rows: [(runner: RunnerName, last: Int64)]) {
     for (runner, last) in rows {
       if let floor = jobArrivals.saw(last, of: runner) { observer?(.arriving(runner, after: floor)) }
@@ -23,12 +23,12 @@ extension PostgresJobStore {
     readingArrivals = Task(executorPreference: loop) { await self.readArrivals() }
   }
 
-  /// Looks at the rows of runners for which somebody has queued jobs.
+  /// Checks whether other nodes have enqueued jobs for these runners.
   func lookForArrivals(of runners: [RunnerName]) async {
     let query = Statement(
       name: "arrivals", sql: "SELECT name, last_arrival FROM hero_runners WHERE name = ANY($1) AND session = $2",
       parameters: [.texts(runners.map(\.rawValue)), .int(session)])
-    // What is missed here is found by the next look.
+    // If this fails, the next check finds the jobs.
     guard let rows = try? await ask([query])[0].rows else { return }
     sawArrivals(rows.map { (RunnerName(trusted: $0.text(0)!), $0.int(1)!) })
   }

@@ -3,8 +3,8 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// Group commit: while one transaction is under way, the steps for the next one gather. What a transaction did not change is
-// looked at, and what was sent without an answer is sent again.
+// Group commit: steps accumulate while the previous transaction is in flight. Steps that changed no row are diagnosed
+// afterwards, and steps whose response was lost are resent.
 
 extension PostgresJobStore {
   func commitSoon() {
@@ -17,7 +17,7 @@ extension PostgresJobStore {
       steps.begin(upTo: batchCount)
       let batch = Batch(steps.inFlight, by: writer)
       let start = ContinuousClock.now
-      // Not limited: while the server works, the session is not left.
+      // No timeout: never abandon a session while the server is still working on it.
       let answer = await connection.run(batch.statements, within: nil)
       statistics.writes.noteCommit(start.duration(to: .now))
       switch answer {
@@ -32,8 +32,8 @@ extension PostgresJobStore {
     commits = nil
   }
 
-  /// How many steps the next transaction has: at most one a job, as many as together are not too big. They are written in the
-  /// order in which they were asked for, so that no job's start comes before the end that made room for it.
+  /// The number of steps in the next transaction: at most one per job, within the size limits. Steps keep their request
+  /// order, so a job's start never precedes the end that freed its slot.
   private var batchCount: Int {
     var jobs: Set<JobID> = []
     var bytes = 0
@@ -49,7 +49,7 @@ extension PostgresJobStore {
   private func committed(_ batch: Batch, _ results: [QueryResult], _ connection: PostgresConnection) async {
     statistics.writes.commits += 1
     statistics.writes.steps += batch.steps.count
-    // Before anyone is answered: what others queued before stands before it.
+    // Do this before resuming callers, so that jobs enqueued earlier by other nodes stay ahead of theirs.
     sawArrivals(batch.arrivals(results))
     let changed = batch.changed(results)
     var unsettled: [PendingStep] = []
@@ -81,7 +81,7 @@ extension PostgresJobStore {
           parameters: [.texts(creations), .int(session)]),
       ], within: nil)
     guard case .success(let results) = answer else {
-      // Sent again on the next connection; what was done is known by its token.
+      // Resend on the next connection; tokens identify the steps that were already applied.
       return keep(steps.map(\.doubted))
     }
     var found: [JobID: (record: JobRecord, token: Int64)] = [:]
@@ -95,7 +95,7 @@ extension PostgresJobStore {
     for row in results[1].rows { runners[RunnerName(trusted: row.text(0)!)] = row.bool(1)! }
     var again: [PendingStep] = []
     for step in steps {
-      // A job that could not be queued for an owner has none.
+      // If enqueuing on behalf of an owner failed, the runner has no owner.
       var isOurs = !step.isForOwner && ours[step.id] ?? true
       if case .create(let record, _) = step.kind {
         let isMine = runners[record.job.runner]
@@ -113,7 +113,7 @@ extension PostgresJobStore {
   private func done(_ step: PendingStep, _ record: JobRecord) {
     readings.gave(record.position)
     switch step.kind {
-    // A process may queue a job for itself, which has owned the runner for so short a time that its node does not know yet.
+    // Skip `isForOwner` steps: this process may have become the owner so recently that its node does not know yet.
     case .create where !step.isForOwner, .transition(.enqueue) where !step.isForOwner,
       .transition(.retry) where !step.isForOwner:
       if let position = record.position { jobArrivals.gave(position, of: record.job.runner) }
@@ -125,7 +125,7 @@ extension PostgresJobStore {
     step.caller.resume(returning: .success(record))
   }
 
-  /// Wakes whoever waits, here and at other nodes.
+  /// Wakes local waiters and notifies other nodes of a committed step.
   private func happened(_ step: PendingStep, _ record: JobRecord) {
     if step.isForOwner {
       news.queued.insert(record.job.runner)
@@ -160,12 +160,12 @@ extension PostgresJobStore {
     if error.isShortage { return await shortOfRoom(batch.steps, error) }
     if error.isConflict { return keep(batch.steps) }
     if error.isFenced || error.isOutage {
-      // A newer connection of this process writes, or the server cannot: another connection is made.
+      // This connection is fenced or the server cannot write, so reconnect.
       leave(connection, because: error)
       return keep(batch.steps)
     }
     answered()
-    // A statement that the server refuses takes no others with it.
+    // Retry the steps one by one, so that a rejected step does not fail the others.
     var kept: [PendingStep] = []
     guard batch.steps.count > 1 else {
       if let step = await refused(batch.steps[0], error) { keep([step]) }
@@ -184,7 +184,7 @@ extension PostgresJobStore {
       // It may succeed the next time.
       case .failure(let error) where error.isConflict: kept.append(step)
       case .failure(let error) where error.isDoubtful || error.isOutage || error.isFenced:
-        // The connection, and not the step: what is left waits for the next one.
+        // The connection is at fault, not the step. The remaining steps wait for the next connection.
         leave(connection, because: error)
         return keep(kept + [error.isDoubtful ? step.doubted : step] + batch.steps[(place + 1)...])
       case .failure(let error):
@@ -195,15 +195,15 @@ extension PostgresJobStore {
     keep(kept)
   }
 
-  /// The server takes this step from nobody, or not now.
-  /// - Returns: what is to be sent again, if anything; else the caller was told.
+  /// Handles a step that the server rejected on its own.
+  /// - Returns: the step to resend, or `nil` if the caller has received an error.
   private func refused(_ step: PendingStep, _ error: PostgresError) async -> PendingStep? {
     logger.error("the database refused a step", metadata: ["job": "\(step.id)", "reason": "\(error)"])
     if step.isEssential, error.isPassing {
       try? await loop.sleep(for: .milliseconds(200))
       return step
     }
-    // A job that has ended must not stay as if it ran.
+    // A job that has ended must not stay marked as running.
     if case .transition(.finish(_, _, .some, let at)) = step.kind {
       let reason = JobResult.error("its result could not be stored: \(error)")
       return step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))
@@ -212,15 +212,14 @@ extension PostgresJobStore {
     return nil
   }
 
-  /// Steps that are to be sent again come before those that came later; without a connection only what must not be lost
-  /// stays, and what may have been done already.
+  /// Puts steps back at the front of the queue. During an outage, only essential and in-doubt steps stay queued.
   private func keep(_ steps: [PendingStep]) {
     self.steps.putBack(steps)
     if let outage = writerLine.outage { failOthers(outage) }
   }
 
-  /// Somebody else holds a lock, or the server has no room. Nothing was done, and who may be refused is told so; the rest
-  /// tries again.
+  /// Handles a lock timeout or resource shortage, after which nothing was committed. Essential and in-doubt steps are
+  /// retried; the others fail.
   private func heldUp(_ steps: [PendingStep], _ error: PostgresError) {
     self.steps.putBack(steps)
     failOthers(error)
@@ -229,7 +228,7 @@ extension PostgresJobStore {
 
   private func shortOfRoom(_ steps: [PendingStep], _ error: PostgresError) async {
     heldUp(steps, error)
-    // The server says so at once, each time.
+    // The server reports a shortage immediately, so pause to avoid a busy loop.
     try? await loop.sleep(for: .milliseconds(500))
   }
 
@@ -239,19 +238,19 @@ extension PostgresJobStore {
 }
 
 extension PendingStep {
-  /// Sent, and not answered.
+  /// A copy marked as sent with an unknown outcome.
   var doubted: PendingStep {
     var step = self
     step.isInDoubt = true
     return step
   }
 
-  /// The same caller waits for another step instead.
+  /// Returns a step of another kind for the same job and caller.
   func replaced(by kind: Kind) -> PendingStep {
     PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who)
   }
 
-  /// What it carries, roughly.
+  /// The approximate size of the step's data.
   var bytes: Int {
     switch kind {
     case .create(let record, let output):

@@ -3,19 +3,19 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// The connection that holds the lease, listens, and tells.
+// The control connection renews the lease, and sends and receives notifications.
 //
-// The lease is a row of `hero_nodes`: until somebody has written that it `is_over`, nobody else takes what this process
-// owns. Who may write that, `PeerLease` says. This process counts from the moment at which it asked for the lease, by its
-// own clock, and stops a fifth of the lease earlier: what runs is gone before anyone else may begin. A lease that was lost
-// can be had again: what nobody has taken meanwhile is still this process's, row by row. docs/decisions/0016 says why no
-// clock of the database is read.
+// The lease is a row of `hero_nodes`. No other process takes what this one owns until the row is marked `is_over`;
+// `PeerLease` defines who may mark it. This process measures the lease on its own clock from the moment of the request,
+// and stops a fifth of the lease early, so its jobs are dead before another node may start them. A lost lease can be
+// regained: the process keeps each row that nobody took meanwhile. docs/decisions/0016 explains why leases do not use
+// the database's clock.
 //
-// What others must know (jobs ended, jobs queued) is told after its commit, in a transaction of its own that nobody waits
-// for and that need not reach the disk: NOTIFY makes commits wait for each other (PostgreSQL's commit of a transaction
-// with notifications holds one lock of the whole server), and a notification that is lost is made up for by polling.
+// Notifications (jobs ended, jobs enqueued) are sent after the commit, in a separate background transaction that need
+// not be durable. NOTIFY would otherwise serialize commits, because it takes a server-wide lock at commit. Polling
+// makes up for lost notifications.
 
-/// What other nodes are to be told.
+/// Pending notifications for other nodes.
 struct News {
   var ended: [JobID] = []
   var queued: Set<RunnerName> = []
@@ -25,21 +25,22 @@ struct News {
   /// A payload of NOTIFY is shorter than 8,000 bytes.
   static let payloadBytes = 7800
 
-  /// What could not be told.
+  /// Merges in notifications that could not be sent.
   mutating func add(_ other: News) {
     ended += other.ended
     queued.formUnion(other.queued)
     isAny = isAny || other.isAny
   }
 
-  /// So many jobs at once are only said to be many.
+  /// Replaces a very long list of ended jobs with a wildcard.
   mutating func shorten() {
     guard ended.count > 5000 else { return }
     ended = []
     isAny = true
   }
 
-  /// The session that tells, then a line for each: `e` and a job, `q` and a runner; `*` for more jobs than have room.
+  /// Encodes NOTIFY payloads: the sender's session, then one line per item. `e` precedes an ended job, `q` precedes a
+  /// runner with new jobs, and `*` means that too many jobs ended to list.
   func payloads(from session: Int64) -> [String] {
     var payloads: [String] = []
     var payload = "\(session)"
@@ -66,7 +67,7 @@ extension PostgresJobStore {
   public func begin() async throws(JobStoreError) {
     guard schema.isWritable else { return lose("the database's schema is newer than this node") }
     let begun = ContinuousClock.now
-    // What is over may have its row again, if its process comes back to work; a row that somebody holds is left to others.
+    // Ended leases are safe to delete: a process that resumes inserts its row again. Locked rows are skipped.
     let forget = Statement(
       sql: """
         DELETE FROM hero_nodes WHERE instance = $1
@@ -82,7 +83,7 @@ extension PostgresJobStore {
       }
       var outage = controlLine.outage ?? .notConnected("not connected")
       if case .failure(let error) = answer { outage = error }
-      // A transaction of this node's former life may still be under way.
+      // A transaction of this node's previous process may still be running.
       guard ContinuousClock.now < deadline, outage.isOutage || outage.isConflict || outage.isShortage else {
         throw Self.unavailable(outage)
       }
@@ -97,7 +98,7 @@ extension PostgresJobStore {
       while: { writerLine.connection == nil && !isClosed }, atMost: .seconds(10) - begun.duration(to: .now))
   }
 
-  /// Another one with each renewal: none comes a second time, also after a failover to a server that had not seen the last.
+  /// A random value for each renewal, so that none repeats even after failover to a server that missed the last one.
   private static var beat: Parameter { .int(.random(in: 0 ... .max)) }
 
   private var addition: Statement {
@@ -112,7 +113,7 @@ extension PostgresJobStore {
       ])
   }
 
-  /// What time it is for the database: an answer in which it says so.
+  /// Updates `time` from a result whose first column is the database's `now()`.
   private func noteTime(_ answer: QueryResult) {
     if let now = answer.first?.time(0) { time.set(Timestamp(milliseconds: now)) }
   }
@@ -133,8 +134,8 @@ extension PostgresJobStore {
     }
   }
 
-  /// Renews the lease, on one line after another until one answers.
-  /// - Returns: whether it was renewed, or there is nothing to renew; else it is worth another try soon.
+  /// Renews the lease, trying each connection in turn until one responds.
+  /// - Returns: `true` if it was renewed or there is nothing to renew; `false` if the caller should retry soon.
   @discardableResult
   func renew() async -> Bool {
     if case .none = lease.state { return true }
@@ -152,7 +153,7 @@ extension PostgresJobStore {
         if isClosed { break }
         logger.warning("cannot renew the lease, trying again", metadata: ["reason": "\(error)"])
         guard error.isOutage || error.isUnanswered else { return false }
-        // It is made anew, perhaps to another server; meanwhile another one may have an answer.
+        // Reconnect this line, possibly to another server, and try the next one meanwhile.
         line.replace(connection, because: error)
         tried.append(line)
       }
@@ -169,9 +170,9 @@ extension PostgresJobStore {
     let answer = try await connection.run([renew], within: limit).get()[0]
     noteTime(answer)
     if answer.affected == 1 { return renewed(begun) }
-    // Given back meanwhile.
+    // The lease was released while the renewal was in flight.
     if isClosed { return true }
-    // Another node has ended it: this one was silent for too long, or looked dead. What ran here may run elsewhere.
+    // Another node ended the lease because this one was silent or looked dead. Its jobs may now run elsewhere.
     lose("another node has ended the lease")
     let revived = ContinuousClock.now
     let revive = Statement(
@@ -179,7 +180,7 @@ extension PostgresJobStore {
       parameters: [.int(session), Self.beat])
     if try await connection.run([revive], within: limit).get()[0].affected == 1 { return renewed(revived) }
     if isClosed { return true }
-    // Forgotten when another node started; unless another process is this node by now.
+    // Another node deleted the row at startup. Insert it again, unless another process now has this node's identity.
     let others = Statement(
       sql: "SELECT 1 FROM hero_nodes WHERE instance = $1", parameters: [.text(options.instance)])
     guard try await connection.run([others], within: limit).get()[0].count == 0 else {
@@ -192,7 +193,7 @@ extension PostgresJobStore {
     return renewed(added)
   }
 
-  /// - Returns: whether this process has a lease by that.
+  /// Applies a renewal that was sent at `begun`, and returns whether it gives this process a valid lease.
   @discardableResult
   private func renewed(_ begun: ContinuousClock.Instant) -> Bool {
     let wasLost = if case .lost = lease.state { true } else { false }
@@ -229,13 +230,13 @@ extension PostgresJobStore {
 
   public func sayLeaseOver() -> Bool { lease.sayOver(now: .now) }
 
-  /// Gives the lease back, if that can be said.
+  /// Releases the lease, and deletes its row if the database is reachable.
   func endLease() async {
     leaseClock?.close()
     leaseClock = nil
     if case .none = lease.state { return }
     lease.giveBack()
-    // What a renewal has sent already must not come after.
+    // A renewal in flight must not arrive after the deletion.
     await progress.waitUnlessCancelled(while: { renewals > 0 }, atMost: .seconds(2))
     guard let connection = leaseLine()?.connection else { return }
     _ = await connection.run(
@@ -249,7 +250,7 @@ extension PostgresJobStore {
     connection.onNotification = { [weak self] payload in self?.assumeIsolated { $0.heard(payload) } }
     switch await connection.run([Statement(sql: "LISTEN \(Self.channel)")]) {
     case .success: return nil
-    // A database without notifications: polling does it alone.
+    // The database does not support LISTEN, so rely on polling.
     case .failure(.refused(let state, _)) where state == "0A000" || state == "42601": return nil
     case .failure(let error): return error
     }
@@ -264,13 +265,13 @@ extension PostgresJobStore {
 
   private func catchUp() async {
     await renew()
-    // What was told while nobody listened.
+    // Make up for notifications missed while disconnected.
     readings.reopenAll()
     await compareAll()
     tellSoon()
   }
 
-  // MARK: Telling and listening
+  // MARK: Notifications
 
   func tellSoon() {
     news.shorten()

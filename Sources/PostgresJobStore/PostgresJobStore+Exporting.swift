@@ -1,7 +1,7 @@
 import JobStoreSupport
 import Supervisor
 
-// A copy of the store is read page by page, each by one statement, beside the nodes that use it.
+// An export reads one page per statement, while nodes keep using the store.
 
 extension PostgresJobStore {
   public func export(
@@ -16,7 +16,7 @@ extension PostgresJobStore {
       parameters += part == .inLine ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
       filter += " AND (\(order)) > (\(place.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"
     }
-    // What makes the page too big stays in the database; `found` counts it all the same.
+    // Rows beyond the byte limit are not fetched, but `found` still counts them.
     let query = Statement(
       sql: """
         SELECT \(JobColumns.all), j.stdout, j.stderr, j.stdout_dropped, j.stderr_dropped, j.found FROM (

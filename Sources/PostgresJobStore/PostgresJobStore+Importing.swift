@@ -1,14 +1,14 @@
 import EventLoop
 import Supervisor
 
-// Jobs of another store come in beside the nodes that use this one, also for runners that these own: the session of an
-// import creates them (`Options.createsForOwners`), and the owners are told afterwards.
+// An import runs while nodes use the store. It may create jobs for runners that they own (`Options.createsForOwners`),
+// and notifies the owners afterwards.
 
 extension PostgresJobStore {
-  /// Records jobs as another store had them; queued ones stand in line in this order.
-  /// - Returns: for each what `create` says.
+  /// Stores jobs exported from another store. Queued jobs enter the backlog in the given order.
+  /// - Returns: the result of `create` for each job.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    // On the loop tasks begin in their order, and steps of one transaction keep theirs.
+    // Order is preserved: the loop starts tasks in order, and a transaction keeps the order of its steps.
     await withTaskGroup(of: (Int, Result<JobCreation, JobStoreError>).self) { group in
       for (number, job) in jobs.enumerated() {
         group.addTask(executorPreference: loop) {
@@ -25,8 +25,8 @@ extension PostgresJobStore {
     }
   }
 
-  /// Has the owners of runners look at their lines, in which there are jobs that they did not queue. One that does not
-  /// hear of it looks when it takes the runner over.
+  /// Notifies the owners of these runners that their backlogs have new jobs. A node that misses the notification finds
+  /// the jobs when it takes the runner over.
   public func tellOwners(of runners: Set<RunnerName>) async {
     news.queued.formUnion(runners)
     await tell()

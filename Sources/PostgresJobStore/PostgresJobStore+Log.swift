@@ -1,8 +1,9 @@
 import JobStoreSupport
 import Supervisor
 
-// What has happened to jobs: beside each job, and in a log for each node, in the order of that node's commits. So a reader
-// that knows a position of a log misses nothing behind it: numbers of several nodes become visible in any order.
+// Job events are stored in the job's row and in a per-node log, in that node's commit order. A reader that resumes from
+// a position therefore misses nothing. One shared log would not guarantee that, because the sequence numbers of
+// different nodes become visible in any order.
 
 extension PostgresJobStore {
   public func history(_ id: JobID) async throws(JobStoreError) -> [JobEvent] {
@@ -10,7 +11,7 @@ extension PostgresJobStore {
       name: "history", sql: "SELECT history FROM hero_jobs WHERE id = $1", parameters: [.text(id.rawValue)])
     guard let row = try await ask([query])[0].first else { throw .notFound(id) }
     if let history = row.text(0) { return JobEvent.list(history) }
-    // It was there before histories were kept.
+    // The job predates the history column.
     return JobEvent.creation(of: try await record(id), at: options.node)
   }
 
@@ -55,7 +56,7 @@ extension PostgresJobStore {
     }
     var oldest: Int64?
     if case .after(let position) = place, position > 0, position < bounds.int(0)! { oldest = bounds.int(0)! - 1 }
-    // All that matches up to the bounds has been read; what was logged since then may be among it.
+    // Unless the page is full, it has every match up to the bounds, and possibly events logged since.
     let isFull = rows.count == limit
     let end = max(bounds.int(1)!, bounds.int(2)!)
     return LogPage(
@@ -63,7 +64,7 @@ extension PostgresJobStore {
       oldest: oldest)
   }
 
-  /// Which steps have events that match; parameters from the third on.
+  /// Returns the SQL conditions for `filter` and their parameters, numbered from `$3`.
   private static func condition(_ filter: EventFilter) -> (sql: String, [Parameter]) {
     var sql = ""
     var values: [Parameter] = []
@@ -80,7 +81,7 @@ extension PostgresJobStore {
     return (sql, values)
   }
 
-  /// Forgets the oldest events of this node, and those of nodes that have logged nothing for long.
+  /// Deletes this node's events beyond the count limit, and other nodes' events beyond the age limit.
   func truncateLog() async {
     guard let connection = writerLine.connection else { return }
     _ = await connection.run([

@@ -2,8 +2,8 @@ import EventLoop
 import Logging
 import Supervisor
 
-// Opening: the first connection, the migrations, and the connections that stay. And what is done now and then: jobs that
-// are too old are deleted, a few at a time, by whichever node comes first.
+// Opening: the first connection, the migrations and the long-lived connections. Also retention: every node periodically
+// deletes expired jobs in small batches.
 
 /// Why a store cannot be opened.
 public struct PostgresJobStoreError: Error, CustomStringConvertible {
@@ -11,7 +11,7 @@ public struct PostgresJobStoreError: Error, CustomStringConvertible {
 }
 
 extension PostgresJobStore {
-  /// What the URL does not say: a server that is silent is noticed in seconds, and a standby is no use.
+  /// Connection defaults that the URL may override. They detect an unresponsive server in seconds and skip standbys.
   static func defaults(node: NodeName) -> [(String, String)] {
     [
       ("connect_timeout", "5"), ("keepalives_idle", "5"), ("keepalives_interval", "2"), ("keepalives_count", "3"),
@@ -40,7 +40,7 @@ extension PostgresJobStore {
     return store
   }
 
-  /// Looks at the database, and brings it up to date.
+  /// Checks the database's encoding and pooler, then migrates the schema.
   private static func prepare(
     _ options: Options, on loop: EventLoop, logger: Logger
   ) async throws(PostgresError) -> Schema.State {
@@ -57,8 +57,8 @@ extension PostgresJobStore {
     return try await Schema.migrate(connection)
   }
 
-  /// The first connection. A server that is just starting, or being replaced, or has no connection to spare, is waited for
-  /// some seconds; only what will not pass by itself is not.
+  /// Opens a startup connection. Transient errors (server starting, failing over or out of connections) are retried for
+  /// 10 seconds; permanent ones are thrown at once.
   private static func connect(
     _ options: Options, on loop: EventLoop, logger: Logger
   ) async throws(PostgresError) -> PostgresConnection {
@@ -68,7 +68,7 @@ extension PostgresJobStore {
       do throws(PostgresError) {
         return try await open(options, on: loop)
       } catch {
-        // A server whose messages are in another language is waited for in any case.
+        // These match English messages only, so localized errors are always retried.
         let lasting = [
           "connection string", "does not exist", "authentication failed", "pg_hba.conf", "ertificate", "SSL",
         ]
@@ -86,7 +86,7 @@ extension PostgresJobStore {
       on: loop)
   }
 
-  /// - Returns: when it can be read, and has listened.
+  /// Starts the background tasks, and waits up to 10 seconds for the control and reader connections.
   private func startLines() async {
     let open: @Sendable () async throws(PostgresError) -> PostgresConnection = {
       [options, loop] () async throws(PostgresError) in try await Self.open(options, on: loop)
@@ -96,7 +96,7 @@ extension PostgresJobStore {
       setUp: { [unowned self] in await self.setUpWriter($0) },
       isUp: { [unowned self] in self.assumeIsolated { $0.writerIsUp() } },
       isDown: { [unowned self] error in self.assumeIsolated { $0.writerIsDown(error) } })
-    // The lease does not wait for the others.
+    // The lease has its own connection, so renewals do not queue behind other calls.
     controlLine = ConnectionLine(
       on: loop, open: open,
       setUp: { [unowned self] in await self.setUpControl($0) },
@@ -118,8 +118,8 @@ extension PostgresJobStore {
       while: { controlLine.connection == nil || readers.contains { $0.connection == nil } }, atMost: .seconds(10))
   }
 
-  /// Where the server has few connections to spare the writer has the first of them, and the lease's the second: they can
-  /// read for the others.
+  /// Opens a reader connection. If connections are scarce, the writer goes first and the control connection second,
+  /// since reads can fall back to the writer.
   private func openReader() async throws(PostgresError) -> PostgresConnection {
     await connecting.waitUnlessCancelled(
       while: {
@@ -135,7 +135,7 @@ extension PostgresJobStore {
   private static var jobsAtOnce: Int { 500 }
 
   private func retainForEver() async {
-    // Nodes that start together do not all look at once.
+    // Add jitter, so that nodes that start together do not all scan at once.
     var pause = options.retention.interval * Double.random(in: 0.05...0.15)
     while (try? await loop.sleep(for: pause)) != nil {
       pause = options.retention.interval
@@ -151,7 +151,7 @@ extension PostgresJobStore {
       await delete(before: "now() - $1 * INTERVAL '1 second'", .double(options.retention.days * 86_400))
     }
     do throws(JobStoreError) {
-      // When the last one of those that may stay ended.
+      // Find when the newest job beyond the count limit ended.
       let last = Statement(
         sql: """
           SELECT completed_at FROM hero_jobs WHERE status IN (3, 4, 5) ORDER BY completed_at DESC
@@ -168,8 +168,8 @@ extension PostgresJobStore {
     if count > 0 { logger.info("deleted finished jobs, as the retention says", metadata: ["jobs": "\(count)"]) }
   }
 
-  /// Deletes the finished jobs that ended before an instant, a few at a time.
-  /// - Parameter instant: in SQL, of a parameter.
+  /// Deletes the jobs that ended before an instant, in batches.
+  /// - Parameter instant: an SQL expression in which `$1` is `parameter`.
   private func delete(before instant: String, _ parameter: Parameter) async {
     let delete = Statement(
       sql: """

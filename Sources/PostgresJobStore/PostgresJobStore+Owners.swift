@@ -1,11 +1,11 @@
 import JobStoreSupport
 import Supervisor
 
-// Who owns which runner. A change of owner is one statement that compares and swaps: the row changes only if its owner is
-// this process, has no lease any more, or has agreed.
+// Who owns which runner. A change of owner is one statement that compares and swaps: the row changes only if its owner
+// is this process, has no lease any more, or has agreed.
 
 extension PostgresJobStore {
-  /// Writes on the reader's connection would pass the fence; they go through the writer's, one after another.
+  /// Runs statements in one transaction on the writer connection. On a reader connection they would bypass the fence.
   func write(_ statements: [Statement]) async throws(JobStoreError) -> [QueryResult] {
     guard !isClosed else { throw .closed }
     guard schema.isWritable else { throw foreignSchema }
@@ -18,7 +18,7 @@ extension PostgresJobStore {
       switch await connection.run([.begin] + statements + [.commit], within: time) {
       case .success(let results): return Array(results.dropFirst().dropLast())
       case .failure(let error):
-        // To wait once more would take longer than callers do.
+        // A retry would exceed the caller's timeout.
         if error.isLockedOut || error.isUnanswered || error.isShortage { throw Self.unavailable(error) }
         if error.isOutage { leave(connection, because: error) }
         outage = error
@@ -35,7 +35,7 @@ extension PostgresJobStore {
     _ runners: [RegisteredRunner], consented: Bool
   ) async throws(JobStoreError) -> [RegisteredRunner] {
     guard !runners.isEmpty else { return [] }
-    // A start that was asked for while this process owned a runner before must not be written under the new claim.
+    // A start requested during an earlier ownership of the runner must not commit under the new claim.
     _ = await ready([writerLine], until: .now + Self.patience)
     guard await settle(within: Self.patience) else {
       throw .unavailable("earlier steps are not written yet")
@@ -56,7 +56,7 @@ extension PostgresJobStore {
           .text(options.node.rawValue), .int(session), names, .texts(runners.map(\.queue.rawValue)),
           .bools(runners.map(\.isStopped)), .ints(runners.map { Int64(clamping: $0.epoch) }),
         ]),
-      // In one order everywhere.
+      // Always lock in name order to avoid deadlocks.
       Statement(
         name: "lock runners", sql: "SELECT name FROM hero_runners WHERE name = ANY($1) ORDER BY name FOR UPDATE",
         parameters: [names]),
@@ -78,7 +78,8 @@ extension PostgresJobStore {
     return results[2].rows.map { RegisteredRunner($0) }
   }
 
-  /// Records a registration or its new state; of another process's runner only once its lease is over.
+  /// Inserts or updates a runner's registration, with this process as its owner.
+  /// - Throws: `unavailable` if another process owns the runner and still has a lease.
   public func save(_ runner: RegisteredRunner) async throws(JobStoreError) {
     readings.forget([runner.name])
     let results = try await write([
@@ -114,12 +115,12 @@ extension PostgresJobStore {
     ])
   }
 
-  /// Those of this process.
+  /// Returns the runners that this process owns, and those without a live owner.
   public func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner] {
     try await ownedRunners().filter { $0.isMine || !$0.isAlive }.map(\.runner)
   }
 
-  /// No process has session 0, and so no lease.
+  /// Releases runners by assigning them to session 0, which never has a lease.
   public func release(_ runners: [RunnerName]) async throws(JobStoreError) {
     readings.forget(runners)
     let names = Parameter.texts(runners.map(\.rawValue))
@@ -151,8 +152,8 @@ extension PostgresJobStore {
 
   // MARK: Leases of others
 
-  /// What is written of leases holds their rows, which renewals change, and so must not wait for a standby that is lost. Nor
-  /// has it to be there: what was done for it is written later, and reaches a standby only with it.
+  /// Commits without waiting for a standby. Lease writes lock rows that renewals update, so they must not block on a
+  /// lost standby. This is safe: dependent writes come later in the WAL and cannot reach a standby first.
   static let local = Statement(name: "local", sql: "SET LOCAL synchronous_commit = local")
 
   public func noteJoined(at address: String) async throws(JobStoreError) {
@@ -191,7 +192,7 @@ extension PostgresJobStore {
     } catch {
       throw Self.unavailable(error)
     }
-    // Read on a connection that is no more.
+    // Discard rows that were read on a connection that has since ended.
     guard controlLine.connection === connection else { throw Self.unavailable(.notConnected("not connected")) }
     return leaseWatch.saw(rows, now: .now)
   }
@@ -199,8 +200,8 @@ extension PostgresJobStore {
   @discardableResult
   public func end(_ leases: [NodeLease]) async throws(JobStoreError) -> [NodeLease] {
     guard schema.isWritable else { throw foreignSchema }
-    // On the connection that has read them. Another may be to a server that took over without the last renewals, where a
-    // lease in force has the beat that was read here long ago.
+    // Use the connection that read the leases. Another may lead to a promoted standby that missed the last renewals,
+    // where an active lease still has the beat that was read here long ago.
     guard let connection = controlLine.connection else {
       throw Self.unavailable(controlLine.outage ?? .notConnected("not connected"))
     }
@@ -225,7 +226,7 @@ extension PostgresJobStore {
     return Set(try await ask([query])[0].rows.map { NodeName(trusted: $0.text(0)!) })
   }
 
-  // MARK: What may have been missed
+  // MARK: Periodic checks
 
   public func check() async throws(JobStoreError) -> SharedStoreCheck {
     let look = readings.nextLook()
@@ -236,11 +237,11 @@ extension PostgresJobStore {
       lost: results[0].rows.map { RunnerName(trusted: $0.text(0)!) }, first: first)
   }
 
-  /// Runners with jobs of nodes that are gone, and the first job in line of each runner.
+  /// Returns two queries: the runners with running jobs of dead nodes, and the first waiting job of each runner.
   static func checks(_ look: BacklogReadings.Look, _ session: Int64) -> [Statement] {
     let read = Parameter.texts(look.floors.keys.map(\.rawValue))
     return [
-      // Of runners that were read before, what may be lost is known by its id; `status` is as in `Batch`.
+      // For runners read before, look up the candidate jobs by ID. See `Batch.status` for `status * 1`.
       Statement(
         name: "lost",
         sql: """
@@ -296,7 +297,7 @@ extension PostgresJobStore {
     _ runners: [RunnerSettings], abandoned: [RunningJob]
   ) async throws(JobStoreError) {
     let names = Parameter.texts(runners.map(\.name.rawValue))
-    // What policy and attempts allow is queued again; the rest fails.
+    // Requeue the jobs that the policy and the attempt limit allow; fail the rest.
     let attempts = Parameter.ints(runners.map { $0.onNodeLoss == .requeue ? Int64($0.maxAttempts) : 0 })
     let maxima = Parameter.ints(runners.map { Int64($0.maxAttempts) })
     let token = Parameter.int(.random(in: .min ... .max))
@@ -316,7 +317,7 @@ extension PostgresJobStore {
         JobEvent(kind, at: .now, node: options.node, reason: "its node stopped while it ran")
           .text(at: Batch.timeMark, attempt: Batch.attemptMark))
     }
-    // What a job says itself comes before its runner's.
+    // A job's own `max_attempts` overrides its runner's.
     func maximum(_ runners: String) -> String {
       "COALESCE(CAST(substring(j.options from 'max_attempts=([0-9]+)') AS BIGINT), \(runners))"
     }

@@ -2,7 +2,7 @@ import EventLoop
 import JobStoreSupport
 import Supervisor
 
-// Reads answer what is committed. Calls for single jobs gather while a read is under way, and go as one statement.
+// Reads return committed state. Lookups of single jobs accumulate while a read is in flight, then share one statement.
 
 extension PostgresJobStore {
   public func record(_ id: JobID) async throws(JobStoreError) -> JobRecord {
@@ -30,7 +30,7 @@ extension PostgresJobStore {
 
   private func readAll() async {
     while !reads.isEmpty {
-      // Some at a time: their payloads come with them.
+      // Limit the batch, because the records include their payloads.
       let ids = Array(reads.keys.prefix(Self.readsAtOnce))
       var asked: [JobID: [CheckedContinuation<Result<JobRecord?, JobStoreError>, Never>]] = [:]
       for id in ids { asked[id] = reads.removeValue(forKey: id) }
@@ -43,7 +43,7 @@ extension PostgresJobStore {
         answer = .success(Dictionary(rows.map(JobColumns.record).map { ($0.job.id, $0) }, uniquingKeysWith: { $1 }))
       } catch {
         answer = .failure(error)
-        // Those who came meanwhile have waited as well, unless another connection has answers for them.
+        // Fail the queued lookups too, which have also been waiting, unless another connection is responsive.
         if !readers.contains(where: { $0.isAnswering(within: Self.patience / 2) }) {
           for waiters in reads.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
           reads = [:]
@@ -58,16 +58,16 @@ extension PostgresJobStore {
     progress.resumeAll()
   }
 
-  /// Runs statements that change nothing on one of the readers' connections.
-  /// - Parameter limit: for how long to wait, and for how long the server may work.
+  /// Runs read-only statements on a reader connection, or on the writer's if no reader is connected.
+  /// - Parameter limit: the timeout. The server's statement timeout is raised to match if necessary.
   func ask(_ statements: [Statement], within limit: Duration = PostgresJobStore.patience) async throws(JobStoreError)
     -> [QueryResult]
   {
     guard !isClosed else { throw .closed }
     let deadline = ContinuousClock.now + limit
     var outage: PostgresError?
-    // Each connection may have ended without anyone having noticed: what only reads may be asked again. A server that goes on
-    // refusing is asked three times.
+    // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
+    // attempts.
     var refusals = 0
     while refusals < 3, ContinuousClock.now < deadline {
       guard let line = await ready(readers, or: writerLine, until: deadline) else { break }
@@ -89,8 +89,8 @@ extension PostgresJobStore {
     throw Self.unavailable(outage ?? readers.first?.outage ?? .notConnected("not connected"))
   }
 
-  /// A line with a connection: the one with the least to do. One that is just being made again is waited for.
-  /// - Parameter spare: will do while none of the lines has a connection.
+  /// Returns the least loaded connected line, waiting until `deadline` if one is reconnecting.
+  /// - Parameter spare: the fallback if none of `lines` is connected.
   func ready(
     _ lines: [ConnectionLine], or spare: ConnectionLine? = nil, until deadline: ContinuousClock.Instant
   ) async -> ConnectionLine? {
@@ -123,7 +123,7 @@ extension PostgresJobStore {
     ])
     guard let row = results[0].first else { throw .notFound(id) }
     let status = JobStatus(number: row.int(0)!)
-    // The end of the last attempt has recorded the whole, but of a worker's, which may have said no more than the result.
+    // The row holds the last attempt's complete output, unless a remote worker finished with only a result.
     let isWhole = row.data(3) != nil || status == .completed && (!row.bool(7)! || results[1].first == nil)
     if status.isFinal, row.bool(6)!, isWhole {
       return JobOutput(row, at: 2, result: row.encodedText(1).flatMap { JobResult($0, of: status) })
@@ -173,11 +173,11 @@ extension PostgresJobStore {
     return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowsAtOnce(query))
   }
 
-  /// One more than the page holds tells whether there are more.
+  /// The number of rows to fetch. One extra row reveals whether another page follows.
   private static func rowsAtOnce(_ query: JobQuery) -> Int { min(query.limit, 1000) + 1 }
 
-  /// Planned with its values. Each list of one status comes from an index in the order of the list, and the server merges
-  /// them as it reads; of the indexes that could serve it, each list leaves the planner only the narrow one (`Schema`).
+  /// Builds the listing query, unprepared so that the planner sees its values. Each status has a subquery that reads an
+  /// index in sort order, and the server merges them. Each subquery can use only the most selective index (`Schema`).
   static func statement(_ query: JobQuery) throws(JobStoreError) -> Statement {
     var conditions: [String] = []
     var parameters: [Parameter] = []
@@ -186,7 +186,7 @@ extension PostgresJobStore {
       parameters.append(value)
       conditions.append(condition("$\(parameters.count)"))
     }
-    // Each list names one of these; `nil` for what matches any.
+    // One runner condition per subquery; `nil` adds none.
     var runners: [String?] = [nil]
     if let few = query.fewRunners {
       runners = few.indices.map { "j.runner = $\($0 + 1)" }
@@ -194,7 +194,7 @@ extension PostgresJobStore {
     } else {
       add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .texts($0.map(\.rawValue)) })
     }
-    // A key for some runners pays for the jobs of these: by the index of a caller the server would read those of others.
+    // For an API key limited to some runners, avoid the caller and context indexes, which cover other runners' jobs.
     func label(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
     add({ "\(label("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
     add({ "\(label("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })
@@ -206,7 +206,7 @@ extension PostgresJobStore {
       parameters += [.time(cursor.createdAt.milliseconds), .int(cursor.seq)]
       conditions.append("(j.created_at, j.seq) < ($\(parameters.count - 1), $\(parameters.count))")
     }
-    // As `JobRecord.approximateBytes`.
+    // Mirrors `JobRecord.approximateBytes`.
     let parts: [(JobParts, String)] = [(.payload, "payload"), (.environment, "environment"), (.result, "result")]
     let size =
       "300 + octet_length(j.caller_id) + octet_length(j.context_id)"
@@ -224,7 +224,7 @@ extension PostgresJobStore {
       }
     }
     parameters.append(.int(Int64(query.maximumBytes)))
-    // What makes the page too big stays in the database; `found` counts it all the same.
+    // Rows beyond the byte limit are not fetched, but `found` still counts them.
     return Statement(
       sql: """
         SELECT \(JobColumns.all), j.found FROM (
@@ -238,7 +238,7 @@ extension PostgresJobStore {
   // MARK: For the owners of runners
 
   public func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
-    // One statement, one instant: a job between two states is in one of the two parts, never in none.
+    // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.
     let query = Statement(
       name: "backlog",
       sql: """

@@ -2,25 +2,26 @@ import EventLoop
 import Logging
 import Supervisor
 
-// All connections of a node are to one server, the one that takes its writes. PostgreSQL tells a session when its server
-// stops taking writes (`PostgresConnection.refusesWrites`); that the writer has gone to another server is seen here.
+// Keeps all of a node's connections on the server that accepts its writes. PostgreSQL tells a session when its server
+// becomes read-only (`PostgresConnection.refusesWrites`); this file detects that the writer has moved to another
+// server.
 
 extension PostgresJobStore {
-  /// What every connection does and finds out before it is used.
+  /// Applies the session settings to a new connection and identifies its server.
   func meet(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
     await settings.apply(to: connection)
     do throws(PostgresError) { connection.server = try await DatabaseServer.ask(connection) } catch { return error }
     return nil
   }
 
-  /// Whether a connection that reads, or holds the lease, is to the writer's server.
+  /// Sets up a reader or control connection. Returns an error if it leads to a different server than the writer's.
   func join(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
     if let error = await meet(connection, as: settings) { return error }
     guard let server = connection.server else { return nil }
-    // What only reads (an export) may read at a standby.
+    // A read-only process (an export) may use a standby.
     if server.isReadOnly, isWriting { return .refused(state: "25006", message: "\(server.name) takes no writes") }
     guard let writer = writerLine.connection, server.differs(from: writer.server) else { return nil }
-    // One of the two has been left by the cluster: the writer's, if it does not answer any more.
+    // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
     if case .failure(let error) = await writer.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
       leave(writer, because: error)
     }
@@ -28,7 +29,7 @@ extension PostgresJobStore {
     return .notConnected("\(server.name) is another server than \(writer.server?.name ?? "") that takes the writes")
   }
 
-  /// A connection was made: what is connected to another server than the writer is connected anew.
+  /// Reconnects every line that leads to a different server than the writer's. Called after each new connection.
   func gather() {
     guard let server = writerLine.connection?.server else { return }
     if server.differs(from: lastServer) {
@@ -44,8 +45,8 @@ extension PostgresJobStore {
     }
   }
 
-  /// The writer's connection is of no use any more: looks for another, perhaps to another server. Nobody reads what a
-  /// server says that takes no writes.
+  /// Replaces the writer connection, possibly with one to another server. If the server has become read-only, replaces
+  /// the other connections too, to avoid stale reads.
   func leave(_ connection: PostgresConnection, because error: PostgresError) {
     writerLine.replace(connection, because: error)
     guard error.state == "25006" else { return }
@@ -54,8 +55,8 @@ extension PostgresJobStore {
     }
   }
 
-  /// Looks after connections that have not answered for long. What waits for a lock or for a standby is let be, since to leave
-  /// it would leave its session; whose session is not there any more, or has nothing to do, will never answer.
+  /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond. A
+  /// connection that waits for a lock or a standby is kept, because dropping it would orphan its session.
   func watchSilence() async {
     while (try? await loop.sleep(for: .seconds(5))) != nil {
       for line in [writerLine!] + readers {
@@ -77,7 +78,7 @@ extension PostgresJobStore {
     }
   }
 
-  /// All but the writer's.
+  /// The control and reader lines.
   private var followers: [ConnectionLine] { [controlLine].compactMap(\.self) + readers }
 
   private var isWriting: Bool { if case .none = lease.state { false } else { true } }

@@ -3,17 +3,17 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// Writes that wait: for somebody else's lock (a VACUUM FULL, a migration by hand), for a standby that is lost, for a server
-// that stands still, for room on its disk. The session that waits is kept, since a session that is left waits on at the
-// server, and each new one beside it. Callers are told within seconds; what must not be lost waits with its session.
+// Writes can stall on another session's lock (VACUUM FULL, a manual migration), a lost standby, a frozen server or a
+// full disk. The store keeps the blocked session: an abandoned one would go on waiting on the server, and replacements
+// would pile up. Callers get an error within seconds, while essential steps keep waiting.
 
 extension PostgresJobStore {
   /// For how long a caller waits for the database.
   static let patience = Duration.seconds(4)
 
-  /// A step is about to wait: it is answered soon, or its caller is told.
+  /// Arms the timeout for a step that is about to be queued.
   func expectAnswer() {
-    // Nobody has waited since the last answer.
+    // Idle time does not count towards the timeout.
     if steps.isEmpty { lastAnswer = .now }
     guard !isExpecting else { return }
     isExpecting = true
@@ -38,7 +38,7 @@ extension PostgresJobStore {
     if writerLine.connection != nil { stalled(because: "it has not answered for \(Self.patience)") }
   }
 
-  /// Tells those who may be refused; what was sent may have been done.
+  /// Fails all nonessential steps after a timeout. The outcome of those already sent is unknown.
   private func tellImpatient() {
     let reason = "the database has not answered for \(Self.patience)"
     for step in steps.inFlight + steps.waiting.filter(\.isInDoubt) where !step.isEssential {
@@ -48,17 +48,17 @@ extension PostgresJobStore {
     progress.resumeAll()
   }
 
-  /// Until the database answers again, new steps are refused at once.
+  /// Marks writes as stalled: new nonessential steps fail immediately until the database responds again.
   func stalled(because reason: String) {
     guard stall == nil else { return }
     stall = reason
     statistics.stalls += 1
     logger.error("writes to the database wait", metadata: ["reason": "\(reason)"])
-    // One that is still there goes on.
+    // Reuse the probe task if it is still running.
     if probing == nil { probing = Task(executorPreference: loop) { await self.probe() } }
   }
 
-  /// The database has answered a transaction.
+  /// Records that the database responded to a transaction, which ends a stall.
   func answered() {
     lastAnswer = .now
     guard stall != nil else { return }
@@ -67,7 +67,7 @@ extension PostgresJobStore {
     observer?(.recovered)
   }
 
-  /// A job that is never there: more than fits into the gaps that most pages have.
+  /// Inserts a dummy job, which `probe` rolls back. It is larger than the free space in most pages.
   private static let trial = """
     INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
       created_at, updated_at, step)
@@ -75,7 +75,7 @@ extension PostgresJobStore {
     FROM generate_series(1, 50) AS g
     """
 
-  /// Finds out when the locks are gone, and there is room, should nothing else be written.
+  /// Polls until the locks are released and space is available, so that a stall ends even without other writes.
   private func probe() async {
     defer { probing = nil }
     while stall != nil, !isClosed, let connection = writerLine.connection {
@@ -83,10 +83,10 @@ extension PostgresJobStore {
       let trial = Statement(sql: Self.trial, parameters: [.text("\(session)")])
       switch await connection.run([.begin, probe, trial, .rollback], within: nil) {
       case .success where steps.isEmpty: return answered()
-      // What waits may need more room, and finds out by itself.
+      // Pending steps may need more space than the probe, so let their commit end the stall.
       case .success: break
       case .failure(let error) where error.isLockedOut || error.isOutage || error.isShortage: break
-      // A database without such locks.
+      // The database does not support such locks.
       case .failure: return answered()
       }
       try? await loop.sleep(for: .milliseconds(500))

@@ -2,9 +2,8 @@ import EventLoop
 import JobStoreSupport
 import Supervisor
 
-// Waiting for a job's end without polling: a step of this node wakes its waiters when it is committed, one of another
-// node by NOTIFY (`PostgresJobStore+Control.swift`). Now and then all waits are compared with the database, in case that a
-// notification was lost, or that the database has none.
+// Waiting for a job's end. A local step wakes its waiters on commit, and another node's step wakes them through NOTIFY
+// (`PostgresJobStore+Control.swift`). A periodic poll covers lost notifications and databases without NOTIFY.
 
 extension PostgresJobStore {
   public func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord {
@@ -14,17 +13,17 @@ extension PostgresJobStore {
     }
   }
 
-  /// What the database says when the wait begins.
+  /// Resolves a new wait at once if the job has already ended or does not exist.
   private func look(for end: Promise<JobEnds.End>, of id: JobID) async {
     do throws(JobStoreError) {
       if let found = JobEnds.end(id, found: try await find(id)) { end.resolve(found) }
     } catch {
-      // While the database is away, the wait goes on; the store looks again when it is back.
+      // Keep waiting during an outage; the store checks again when it reconnects.
       hasUnseenWaits = true
     }
   }
 
-  /// Wakes those of these jobs that have ended, or are gone.
+  /// Wakes the waiters of any of these jobs that have ended or been deleted.
   func compare(_ ids: [JobID]) async {
     await withDiscardingTaskGroup { group in
       for id in ids where ends.count(of: id) > 0 { group.addTask { await self.compare(id) } }
@@ -35,11 +34,11 @@ extension PostgresJobStore {
     do throws(JobStoreError) {
       if let end = JobEnds.end(id, found: try await find(id)) { ends.tell(id, end) }
     } catch {
-      // While the database is away, waits go on.
+      // Keep waiting during an outage.
     }
   }
 
-  /// Compares all waits, some at a time.
+  /// Checks all awaited jobs against the database, in batches.
   func compareAll() async {
     let ids = Array(ends.jobs)
     guard !ids.isEmpty else { return }

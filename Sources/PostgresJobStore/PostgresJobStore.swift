@@ -3,41 +3,43 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// The store that all nodes of a cluster share: PostgreSQL, or a database that speaks its protocol.
-//
-// Nothing of a job is kept in memory: the database decides each step, by guards in the statements (`Batch`), and answers
-// each read. Group commit: while one transaction is under way, the steps for the next one gather, so that its round trip
-// and its fsync are shared by all callers; the same for reads.
-//
-// Connections (`ConnectionLine`): one writes, one holds the lease and listens (`control`), the others read. When the writer's
-// connection ends in the middle of a transaction, its steps are in doubt: they are sent again, and a step that was done
-// the first time is known by its token.
-
+/// The job store that all nodes of a cluster share: PostgreSQL, or a database that speaks its protocol.
+///
+/// It caches no jobs: the database validates each step through guards in the statements (`Batch`) and serves each read.
+/// Steps accumulate while a transaction is in flight, so callers share one round trip and one fsync (group commit).
+/// Reads are batched in the same way.
+///
+/// One connection (`ConnectionLine`) writes, the control connection renews the lease and listens, and the others read.
+/// If the writer connection ends during a transaction, its steps are in doubt. The store resends them, and recognizes
+/// those already applied by their tokens.
 public actor PostgresJobStore: SharedJobStore {
+  /// The connection, identity and timing settings of a store.
   public struct Options: Sendable {
     /// A connection string of libpq.
     public var url: String
+    /// The name under which this process holds its lease, owns runners and logs events.
     public var node: NodeName
-    /// Identity of the node's data directory: what has it and is not this process is a former life of this node.
+    /// The identity of the node's data directory. Another session with this identity is a previous run of this node.
     public var instance: String
-    /// The connection string as it is now, for each new connection, where it can change (a file with a password); called on
-    /// a thread that may block.
+    /// Returns the current connection string if it can change, as with a password file. Called for each new connection,
+    /// on a thread that may block.
     public var freshURL: (@Sendable () throws -> String)?
     /// How many connections to the database there are: 3 or more.
     public var connections = 4
     /// For how long this node may work without reaching the database.
     public var lease = Duration.seconds(15)
+    /// When finished jobs and logged events are deleted.
     public var retention = Retention()
-    /// How often the database is asked whether waiting has ended, in case that a notification was lost, or that the
-    /// database has none.
+    /// How often to poll for the end of awaited jobs, in case a notification is lost or the database lacks NOTIFY.
     public var pollInterval = Duration.seconds(5)
-    /// Whether jobs may be created for runners that other nodes own, who must hear of it (`tellOwners`): an import.
+    /// Whether jobs may be created for runners that other nodes own, as in an import. Call `tellOwners` afterwards.
     public var createsForOwners = false
     /// Whether jobs keep the times that callers give, as those of an import do; else they get the database's.
     public var keepsTimes = false
-    /// Of the hosts that the connection string names, for all connections.
+    /// The DNS cache that all connections share.
     let addresses = HostAddresses()
 
+    /// Creates options with the defaults for a node, as opposed to an import.
     public init(url: String, node: NodeName, instance: String) {
       self.url = url
       self.node = node
@@ -48,12 +50,13 @@ public actor PostgresJobStore: SharedJobStore {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   nonisolated let logger: Logger
+  /// The options with which the store was opened.
   public nonisolated let options: Options
-  /// This process, as the database knows it.
+  /// The random ID of this process in `hero_nodes`; never 0.
   public nonisolated let session = Int64.random(in: 1 ... .max)
-  /// As the writer's connection found it last.
+  /// The schema state, refreshed each time the writer connects.
   var schema: Schema.State
-  /// Nothing is waited for any more: the node stops.
+  /// Whether the node is shutting down and no longer waits for the database (`giveUp`).
   private var hasGivenUp = false
 
   var writerLine: ConnectionLine!
@@ -71,19 +74,19 @@ public actor PostgresJobStore: SharedJobStore {
   /// has ended.
   let progress: Waiters
   private var stepCount: UInt64 = 0
-  // Writes that wait (`PostgresJobStore+Stalls.swift`).
-  /// Why writes wait longer than callers do, if so.
+  // Stalled writes (`PostgresJobStore+Stalls.swift`).
+  /// Why writes are stalled; `nil` if they are not.
   var stall: String?
   var isExpecting = false
   var lastAnswer = ContinuousClock.now
   var patienceClock: Timer?
-  /// Finds out when writes go on.
+  /// The task that detects the end of a stall.
   var probing: Task<Void, Never>?
-  /// Reasons of failures that were logged since all was well.
+  /// The connection errors logged since all lines were last connected.
   var reasonsLogged: Set<String> = []
   /// Resumed when a connection was made, or could not be made.
   let arrivals: Waiters
-  /// Whether waits began that could not be looked at.
+  /// Whether the initial read for some waiter failed and must be repeated after reconnecting.
   var hasUnseenWaits = false
 
   // Reading (`PostgresJobStore+Reading.swift`).
@@ -108,22 +111,27 @@ public actor PostgresJobStore: SharedJobStore {
   var leaseClock: Timer?
   /// Renewals that are under way.
   var renewals = 0
-  /// Where peers find this node, once they do.
+  /// The address at which peers reach this node; `nil` until it has joined.
   var address: String?
   var background: [Task<Void, Never>] = []
+  /// A snapshot of the store's activity counters.
   public internal(set) var statistics = Statistics()
   /// Where the writer was connected last.
   var lastServer: DatabaseServer?
 
   /// Counts since the store was opened.
   public struct Statistics: Sendable {
+    /// The counters for commits and retention.
     public var writes = WriteStatistics()
+    /// The number of connections established, including the initial ones.
     public var connections = 0
+    /// The number of job records looked up by ID.
     public var reads = 0
+    /// The number of NOTIFY payloads sent, including failed attempts.
     public var notifications = 0
-    /// How often the database was another server than before, or a restarted one.
+    /// How often the writer reconnected to a different or restarted server.
     public var serverChanges = 0
-    /// How often writes waited longer than callers do.
+    /// How often writes stalled on a lock, a resource shortage or an unresponsive server.
     public var stalls = 0
   }
 
@@ -168,7 +176,7 @@ public actor PostgresJobStore: SharedJobStore {
     try await create(record, output: output, isForOwner: false)
   }
 
-  /// - Parameter isForOwner: whether another node owns the runner and is to hear of the job.
+  /// - Parameter isForOwner: whether another node owns the runner and must be notified of the job.
   func create(
     _ record: JobRecord, output: JobOutput?, isForOwner: Bool
   ) async throws(JobStoreError) -> JobCreation {
@@ -176,7 +184,7 @@ public actor PostgresJobStore: SharedJobStore {
       switch await submit(record.job.id, .create(record, output), isForOwner: isForOwner) {
       case .success(let created): return .created(created)
       case .failure(.conflict(let id)):
-        // Deleted since: once more.
+        // Retry if the conflicting job has been deleted since.
         guard let present = try await find(id) else { continue }
         guard present.job == record.job else { throw .conflict(id) }
         return .existed(present)
@@ -216,9 +224,9 @@ public actor PostgresJobStore: SharedJobStore {
     }
   }
 
-  /// Waits for the steps that were asked for before: each is written, or refused. What follows cannot be overtaken by
-  /// them. Not longer than the writer has a connection.
-  /// - Returns: whether that was so in time; a step that the server refuses again and again is not waited for.
+  /// Waits until all earlier steps are committed or refused, so that they cannot land after a later write. Stops
+  /// waiting if the writer loses its connection.
+  /// - Returns: `false` on timeout, for example when the server keeps rejecting a step.
   @discardableResult
   func settle(within time: Duration = .seconds(5)) async -> Bool {
     let count = stepCount
@@ -237,7 +245,7 @@ public actor PostgresJobStore: SharedJobStore {
 
   // MARK: The writer's connection
 
-  /// From now on only this connection writes for this process; waits for what an older one may still be doing.
+  /// Makes this connection the process's only writer, after any transaction of an older connection has finished.
   func setUpWriter(_ connection: PostgresConnection) async -> PostgresError? {
     if let error = await meet(connection, as: .writer) { return error }
     do throws(PostgresError) {
@@ -249,13 +257,13 @@ public actor PostgresJobStore: SharedJobStore {
       lose("the database's schema is newer than this node")
       return .notConnected("\(foreignSchema)")
     }
-    // A transaction of the connection before, which holds the fence, comes wholly before.
+    // Block until any transaction of the previous connection releases the fence.
     let wait = Statement(
       sql: "SELECT 1 FROM hero_nodes WHERE session = $1 FOR UPDATE", parameters: [.int(session)])
     let take = Statement(
       sql: "UPDATE hero_nodes SET writer = writer + 1 WHERE session = $1 RETURNING writer",
       parameters: [.int(session)])
-    // Not on the standby before it goes on: a number is for connections to this server.
+    // Do not wait for the standby: the writer number matters only for connections to this server.
     switch await connection.run([.begin, Self.local, wait, take, .commit]) {
     case .success(let results):
       guard let number = results[3].first?.int(0) else { return .notConnected("this node has no lease yet") }
@@ -265,7 +273,7 @@ public actor PostgresJobStore: SharedJobStore {
     }
   }
 
-  /// A connection was made.
+  /// Called when any line has connected.
   func isUp() {
     statistics.connections += 1
     gather()
@@ -314,14 +322,14 @@ public actor PostgresJobStore: SharedJobStore {
     isDown(error)
   }
 
-  /// Where the server has no connection to spare, a reader's goes to the line that could not have one: others can read for
-  /// it, and nothing else writes, or listens.
+  /// Closes a reader connection if the server is out of connections, to free one for the writer or control line. Other
+  /// lines can serve reads, but no other line writes or listens.
   private func makeRoom(_ error: PostgresError) {
     guard error.isOutOfConnections, let line = readers.first(where: { $0.connection != nil }) else { return }
     line.replace(line.connection!, because: error)
   }
 
-  /// Whether writes are accepted; `nil`, or why not.
+  /// Returns why the store does not accept writes, or `nil` if it does.
   public func unavailability() async -> String? {
     if isClosed { return "the store is closed" }
     if !schema.isWritable, case .unavailable(let reason, _) = foreignSchema { return reason }
@@ -332,8 +340,8 @@ public actor PostgresJobStore: SharedJobStore {
 
   // MARK: End
 
-  /// The node stops, and cannot wait for a database that is away: whatever is still to be written is not written. What ran
-  /// here is found by others when the lease is over.
+  /// Fails all pending steps, so that the node can shut down while the database is unreachable. Other nodes recover its
+  /// running jobs once the lease has ended.
   public func giveUp() {
     hasGivenUp = true
     for step in steps.inFlight { step.refuse(.closed) }
@@ -341,10 +349,10 @@ public actor PostgresJobStore: SharedJobStore {
     progress.resumeAll()
   }
 
-  /// Writes what is pending, gives the lease back, and closes the connections. Nobody uses the store any more.
+  /// Flushes pending steps, releases the lease and closes the connections. Do not use the store afterwards.
   public func close() async {
     await settle()
-    // Before the lease is given back: a renewal that is under way must not take it again.
+    // Set this before releasing the lease, so that a renewal in flight does not reacquire it.
     isClosed = true
     await endLease()
     patienceClock?.close()

@@ -1,7 +1,7 @@
 import CLibPQ
 import JobStoreSupport
 
-/// What one statement answered, in binary format; columns by number.
+/// The result of one statement, in binary format, with columns accessed by index.
 final class QueryResult: @unchecked Sendable {
   // @unchecked: the PGresult is never changed after libpq has made it, and freed once.
 

@@ -1,20 +1,19 @@
 import Supervisor
 
-// The tables, as an append-only list of migrations: the row of `hero_schema` counts those that a database has.
-//
-// Several nodes may start at once: each migrates in one transaction, behind an advisory lock where the database has such
-// locks, and behind the row of `hero_schema` everywhere. Only statements are used that CockroachDB and YugabyteDB
-// document as well (docs/operations.md); where a database ends the transaction before each of them, IF NOT EXISTS lets the
-// next node go on.
-//
-// `seq` and `queue_order` come from one sequence, taken once a transaction and spread over its rows (`order_base`), so
-// that they are unique and grow. Payloads, results and what callers name themselves are BYTEA, so that any byte survives.
-//
-// Each index is one that a filter, a queue or the retention needs. Lists go by (`created_at`, `seq`), and a list without a
-// status is merged of those of each status. A planner may think that a list of all jobs, filtered row by row, is cheaper
-// than the jobs of one runner, since its rows lie side by side; it is wrong by seconds when the newest jobs are others'. So
-// no index has all jobs by time, and the one by status alone is used only by those who write `status + 0`.
-
+/// The tables, as an append-only list of migrations. The row in `hero_schema` counts those applied.
+///
+/// Several nodes may start at once. Each migration runs in one transaction that locks the `hero_schema` row, and takes
+/// an advisory lock where the database supports one. Migrations use only statements that CockroachDB and YugabyteDB
+/// also document (docs/operations.md). If a database commits before each DDL statement, IF NOT EXISTS lets the next
+/// node resume.
+///
+/// `seq` and `queue_order` are unique and increasing: each transaction draws one sequence number (`Batch.base`) and
+/// adds an offset per row. Payloads, results and client-chosen labels are BYTEA, so that any byte survives.
+///
+/// Each index serves a filter, a queue or retention. Listings sort by (`created_at`, `seq`); without a status filter
+/// they merge one subquery per status. The planner may prefer to scan all jobs by time over using the runner's index,
+/// because those rows are contiguous. That costs seconds when the newest jobs belong to other runners. So no index
+/// covers all jobs by time, and a query must opt in to the status index by writing `status + 0`.
 enum Schema {
   struct Migration {
     let statements: [String]
@@ -93,7 +92,7 @@ enum Schema {
         "ALTER TABLE hero_nodes ADD COLUMN IF NOT EXISTS is_over BOOLEAN NOT NULL DEFAULT false",
         "ALTER TABLE hero_nodes DROP COLUMN IF EXISTS lease_until",
       ], allowsOlderWriters: false),
-    // Jobs in line, by expressions that no other index and no list has (`waits`).
+    // Indexes the backlog by expressions that no other index or listing uses (`waits`).
     Migration(
       statements: [
         """
@@ -102,11 +101,11 @@ enum Schema {
         """,
         "DROP INDEX IF EXISTS hero_jobs_unfinished",
       ], allowsOlderWriters: true),
-    // Jobs that others than a runner's owner queue (`Arrivals`). An older owner hears of them by a notification.
+    // Jobs enqueued by nodes other than the owner (`Arrivals`). An older owner learns of them by notification.
     Migration(
       statements: ["ALTER TABLE hero_runners ADD COLUMN IF NOT EXISTS last_arrival BIGINT NOT NULL DEFAULT 0"],
       allowsOlderWriters: true),
-    // What has happened to a job, as lines of `JobEvent`, and the log of each node, in the order of its commits.
+    // Job histories, as lines of `JobEvent`, and each node's event log, in commit order.
     Migration(
       statements: [
         "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS history TEXT",
@@ -124,17 +123,17 @@ enum Schema {
         )
         """,
       ], allowsOlderWriters: true),
-    // What a client says of when and how often a job runs (`JobOptions`). An older owner would start a job before its time.
+    // Scheduling and retry options (`JobOptions`). An older owner would start a job too early.
     Migration(
       statements: [
         "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS not_before TIMESTAMPTZ",
         "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS options TEXT",
       ], allowsOlderWriters: false),
-    // The lease of the remote worker that executes a job, or did last (`JobLease`). An older node that takes a runner over
-    // would start the job a second time.
+    // The lease of the remote worker that executes a job, or did last (`JobLease`). An older node that takes a runner
+    // over would start the job a second time.
     Migration(
       statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS lease TEXT"], allowsOlderWriters: false),
-    // Jobs whose key no other may have (`UniqueKey`): the first word of their options.
+    // Indexes jobs by `UniqueKey`, which is the first word of their options.
     Migration(
       statements: [
         """
@@ -142,7 +141,7 @@ enum Schema {
         WHERE options LIKE 'unique=%'
         """
       ], allowsOlderWriters: true),
-    // What attempts wrote that did not end their job, and what one writes that goes on (`OutputPiece`).
+    // The output of earlier attempts and of running attempts (`OutputPiece`).
     Migration(
       statements: [
         """
@@ -158,15 +157,16 @@ enum Schema {
         )
         """
       ], allowsOlderWriters: true),
-    // To which trace the job of an event belongs.
+    // The trace context of each logged event's job.
     Migration(statements: ["ALTER TABLE hero_log ADD COLUMN IF NOT EXISTS trace TEXT"], allowsOlderWriters: true),
   ]
 
-  /// The condition for jobs that wait for a runner, in a form that the index `hero_jobs_line` alone can serve, in the order
-  /// of the line and from any position on. Where another can, a planner that thinks that few jobs wait reads all entries of
-  /// that one, and beside a long transaction these are as many as have ended since it began. A list that could use this one
-  /// would read the waiting jobs of all runners.
-  /// - Parameter runner: in SQL.
+  /// Returns the SQL condition for a runner's waiting jobs, in a form that only `hero_jobs_line` can serve.
+  ///
+  /// That index yields them in queue order from any position. Given another index, a planner that expects few waiting
+  /// jobs scans all of it, including a dead entry for each job that ended during a long transaction. Conversely, a
+  /// listing that could use `hero_jobs_line` would read the waiting jobs of all runners.
+  /// - Parameter runner: an SQL expression for the runner's name.
   static func waits(for runner: String) -> String {
     "(runner || '') = \(runner) AND (status * 1) IN (1, 2) AND (status * 1) = 1"
   }
@@ -174,7 +174,7 @@ enum Schema {
   /// Two numbers that no other program is likely to lock: "Hero", "schm".
   private static let lock = "SELECT pg_advisory_xact_lock(1214607983, 1935894637)"
 
-  /// What a database has.
+  /// The schema version that a database records.
   struct State {
     var version: Int
     /// Nodes that know fewer migrations than this must not write.
@@ -186,7 +186,7 @@ enum Schema {
   /// Brings a database to the present version, if it is older.
   static func migrate(_ connection: PostgresConnection) async throws(PostgresError) -> State {
     if let state = try await read(connection), state.version >= migrations.count { return state }
-    // Databases without advisory locks refuse the function; there the table's row keeps the order.
+    // Databases without advisory locks reject the function; the `hero_schema` row lock serializes migrations there.
     var locks = [Statement(sql: lock)]
     if case .failure(.refused(let state, _)) = await connection.run([.begin] + locks + [.commit], within: .seconds(600))
     {
@@ -213,7 +213,7 @@ enum Schema {
       let next = migrations[state.version]
       let version = Int64(state.version + 1)
       let oldest = next.allowsOlderWriters ? Int64(state.oldestWriter) : version
-      // Whoever comes second waits for the row, finds it changed, is refused, and looks again.
+      // A node that loses the race waits for the row, fails the fence, and reads the version again.
       let take = Statement.fence(
         "another node migrates",
         unless: "SELECT 1 FROM hero_schema WHERE id = 1 AND version = $1 FOR UPDATE", [.int(Int64(state.version))])
@@ -224,7 +224,7 @@ enum Schema {
         [.begin] + locks + [take] + next.statements.map { Statement(sql: $0) } + [note, .commit], within: .seconds(600))
       switch answer {
       case .success: continue
-      // Also where another node made the same table at the same time, outside of a transaction.
+      // Also retry if another node created the same table concurrently, outside a transaction.
       case .failure(let error)
       where error.isFenced || error.isConflict || error.state == "23505" || error.state == "42P07":
         continue
@@ -233,7 +233,7 @@ enum Schema {
     }
   }
 
-  /// `nil` when there is nothing yet.
+  /// Reads the schema version; returns `nil` if the database has not been initialized.
   static func read(_ connection: PostgresConnection) async throws(PostgresError) -> State? {
     let query = Statement(sql: "SELECT version, oldest_writer FROM hero_schema WHERE id = 1")
     switch await connection.run([query]) {
@@ -250,7 +250,7 @@ enum Schema {
     while true {
       switch await connection.run(statements, within: .seconds(600)) {
       case .success(let results): return results
-      // Two that create the same table at once, in a database without locks.
+      // Two nodes created the same table concurrently, in a database without advisory locks.
       case .failure(let error) where error.isConflict || error.state == "23505" || error.state == "42P07": continue
       case .failure(let error): throw error
       }

@@ -1,13 +1,12 @@
-/// What a session sets for itself, whatever the server, the database or the role has as its default.
+/// The settings for each kind of session. They override the defaults of the server, database and role.
 enum SessionSettings: Sendable {
   case writer, reader, control, migration
 
-  /// For how long a statement that only reads is worked on.
+  /// The statement timeout of reader sessions.
   static let readingTime = Duration.seconds(30)
 
   private var pairs: [(name: String, value: String)] {
-    // Sessions of a node that has vanished, or stands still, hold nothing that others wait for. A session that waits for
-    // work is none of those.
+    // Time out the sessions of a dead or frozen node, so that they release their locks. Idle sessions stay open.
     let common: [(name: String, value: String)] = [
       ("idle_session_timeout", "0"), ("idle_in_transaction_session_timeout", "5s"), ("transaction_timeout", "0"),
       ("client_connection_check_interval", "2s"), ("tcp_keepalives_idle", "5"), ("tcp_keepalives_interval", "2"),
@@ -15,23 +14,23 @@ enum SessionSettings: Sendable {
       // Guards wait for the locks of others, and then see what those have changed.
       ("default_transaction_isolation", "read committed"),
     ]
-    // A statement that waits for somebody else's lock is ended by the server, so that its session is free again.
+    // `lock_timeout` makes the server abort a blocked statement, which frees its session.
     switch self {
     // A COMMIT may wait for its standby.
     case .writer: return common + [("lock_timeout", "3s"), ("statement_timeout", "0")]
-    // Only a renewal writes there.
+    // The only write on a reader connection is a lease renewal.
     case .reader:
       let time = "\(SessionSettings.readingTime.components.seconds)s"
       return common + [("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local")]
     case .migration: return common + [("lock_timeout", "0"), ("statement_timeout", "0")]
-    // Neither the lease nor a notification needs the standby: a standby that takes over counts leases anew, and whoever
-    // has a connection to it asks what has changed. So a standby that is lost makes no lease end.
+    // Leases and notifications need not reach the standby: after a failover, nodes restart their lease measurements and
+    // poll for changes. So a lost standby does not end any lease.
     case .control:
       return common + [("lock_timeout", "1s"), ("statement_timeout", "0"), ("synchronous_commit", "local")]
     }
   }
 
-  /// Sets them; what a database does not know, or refuses, stays as it is.
+  /// Applies the settings, skipping those that the database does not know or rejects.
   func apply(to connection: PostgresConnection) async {
     let all = Statement(
       sql: """

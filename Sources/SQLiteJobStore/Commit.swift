@@ -2,31 +2,29 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// What one transaction writes: many steps of many jobs, at most one row write a job.
-
 /// One accepted step that is not on disk yet, with whoever waits for it.
 struct PendingStep: QueuedStep {
   enum Kind {
     case create(JobRecord, JobOutput?)
     case transition(JobTransition)
     case delete
-    /// Forgets it, if nobody has started it.
+    /// Deletes the job if its status is still `created`.
     case dropCreated
-    /// It goes to another node, if it still has this status and was started so often.
+    /// Moves the job to another node if its status and attempt number still match.
     case move(MovedJob, JobStatus, attempt: Int)
-    /// It has come from another node.
+    /// Inserts a job transferred from another node.
     case admit(IncomingJob)
   }
   let id: JobID
   let kind: Kind
-  /// Of a job that is queued by it: in the order in which steps are asked for, also where a record has to be read first.
+  /// The queue position, if the step enqueues a job. Assigned in request order, even if the record must be read first.
   let position: Int64?
   let who = JobEvent.caller
   let continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>
 
   func refuse(_ error: JobStoreError) { continuation.resume(returning: .failure(error)) }
 
-  /// Whether it is kept until the disk takes it: the end of a job cannot be refused.
+  /// Whether the step is retried until it is written: a job's end must not be lost.
   var isEssential: Bool {
     switch kind {
     case .transition(.finish), .transition(.requeue), .transition(.again), .transition(.putBack), .transition(.spawned):
@@ -35,7 +33,7 @@ struct PendingStep: QueuedStep {
     }
   }
 
-  /// The record after this step; `nil` when there is none any more.
+  /// Returns the record after this step, or `nil` if the step removes the job.
   func apply(to record: JobRecord?) throws(JobStoreError) -> JobRecord? {
     switch (kind, record) {
     case (.create(let new, _), nil): return new
@@ -62,25 +60,25 @@ struct PendingRow {
   let continuation: CheckedContinuation<JobStoreError?, Never>
 }
 
-/// The sum of one job's steps in a transaction.
+/// The combined effect of one job's steps in a transaction.
 struct JobChange: Sendable {
   let id: JobID
   /// Whether the row exists before the transaction.
   let exists: Bool
-  /// `nil` deletes it.
+  /// The record to write; `nil` deletes the row.
   var record: JobRecord?
   var output: JobOutput?
-  /// The row on disk is of a job that was deleted, then created anew.
+  /// Whether the job was deleted and recreated, so that the existing row must be replaced.
   var replaces = false
   /// The job as it is, or was before it was deleted.
   var job: Job?
-  /// What is told of it.
+  /// The events that the steps produced.
   var events: [JobEvent] = []
-  /// How many of these came before the row that is written.
+  /// How many of `events` precede the job's recreation, and so stay out of the new row's history.
   var formerEvents = 0
-  /// What another node has told of it before.
+  /// The history that a transferred job brings from another node.
   var formerHistory = ""
-  /// Whether another attempt follows an end, whose output becomes a piece.
+  /// Whether a finished job is retried, so that its output must move to `pieces`.
   var movesOutput = false
 
   init(id: JobID, exists: Bool, record: JobRecord?, output: JobOutput? = nil) {
@@ -91,7 +89,7 @@ struct JobChange: Sendable {
     job = record?.job
   }
 
-  /// Notes what a step was, once `record` is the one after it.
+  /// Records a step's events. Call it after applying the step to `record`.
   fileprivate mutating func tell(_ step: PendingStep, at node: NodeName) {
     switch step.kind {
     case .create(let new, _):
@@ -107,16 +105,16 @@ struct JobChange: Sendable {
         events.append(event)
       }
     case .delete, .dropCreated: events.append(JobEvent(.deleted, at: .now, node: node, who: step.who))
-    // Its receiver tells it.
+    // The receiving node logs the move.
     case .move: break
     }
     if let record { job = record.job }
   }
 }
 
-/// Everything that one transaction writes.
+/// Everything that one transaction writes: many steps of many jobs, with at most one row write per job.
 struct Commit: Sendable {
-  /// By the store's clock: when what ends by this transaction has ended.
+  /// The `StoreClock` time recorded for jobs that end in this transaction.
   let time: Int64
   var changes: [JobChange] = []
   var rows: [RowChange] = []
@@ -125,7 +123,7 @@ struct Commit: Sendable {
 
   init(at time: Int64) { self.time = time }
 
-  /// The steps of each job as one change.
+  /// Coalesces the steps of each job into one change.
   init(_ steps: [PendingStep], of jobs: UnwrittenJobs, _ rows: [PendingRow], at time: Int64, node: NodeName) {
     self.time = time
     var places: [JobID: Int] = [:]
@@ -150,7 +148,7 @@ struct Commit: Sendable {
       case .transition(.enqueue): changes[place].record?.position = step.position
       case .transition(.retry):
         changes[place].record?.position = step.position
-        // The end is written by this transaction, too.
+        // The previous attempt ended in this same transaction, so store its output directly as a piece.
         if let output = changes[place].output, let attempt = changes[place].record?.attempt {
           self.rows.append(.piece(OutputPiece(number: 0, output: output), of: step.id, attempt: attempt))
           changes[place].output = nil
@@ -171,7 +169,7 @@ struct Commit: Sendable {
   enum RowChange: Sendable {
     case save(RegisteredRunner)
     case forget(RunnerName)
-    /// Only if another node owns it.
+    /// Deletes the runner only if another node owns it.
     case forgetDeparted(RunnerName)
     case keep(IncomingJob)
     case drop(TransferID)
@@ -181,7 +179,8 @@ struct Commit: Sendable {
     case adoptPieces(of: TransferID, by: JobID)
   }
 
-  /// - Returns: the new jobs that were there already, of which nothing was written.
+  /// Writes all changes in one transaction.
+  /// - Returns: the jobs that were not created because they already exist.
   func write(to database: Database) throws -> Set<JobID> {
     // GRDB's `inTransaction` compiles both statements anew each time, which takes as long as to write a job.
     try database.cachedStatement(sql: "BEGIN IMMEDIATE").run()
@@ -190,13 +189,13 @@ struct Commit: Sendable {
       try database.cachedStatement(sql: "COMMIT").run()
       return present
     } catch {
-      // SQLite has done it itself after some errors. The first error is the one to report.
+      // SQLite rolls back by itself after some errors. Report the original error either way.
       if database.isInsideTransaction { try? database.rollback() }
       throw error
     }
   }
 
-  /// As `write`, in a transaction that has begun.
+  /// Like `write`, but inside the caller's transaction.
   func apply(to database: Database) throws -> Set<JobID> {
     var present: Set<JobID> = []
     if !changes.isEmpty {
@@ -207,7 +206,7 @@ struct Commit: Sendable {
     return present
   }
 
-  /// What nearly every job needs, looked up once in a transaction: the texts are long.
+  /// The statements that nearly every job needs. Looked up once per transaction, because their cache keys are long.
   private struct FrequentStatements {
     let insert: Statement
     let update: Statement

@@ -2,14 +2,14 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-/// How many rows of some kind there are: counted once, and kept with each commit.
+/// A row count that is queried once and then updated with each commit.
 protocol RowCount: Sendable {
   init(in database: Database) throws
-  /// A row has changed, come or gone.
+  /// Accounts for an inserted, updated or deleted row.
   mutating func replace(_ before: JobRecord?, by after: JobRecord?)
 }
 
-/// Rows of finished jobs, by runner.
+/// The number of finished jobs, in total and by runner.
 struct FinishedJobs: RowCount {
   private(set) var count = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
@@ -53,8 +53,8 @@ extension SQLiteJobStore {
     return found
   }
 
-  /// Rows that were counted before, or are counted now.
-  /// - Parameter keep: as for `count`.
+  /// Returns `known`, or counts the rows if it is `nil`.
+  /// - Parameter keep: caches the new count; see `count`.
   func counted<Rows: RowCount>(
     _ known: Rows?, _ keep: @escaping @Sendable (isolated SQLiteJobStore, Rows?) -> Void
   ) async throws(JobStoreError) -> Rows {

@@ -3,20 +3,19 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// A job record as columns, both ways.
-//
-// GRDB hands text to SQLite as a C string, which ends at the first NUL. So what a client wrote goes in and out as bytes:
-// payload, environment and result are blobs, and `caller_id` and `context_id`, which are compared, become text inside
-// SQLite. Names cannot contain control characters (`Name`), nor can a boot id, which the kernel wrote.
-
+/// Converts between job records and SQLite columns.
+///
+/// GRDB passes text to SQLite as a C string, which ends at the first NUL, so client text is bound and read as bytes.
+/// Payload, environment and result are blobs; `caller_id` and `context_id`, which queries compare, are cast to text
+/// inside SQLite. Names (`Name`) and the kernel's boot ID cannot contain control characters.
 enum JobRow {
   /// A parameter that is bound as `bytes` and becomes text, whatever it contains.
   static let text = "CAST(? AS TEXT)"
   static func bytes(_ text: String) -> Data { Data(text.utf8) }
 
-  /// A job that is there already stays as it is.
+  /// Inserts a job, unless its ID already exists.
   static let insert = insert(into: "jobs", ", history, ended", ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
-  /// A transfer that is kept already stays as it is: its id is used once.
+  /// Inserts an incoming transfer. Transfer IDs are never reused, so a duplicate is ignored.
   static let insertIncoming =
     insert(into: "incoming", ", history, transfer, giver", ", ?, ?, ?") + " ON CONFLICT DO NOTHING"
 
@@ -36,7 +35,7 @@ enum JobRow {
       WHERE id = ?
     """
 
-  /// What a job has been told of so far; of a very long history the beginning goes, some lines at a time.
+  /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
   private static let history = """
     CASE WHEN length(history) > \(JobColumns.maximumHistory)
     THEN substr(history, \(JobColumns.forgottenHistory) + instr(substr(history, \(JobColumns.forgottenHistory)), char(10)))
@@ -58,7 +57,7 @@ enum JobRow {
     VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING
     """
 
-  /// - Parameter owner: the job, or the transfer.
+  /// - Parameter owner: the ID of the job or transfer to which the piece belongs.
   static func pieceValues(_ piece: OutputPiece, of owner: String, attempt: Int) -> [BoundValue] {
     let (output, gaps) = (piece.output, piece.output.storedGaps)
     return [
@@ -67,20 +66,20 @@ enum JobRow {
     ]
   }
 
-  /// The job of a transfer is the node's own now.
+  /// Copies a transfer's output pieces to the job that this node has admitted.
   static let adoptPieces = """
     INSERT OR REPLACE INTO pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
     SELECT seq, p.attempt, number, stdout, stderr, stdout_dropped, stderr_dropped
     FROM jobs CROSS JOIN incoming_pieces AS p WHERE id = ? AND transfer = ?
     """
 
-  /// What an attempt wrote stands as a whole in `outputs`, or in the result.
+  /// Deletes the current attempt's pieces once its complete output is in `outputs` or in the result.
   static let deletePieces = """
     DELETE FROM pieces WHERE job = (SELECT seq FROM jobs WHERE id = ?1)
     AND attempt = (SELECT attempt FROM jobs WHERE id = ?1)
     """
 
-  /// Before another attempt of an ended job: what the last one wrote becomes a piece.
+  /// Moves the last attempt's output to `pieces` before a finished job is retried.
   static let moveOutput = [
     """
     DELETE FROM pieces WHERE (job, attempt) = (
@@ -98,7 +97,7 @@ enum JobRow {
   static let insertEvents =
     "INSERT INTO log (at, job, runner, caller_id, events, trace) VALUES (?, ?, ?, \(text), ?, ?)"
 
-  /// - Parameter lines: what is told of them, as stores keep it.
+  /// - Parameter lines: the events in their stored text form.
   static func eventValues(_ lines: String, at time: Timestamp, of job: Job) -> [BoundValue] {
     [
       .integer(time.milliseconds), .text(job.id.rawValue), .text(job.runner.rawValue), .bytes(job.callerID),
@@ -106,7 +105,7 @@ enum JobRow {
     ]
   }
 
-  /// - Parameter time: of the store's clock.
+  /// - Parameter time: the `StoreClock` time, in milliseconds.
   static func insertValues(_ record: JobRecord, history: String, at time: Int64) -> [BoundValue] {
     values(record, and: [.text(history), .integer(ended(record, at: time))])
   }
@@ -132,8 +131,8 @@ enum JobRow {
   }
 
   /// - Parameters:
-  ///   - history: what comes to it.
-  ///   - time: of the store's clock.
+  ///   - history: the lines to append to the job's history.
+  ///   - time: the `StoreClock` time, in milliseconds.
   static func updateValues(_ record: JobRecord, history: String, at time: Int64) -> [BoundValue] {
     [
       .integer(record.status.number), .integer(Int64(record.attempt)), .integer(record.updatedAt.milliseconds),
@@ -145,7 +144,7 @@ enum JobRow {
     ]
   }
 
-  /// `nil` when the result says it all.
+  /// Returns the values for `insertOutput`, or `nil` if the output can be reconstructed from the result.
   static func outputValues(_ record: JobRecord, _ output: JobOutput) -> [BoundValue]? {
     let stdout = output.storedStdout(result: record.result)
     if stdout == nil && output.stderr.isEmpty && output.stdoutDropped + output.stderrDropped == 0 { return nil }
@@ -155,7 +154,7 @@ enum JobRow {
     ]
   }
 
-  /// A query of what a job wrote, if its result does not say it all.
+  /// Returns a query for a job's output. It finds no row if the output can be reconstructed from the result.
   static func output(of job: String) -> String {
     "SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = \(job)"
   }

@@ -2,14 +2,14 @@ import GRDB
 import GRDBSQLite
 import JobStoreSupport
 
-// What is done for every job goes to SQLite as it is: GRDB makes a box of each value and a copy of each row, which takes longer
-// than SQLite's own work.
+// Hot-path statements call SQLite directly. GRDB boxes each value and copies each row, which takes longer than SQLite's
+// own work.
 
-/// A value as SQLite gets it.
+/// A value to bind to a statement parameter.
 enum BoundValue {
-  /// A name, a number or a word of this program: without control characters.
+  /// Text without NUL, such as a name or a string that this program generated.
   case text(String?)
-  /// What a client wrote, as a blob: it may contain any character, NUL among them.
+  /// Client text, bound as a blob because it may contain NUL.
   case bytes(String?)
   case blob([UInt8]?)
   case integer(Int64?)
@@ -17,13 +17,13 @@ enum BoundValue {
 }
 
 extension Statement {
-  /// Runs the statement with these values, one for each of its parameters.
-  /// - Parameter body: gets each row of the answer, during the call only.
-  /// - Throws: `DatabaseError`, and what `body` throws.
+  /// Runs the statement with one value per parameter.
+  /// - Parameter body: called for each result row, which is valid only during the call.
+  /// - Throws: `DatabaseError`, or the error that `body` throws.
   func run(_ values: [BoundValue] = [], _ body: (RawRow) throws -> Void = { _ in }) throws {
     defer {
       sqlite3_reset(sqliteStatement)
-      // What a job was given or wrote may be large.
+      // Free the bound values, since payloads and outputs may be large.
       sqlite3_clear_bindings(sqliteStatement)
     }
     for (place, value) in values.enumerated() { try check(bind(value, at: Int32(place + 1)), expected: SQLITE_OK) }
@@ -64,13 +64,13 @@ extension Statement {
     return sqlite3_bind_blob64(sqliteStatement, place, bytes.baseAddress, UInt64(bytes.count), Self.copied)
   }
 
-  /// `SQLITE_TRANSIENT`, a macro that Swift does not import: SQLite copies the value. Unsafe as any number that stands for a
-  /// function; this one is never called.
+  /// `SQLITE_TRANSIENT`, a macro that Swift does not import, makes SQLite copy the value. The cast is safe because
+  /// SQLite never calls this sentinel.
   private static let copied = unsafeBitCast(
     OpaquePointer(bitPattern: -1), to: sqlite3_destructor_type.self)
 }
 
-/// A row of an answer, as long as SQLite has it.
+/// The current result row, valid until the statement steps or resets.
 struct RawRow: StoredRow {
   fileprivate let statement: SQLiteStatement
 
@@ -84,10 +84,10 @@ struct RawRow: StoredRow {
 
   private func isNull(_ column: Int) -> Bool { sqlite3_column_type(statement, Int32(column)) == SQLITE_NULL }
 
-  /// Of a text or a blob.
+  /// Calls `body` with the bytes of a text or blob column; returns `nil` for NULL.
   private func bytes<Value>(_ column: Int, _ body: (UnsafeRawBufferPointer) -> Value) -> Value? {
     if isNull(column) { return nil }
-    // In this order: the first call may change how the value is kept. An empty one has no address.
+    // Get the pointer before the length, because this call may convert the value. An empty value has no address.
     let start = sqlite3_column_blob(statement, Int32(column))
     return body(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(statement, Int32(column)))))
   }

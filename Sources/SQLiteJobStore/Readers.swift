@@ -1,7 +1,6 @@
 import DequeModule
 
-/// Reads take turns: more at a time than there are connections for reading would only keep threads of the pool from other
-/// work.
+/// Limits concurrent reads to the number of reader connections. More would only block threads of the pool.
 struct Readers {
   static let count = 2
   private var waiting: Deque<@Sendable () -> Void> = []

@@ -1,7 +1,7 @@
 import Supervisor
 
-/// Records that are on disk, as many as fit. Two generations instead of a list: when the young one is full it becomes
-/// the old one, and what was not asked for meanwhile is forgotten.
+/// A size-bounded cache of committed records. Two generations approximate LRU: when the young one is full it replaces
+/// the old one, which evicts the records that were not used meanwhile.
 struct RecordCache {
   private var young: [JobID: JobRecord] = [:]
   private var old: [JobID: JobRecord] = [:]

@@ -1,8 +1,9 @@
 import Supervisor
 
-/// Reads of single records, and who waits for them. No step of such a job is under way: steps wait for the read.
+/// Pending reads of single records, and their waiters. A job's steps wait until its read completes.
 ///
-/// A creation is no read, but finds out by itself whether there is such a job: until then everybody else waits as for one.
+/// A creation skips the read, because its insert reveals whether the job exists. Other callers wait for it as they
+/// would for a read.
 struct RecordReads {
   typealias Answer = Result<JobRecord?, JobStoreError>
 
@@ -11,13 +12,13 @@ struct RecordReads {
     var waiters: [(Answer) -> Void]
   }
   private var reads: [JobID: Read] = [:]
-  /// Those that have not begun.
+  /// The reads that have not started.
   private var wanted: [JobID] = []
   private var isBusy = false
 
   var count: Int { reads.count }
 
-  /// - Returns: whether `begin` is to be called soon.
+  /// Adds a waiter for a record, and returns whether the caller must schedule `begin`.
   mutating func add(_ id: JobID, _ waiter: @escaping (Answer) -> Void) -> Bool {
     guard reads[id] == nil else {
       reads[id]!.waiters.append(waiter)
@@ -28,13 +29,13 @@ struct RecordReads {
     return wanted.count == 1 && !isBusy
   }
 
-  /// Whether somebody finds out about this record at present.
+  /// Whether a read or creation of this record is pending.
   func contains(_ id: JobID) -> Bool { reads[id] != nil }
 
   /// Makes readers of a record wait, while it is created or deleted, until `takeWaiters`.
   mutating func lock(_ id: JobID) { reads[id] = Read(waiters: []) }
 
-  /// Begins to read the records that were asked for since the last time; none while others are being read.
+  /// Returns the next batch of records to read; empty while another batch is in flight.
   mutating func begin() -> [JobID] {
     guard !isBusy else { return [] }
     isBusy = !wanted.isEmpty
@@ -43,12 +44,12 @@ struct RecordReads {
     return wanted
   }
 
-  /// The records were read.
+  /// Marks the current batch as complete.
   mutating func end() { isBusy = false }
 
-  /// Whether what was read is an answer; a job may have been deleted meanwhile, and asked for again.
+  /// Whether the read in flight is still valid for this job, which may have been deleted and requested again since.
   func isUnderWay(_ id: JobID) -> Bool { reads[id]?.isUnderWay == true }
 
-  /// Those to be answered now.
+  /// Removes and returns a record's waiters.
   mutating func takeWaiters(for id: JobID) -> [(Answer) -> Void] { reads.removeValue(forKey: id)?.waiters ?? [] }
 }

@@ -2,14 +2,14 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// The jobs that wait, for the queues of this node. The indexes have nothing but these, so that a reading costs the same however many
-// jobs have ended. `INDEXED BY` forces them: the planner would choose others.
+// Backlog queries for this node's queues. Their partial indexes hold only waiting jobs, so the cost does not depend on
+// how many jobs have ended. `INDEXED BY` is needed because the planner would choose other indexes.
 
-/// Rows of jobs that wait, by runner.
+/// The number of waiting jobs, by runner.
 struct WaitingJobs: RowCount {
   private(set) var byRunner: [RunnerName: Int] = [:]
 
-  /// Counts them, from an index that has no others.
+  /// Counts the waiting jobs from their partial index.
   init(in database: Database) throws {
     try database.cachedStatement(sql: "SELECT runner, count(*) \(SQLiteJobStore.waiting) GROUP BY runner")
       .run { byRunner[RunnerName(trusted: $0.text(0)!)] = Int($0.int(1)!) }
@@ -85,7 +85,7 @@ extension SQLiteJobStore {
     var next = try read("\(behind) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
     let last = next.count == limit ? next.last?.position : nil
     if let last {
-      // One that came from another node may have the position of one that was queued here.
+      // A transferred job may share its position with a local one, so include all jobs at the last position.
       next.removeAll { $0.position == last }
       next += try read("\(behind) = ?", [.integer(last)])
     }

@@ -6,11 +6,11 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// A copy of the store is read page by page, each in a transaction of its own, so that the log does not grow meanwhile;
-// and by another process than the node's, if need be, which takes no lock and writes nothing.
+// An export reads each page in its own transaction, so that the WAL does not grow meanwhile. It can run in a separate
+// process, which neither takes the lock file nor writes.
 
 extension SQLiteJobStore {
-  /// Opens a file for reading beside the node that uses it, if one does. Every write is refused.
+  /// Opens a file read-only, even while a node is using it. Every write fails.
   /// - Throws: `SQLiteJobStoreError`.
   public static func openReadOnly(path: String, loop: EventLoop, logger: Logger) async throws -> SQLiteJobStore {
     let opened = try await loop.blocking { try openReadOnly(path) }
@@ -41,7 +41,7 @@ extension SQLiteJobStore {
     let part = position.part
     let place = try position.columns()
     let order = place.joined(separator: ", ")
-    // The sign keeps SQLite from another index than the one that gives the order.
+    // The unary `+` keeps SQLite on the index that provides the sort order.
     var filter =
       switch part {
       case .created: "status = 0"

@@ -2,14 +2,14 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// Jobs of another store come in by transactions of their own: a creation looks the job up first, by one of two reader
-// connections, so that creations which are asked for at once may be put in line in another order. An import must not.
+// An import must preserve the order of its jobs, so it uses its own transactions. A regular creation may first wait for
+// a lookup on a reader connection, which can reorder concurrent creations.
 
 extension SQLiteJobStore {
-  /// Records jobs as another store had them, in one transaction; queued ones stand in line in this order.
+  /// Stores jobs exported from another store, in one transaction. Queued jobs enter the backlog in the given order.
   ///
-  /// Nobody else may use the store meanwhile.
-  /// - Returns: for each what `create` would have said; all `unavailable` when nothing was recorded.
+  /// The caller must have exclusive use of the store.
+  /// - Returns: the result that `create` would give for each job; `unavailable` for all if the transaction failed.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
     precondition(unwritten.isEmpty && reads.count == 0, "an import has the store to itself")
     guard !isClosed else { return jobs.map { _ in .failure(.closed) } }

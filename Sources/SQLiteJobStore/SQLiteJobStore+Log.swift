@@ -1,12 +1,12 @@
 import GRDB
 import Supervisor
 
-// What has happened to jobs: beside each job, and in the log of the node, in the order of its commits.
+// Job events are stored in the job's row and, in commit order, in the node's log.
 
 extension SQLiteJobStore {
   public func history(_ id: JobID) async throws(JobStoreError) -> [JobEvent] {
     if let history = try await histories([id]).first ?? nil { return JobEvent.list(history) }
-    // It was there before histories were kept.
+    // The job predates the history column.
     return JobEvent.creation(of: try await record(id), at: options.node)
   }
 
@@ -29,7 +29,7 @@ extension SQLiteJobStore {
       while let row = try rows.next() {
         let output = JobOutput(row, at: 0, result: nil)
         size += output.stdout.count + output.stderr.count
-        // Attempts are whole.
+        // Stop only between attempts, so that no attempt's output is cut.
         if size > bytes, let last = pieces.last, last.attempt != row[4] { break }
         pieces.append(AttemptPiece(attempt: row[4], piece: OutputPiece(number: row[5], output: output)))
       }
@@ -68,7 +68,7 @@ extension SQLiteJobStore {
             event: $0, trace: row.text(5).flatMap(TraceContext.init))
         }
       }
-      // Behind the last one there is nothing more that matches, unless there was no room for it.
+      // Unless the page is full, nothing after its last row matches.
       let isFull = rows.count == limit
       return LogPage(
         events: events, last: isFull ? rows.last![0] : max(start, last), isFull: isFull,
@@ -76,7 +76,7 @@ extension SQLiteJobStore {
     }
   }
 
-  /// Which steps have events that match.
+  /// Returns the SQL conditions for `filter` and their arguments.
   private nonisolated static func condition(_ filter: EventFilter) -> (sql: String, StatementArguments) {
     var sql = ""
     var arguments = StatementArguments()
@@ -86,7 +86,7 @@ extension SQLiteJobStore {
     }
     if let job = filter.job { add("job = ?", [job.rawValue]) }
     if let caller = filter.callerID { add("caller_id = \(JobRow.text)", [JobRow.bytes(caller)]) }
-    // A key for very many runners has all read, and what it may not see is left out by who reads.
+    // For an API key with very many runners, read all events and let the caller filter them.
     if let runners = filter.runners, runners.count <= 1000 {
       add("runner IN (\(runners.map { _ in "?" }.joined(separator: ", ")))", runners.map(\.rawValue))
     }

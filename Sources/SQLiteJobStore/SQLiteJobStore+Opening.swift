@@ -5,29 +5,29 @@ import Glibc
 import Logging
 import Supervisor
 
-// Opening: the lock, the pragmas, the migrations, and a look at the file when the last process did not close it.
+// Opening: the lock, the pragmas, the migrations, and an integrity check if the last process did not close the file.
 
-/// What opening found; handed to the actor.
+/// An open database and its initial state, passed to the actor's initializer.
 struct OpenedDatabase: Sendable {
   let pool: DatabasePool
   /// `nil` when it was opened for reading only.
   let lock: FileLock?
   let instance: String
   let nextOrder: Int64
-  /// As the file has it.
+  /// The clock restored from the file.
   let clock: StoreClock
   let bootID: String
 }
 
 extension SQLiteJobStore {
-  /// How long SQLite waits for a lock of the file. A reader that meets a writer in the middle of its note where the log ends
-  /// takes the writer's lock for the moment that a second look needs, also one of the node's own; and an operator may have
-  /// the file open beside the node.
+  /// SQLite's busy timeout. A reader, even one of this node, briefly takes the write lock to reread the WAL index
+  /// header if it catches a writer updating it. An operator may also have the file open.
   private static let lockSeconds = 1.0
-  /// A file up to this size is checked (`PRAGMA quick_check`) before it is used after a crash; it reads all of it.
+  /// The largest file that gets a `PRAGMA quick_check` after a crash. The check reads the whole file.
   private static let checkedBytes = 64 << 20
 
-  /// Opens the file, or makes it.
+  /// Opens or creates the file, locks it against other nodes, migrates it and starts retention.
+  /// - Throws: `SQLiteJobStoreError`.
   public static func open(
     path: String, loop: EventLoop, options: Options = Options(), logger: Logger
   ) async throws -> SQLiteJobStore {
@@ -51,7 +51,7 @@ extension SQLiteJobStore {
       configuration.maximumReaderCount = Readers.count
       configuration.busyMode = .timeout(lockSeconds)
       configuration.prepareDatabase { database in
-        // 512 KiB of page cache a connection: the records that are asked for again are in `RecordCache`.
+        // 512 KiB of page cache per connection is enough, because `RecordCache` holds the hot records.
         try database.execute(sql: "PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY")
       }
       let pool = try DatabasePool(path: path, configuration: configuration)
@@ -80,7 +80,7 @@ extension SQLiteJobStore {
     }
   }
 
-  /// What SQLite says about a file, in our words.
+  /// Maps an SQLite error to `SQLiteJobStoreError`; other errors pass through.
   nonisolated static func openingError(_ error: any Error) -> any Error {
     guard let failure = error as? DatabaseError else { return error }
     return switch failure.resultCode {
@@ -90,8 +90,8 @@ extension SQLiteJobStore {
     }
   }
 
-  /// Payloads and results are the node's alone, whatever the umask; SQLite gives its other files the same mode. A
-  /// file that cannot be made is SQLite's to complain about.
+  /// Gives the file mode 0600 regardless of the umask, to protect payloads and results. SQLite gives its other files
+  /// the same mode. If the file cannot be created, SQLite reports that later.
   private nonisolated static func makePrivate(_ path: String) {
     let descriptor = Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { return }
@@ -99,7 +99,7 @@ extension SQLiteJobStore {
     Glibc.close(descriptor)
   }
 
-  /// After a crash only: a store that was closed was whole.
+  /// Checks the file's integrity, unless it was closed cleanly or exceeds `checkedBytes`.
   private nonisolated static func check(_ database: Database, _ path: String) throws {
     guard try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'is_open'") != nil else { return }
     let pages = try Int.fetchOne(database, sql: "PRAGMA page_count") ?? 0

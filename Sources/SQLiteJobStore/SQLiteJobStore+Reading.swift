@@ -3,7 +3,7 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// Reads answer what is on disk: from memory when it is there, else by a reader connection off the loop.
+// Reads return committed state: from memory if possible, otherwise from a reader connection off the loop.
 
 extension SQLiteJobStore {
   public func record(_ id: JobID) async throws(JobStoreError) -> JobRecord {
@@ -20,8 +20,8 @@ extension SQLiteJobStore {
     }.get()
   }
 
-  /// Calls `body` with the record on disk: at once when memory has it, else when it was read. Nothing else runs on this
-  /// actor between the finding and the call, so that a step is never checked against the past.
+  /// Calls `body` with the committed record: immediately if it is in memory, otherwise after reading it. Nothing else
+  /// runs on this actor between the lookup and the call, so a step is never validated against stale state.
   func whenLoaded(_ id: JobID, _ body: @escaping (RecordReads.Answer) -> Void) {
     guard !isClosed else { return body(.failure(.closed)) }
     if let known = known(id) { return body(.success(known)) }
@@ -35,21 +35,20 @@ extension SQLiteJobStore {
     }
   }
 
-  /// What memory says of the record on disk; `nil` when it does not know.
+  /// Returns the committed record from memory: `nil` if unknown, `.some(nil)` if the job is known not to exist.
   func known(_ id: JobID) -> JobRecord?? {
     if reads.contains(id) { return nil }
     return unwritten.onDisk(id) ?? cache[id].map(Optional.some)
   }
 
-  /// Reads the records that were asked for in this turn of the loop, and while others were read: as with commits, one use
-  /// of the file for many callers.
+  /// Reads in one batch all records requested during this loop iteration or during the previous batch.
   private func loadWanted() {
     let ids = reads.begin()
     if ids.isEmpty { return }
     let find: @Sendable (Database) throws -> [RecordReads.Answer] = { database in
       let statement = try database.cachedStatement(sql: "SELECT \(JobRow.columns) FROM jobs WHERE id = ?")
       return ids.map { id in
-        // One that cannot be read keeps no other back.
+        // An unreadable record does not fail the others.
         var record: JobRecord?
         do { try statement.run([.text(id.rawValue)]) { record = try JobRow.record($0) } } catch {
           return .failure(Self.unreadable(error))
@@ -72,7 +71,7 @@ extension SQLiteJobStore {
     .unavailable(reason(error))
   }
 
-  /// Answers those who wait for a read.
+  /// Passes the result of a read to its waiters.
   func loaded(_ id: JobID, _ result: RecordReads.Answer) {
     for waiter in reads.takeWaiters(for: id) { waiter(result) }
   }
@@ -93,7 +92,7 @@ extension SQLiteJobStore {
         if record.status == .completed, record.lease == nil { return JobOutput(saidBy: record.result) }
       }
       let pieces = try Row.fetchAll(database, sql: JobRow.pieces, arguments: [id.rawValue, attempt])
-      // A worker may have said no more than the result.
+      // A remote worker may have reported only a result.
       if pieces.isEmpty, attempt == record.attempt { return JobOutput(saidBy: record.result) }
       return JobOutput(pieces: pieces.map { JobOutput($0, at: 0, result: nil) })
     }
@@ -123,7 +122,7 @@ extension SQLiteJobStore {
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
     try await reading { database in
       var load = CallerLoad(jobs: 0, bytes: 0)
-      // Of a blob SQLite knows the length without reading it.
+      // SQLite gets a blob's length without reading its content.
       let sizes =
         "SELECT length(payload) AS size FROM jobs WHERE caller_id = \(JobRow.text) AND status IN (0, 1) LIMIT ?"
       try database.cachedStatement(sql: "SELECT count(*), coalesce(sum(size), 0) FROM (\(sizes))")
@@ -175,8 +174,8 @@ extension SQLiteJobStore {
       arguments.append(value)
     }
     let runners = query.fewRunners
-    // A key for some runners pays for the jobs of these: by the index of a caller it would read those of others (`+` keeps
-    // the planner from it).
+    // For an API key limited to some runners, `+` disables the caller and context indexes, which would scan other
+    // runners' jobs.
     let plus = query.runners == nil ? "" : "+"
     add("\(plus)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
     add("\(plus)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
@@ -194,7 +193,7 @@ extension SQLiteJobStore {
         ofMany(many.count, statuses, conditions, query), StatementArguments(many.sorted().map(\.rawValue) + arguments)
       )
     }
-    // Each of these comes from an index in the order of the list, and SQLite merges them as it reads.
+    // Each subquery reads an index in sort order, and SQLite merges them as it goes.
     let columns = JobRow.list(query.parts)
     var parts: [String] = []
     var values: [(any DatabaseValueConvertible)?] = []
@@ -211,8 +210,8 @@ extension SQLiteJobStore {
     return (sql, StatementArguments(values))
   }
 
-  /// Of more runners than can be merged: the newest of each runner and status, by their index, and of these the newest. The
-  /// planner would read the jobs of all others for it.
+  /// Builds the query for more runners than can be merged. It takes the newest jobs of each runner and status from the
+  /// index, then the newest of those. Left to itself, the planner would scan all other runners' jobs.
   private static func ofMany(
     _ count: Int, _ statuses: [JobStatus], _ conditions: [String], _ query: JobQuery
   ) -> String {

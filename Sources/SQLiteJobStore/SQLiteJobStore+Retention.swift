@@ -3,13 +3,13 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// Finished jobs are not kept for ever. They are deleted a few at a time, in the order in which they ended, so that a commit
-// never waits long; the pages that they leave are used again. How old they are says the store's clock (`StoreClock`).
+// Retention deletes finished jobs oldest first, in small batches so that no commit waits long. SQLite reuses the freed
+// pages. `StoreClock` measures the age of jobs.
 
 extension SQLiteJobStore {
   private static var jobsAtOnce: Int { 200 }
 
-  /// Retains now, and from then on at every interval.
+  /// Runs retention now and then at every interval.
   func startRetention() {
     retain()
     retaining = Task(executorPreference: loop) { [self] in
@@ -17,7 +17,7 @@ extension SQLiteJobStore {
     }
   }
 
-  /// Deletes what is beyond the limits, at most once at a time. Called at start, at every interval, and after every 1,000
+  /// Requests a retention pass; passes never overlap. Called at startup, at every interval, and after every 1,000
   /// finished jobs.
   func retain() {
     isRetentionDue = true
@@ -41,7 +41,7 @@ extension SQLiteJobStore {
     progress.resumeAll()
   }
 
-  /// Whether there may be more.
+  /// Deletes one batch of expired jobs, and returns whether more may remain.
   private func retainOnce() async -> Bool {
     guard !isClosed else { return false }
     let pool = self.pool
@@ -70,9 +70,8 @@ extension SQLiteJobStore {
     return expired.count == limit && !deleted.isEmpty
   }
 
-  /// Counts rows between two commits, and keeps the number in the order of commits, so that none is counted twice or not at
-  /// all.
-  /// - Parameter keep: gets what is returned: the number, `nil` if they cannot be counted.
+  /// Counts rows between two commits and delivers the count in commit order, so that each row is counted exactly once.
+  /// - Parameter keep: called on the actor with the return value: the count, or `nil` if counting failed.
   @discardableResult
   func count<Rows: RowCount>(_ keep: @escaping @Sendable (isolated SQLiteJobStore, Rows?) -> Void) async -> Rows? {
     await withCheckedContinuation { continuation in
@@ -125,8 +124,8 @@ extension SQLiteJobStore {
 
   // MARK: The clock
 
-  /// Lets the time pass that has passed, and says so when the date did not move with it.
-  /// - Returns: the store's time.
+  /// Advances the store's clock and logs any jump of the wall clock.
+  /// - Returns: the store's time, in milliseconds.
   func readClock() -> Int64 {
     switch clock.advance(to: options.reading(bootID)) {
     case .leapt(let leap):
@@ -142,14 +141,14 @@ extension SQLiteJobStore {
     return clock.time
   }
 
-  /// By how much the date has leapt, in milliseconds, as long as nobody has confirmed it.
+  /// The size of an unconfirmed wall-clock jump in milliseconds, negative if backwards; `nil` if there is none.
   public var unconfirmedLeap: Int64? {
     _ = readClock()
     return clock.leap?.milliseconds
   }
 
-  /// Takes the date for right.
-  /// - Returns: how far it had leapt, in milliseconds; 0 when there was no doubt.
+  /// Accepts the wall clock as correct after a jump.
+  /// - Returns: the size of the jump in milliseconds; 0 if there was none to confirm.
   public func confirmClock() async -> Int64 {
     guard let leap = unconfirmedLeap, clock.confirm() else { return 0 }
     logger.notice("an operator has confirmed the date after its leap", metadata: ["seconds": "\(leap / 1000)"])
@@ -164,7 +163,7 @@ extension SQLiteJobStore {
   private func saveClock() async {
     _ = readClock()
     let (pool, clock) = (self.pool, self.clock)
-    // What cannot be noted now is noted later; until then less time counts.
+    // If this fails, a later pass saves the clock. Until then the file only undercounts time.
     try? await loop.blocking { try pool.writeWithoutTransaction { try Self.save(clock, in: $0) } }
   }
 

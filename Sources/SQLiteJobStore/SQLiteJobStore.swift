@@ -5,30 +5,31 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// The embedded store: one SQLite file (WAL, synchronous=FULL) in the data directory.
-//
-// Group commit: a step is checked against the newest state in memory and joins the pending ones; while one transaction is
-// written, the next gathers. So the cost of fsync is shared by all callers, and nobody is answered before it.
-//
-// A job that has no step under way is in memory at most in the cache.
-
+/// The embedded job store: one SQLite file (WAL, synchronous=FULL) in the data directory.
+///
+/// Each step is validated against the newest state in memory and then queued. Steps accumulate while a transaction is
+/// being written, so callers share one fsync (group commit), and no write returns before it.
+///
+/// A job without pending steps occupies no memory outside the cache.
 public actor SQLiteJobStore: JobStore {
+  /// The retention, identity and cache settings of a store.
   public struct Options: Sendable {
-    /// At each interval the store notes its clock, too.
+    /// When finished jobs and logged events are deleted. Each retention pass also saves the store's clock.
     public var retention = Retention()
-    /// Whose store it is, as the histories of jobs name it.
+    /// The node name recorded in job histories.
     public var node = NodeName(trusted: "local")
-    /// Memory for records that are on disk.
+    /// The approximate size limit of the cache of committed records.
     public var cacheBytes = 4 << 20
-    /// The clocks of this machine, by its boot's name; tests have their own.
+    /// Reads the machine's clocks, given its boot ID. Tests substitute their own.
     var reading: @Sendable (_ bootID: String) -> StoreClock.Reading = { .now(bootID: $0) }
 
+    /// Creates options with the default retention and a 4 MiB cache.
     public init() {}
   }
 
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  /// Identity of this database, random, made with it.
+  /// The random identity of this database, generated when the file is created.
   public nonisolated let instance: String
 
   nonisolated let pool: DatabasePool
@@ -45,33 +46,34 @@ public actor SQLiteJobStore: JobStore {
   private(set) var isClosed = false
   /// Why the last commit failed.
   private var outage: String?
-  /// Who waits for the end of commits, retention and other uses of the file.
+  /// Resumed when a commit, a retention pass or the last other use of the file ends.
   let progress: Waiters
   /// Uses of the file that are under way besides commits and retention; the file is closed after them.
   var uses = 0 {
     didSet { if uses == 0 { progress.resumeAll() } }
   }
   var readers = Readers()
-  /// The next attempt of an outage, at most one.
+  /// The scheduled retry of a failed commit, if any.
   private var retry: Task<Void, Never>?
   private var nextOrder: Int64
   var reads = RecordReads()
   let ends: JobEnds
-  /// How old finished jobs are (`SQLiteJobStore+Retention.swift`).
+  /// Measures the age of finished jobs (`SQLiteJobStore+Retention.swift`).
   var clock: StoreClock
   let bootID: String
-  /// Rows of finished jobs, once they were counted.
+  /// The counts of finished jobs; `nil` until first needed.
   var finished: FinishedJobs?
-  /// Jobs that wait, once they were counted.
+  /// The counts of waiting jobs; `nil` until first needed.
   var waitingJobs: WaitingJobs?
-  /// Calls `retain` now and then, also when nothing happens.
+  /// Calls `retain` periodically, even while the store is idle.
   var retaining: Task<Void, Never>?
   var finishedSinceRetention = 0
   var isRetaining = false
-  /// Asked for while it was under way, which may have been too late for it.
+  /// Whether another retention pass is needed. A request that arrives during a pass may be too late for that pass.
   var isRetentionDue = false
   public nonisolated let time = StoreTime()
   public nonisolated let logSignal: ChangeSignal
+  /// The commit and retention counters since the store was opened.
   public internal(set) var statistics = WriteStatistics()
 
   init(_ opened: OpenedDatabase, loop: EventLoop, options: Options, logger: Logger) {
@@ -90,8 +92,8 @@ public actor SQLiteJobStore: JobStore {
     logSignal = ChangeSignal(on: loop)
   }
 
-  /// Writes what is pending, waits for reads and retention that are under way, and lets go of the file. Whoever calls
-  /// from now on, or still waits for a job's end, gets `closed`.
+  /// Flushes pending steps, waits for running reads and retention, and releases the file. Later calls, and calls still
+  /// waiting for a job's end, fail with `closed`.
   public func close() async {
     isClosed = true
     retaining?.cancel()
@@ -99,7 +101,7 @@ public actor SQLiteJobStore: JobStore {
     await progress.wait(while: { isCommitting || isCommitScheduled || isRetaining || uses > 0 })
     retry?.cancel()
     await retry?.value
-    // The last chance for what an outage holds back.
+    // Try once more to write the steps that an outage held back.
     commit()
     await progress.wait(while: { isCommitting })
     steps.refuse(.closed)
@@ -111,13 +113,13 @@ public actor SQLiteJobStore: JobStore {
     do {
       try await loop.blocking {
         guard isOurs else { return try pool.close() }
-        // A full disk leaves it marked as open: the next start looks at it more closely, no more.
+        // On a full disk the file stays marked as open, which only costs an integrity check at the next start.
         pool.writeWithoutTransaction { database in
           try? Self.save(clock, in: database)
           try? database.execute(sql: "DELETE FROM meta WHERE key = 'is_open'")
           try? database.execute(sql: "PRAGMA wal_checkpoint(TRUNCATE)")
         }
-        // The log is removed by the last connection that closes, if it may write.
+        // The last connection to close removes the WAL, but only if it can write.
         pool.invalidateReadOnlyConnections()
         try pool.close()
       }
@@ -133,7 +135,7 @@ public actor SQLiteJobStore: JobStore {
     try await create(record.job, by: .create(record, output))
   }
 
-  /// Applies a step that makes a job, unless the same job is there.
+  /// Applies a step that creates a job, unless an identical job already exists.
   func create(_ job: Job, by step: PendingStep.Kind) async throws(JobStoreError) -> JobCreation {
     while true {
       switch await submit(job.id, step) {
@@ -144,8 +146,8 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// The record of a job that was created before, as it is on disk; `nil` when another creation of this id was under
-  /// way, or its deletion, so that the caller should try again.
+  /// Returns the committed record of an existing job, or `nil` if the caller should retry because another creation or a
+  /// deletion of this ID was in progress.
   private func present(_ job: Job) async throws(JobStoreError) -> JobRecord? {
     if unwritten.isReplacing(job.id) {
       await progress.wait(while: { unwritten.isReplacing(job.id) })
@@ -215,7 +217,7 @@ public actor SQLiteJobStore: JobStore {
 
   // MARK: Group commit
 
-  /// One commit for all steps of this turn of the loop, and of the time that the present commit takes.
+  /// Schedules one commit for all steps submitted during this loop iteration or during the current commit.
   private func scheduleCommit() {
     guard !isCommitting, !isCommitScheduled else { return }
     isCommitScheduled = true
@@ -237,9 +239,8 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// Runs work on libuv's thread pool, whose threads are there since the node's start. GRDB's asynchronous calls may need
-  /// another thread of Dispatch, and where the machine has no room for one, Dispatch waits for it on the thread that calls:
-  /// the loop's.
+  /// Runs work on libuv's thread pool, whose threads exist from startup. GRDB's asynchronous calls may need a new
+  /// Dispatch thread, and if the system cannot create one, Dispatch blocks the calling thread, which is the loop's.
   func onThreadPool(_ work: @escaping @Sendable () -> Void) {
     loop.submit {
       work()
@@ -247,7 +248,7 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// Has the connection that writes to itself for a while; in which order two calls get it is not said.
+  /// Runs work with exclusive use of the writer connection. The order of concurrent calls is unspecified.
   func write(_ work: @escaping @Sendable (Database) -> Void) {
     let pool = pool
     onThreadPool { pool.writeWithoutTransaction(work) }
@@ -263,7 +264,7 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// - Returns: the first of so many places at the end of the line, within a generation.
+  /// Reserves `count` consecutive positions at the back of the queue, within a generation, and returns the first.
   func takeOrders(_ count: Int) -> Int64 {
     defer { nextOrder += Int64(count) }
     return nextOrder
@@ -291,8 +292,8 @@ public actor SQLiteJobStore: JobStore {
     if outage == nil && (!steps.isEmpty || !pendingRows.isEmpty) { self.commit() }
   }
 
-  /// What was written is what readers see from now on.
-  /// - Parameter present: new jobs that were there already.
+  /// Makes a commit visible to readers and resumes its callers.
+  /// - Parameter present: the jobs that were not created because they already exist.
   private func publish(_ commit: Commit, butFor present: Set<JobID>) {
     for change in commit.changes where !present.contains(change.id) {
       let id = change.id
@@ -331,8 +332,8 @@ public actor SQLiteJobStore: JobStore {
 
   // MARK: Outage
 
-  /// The disk refused. Essential steps stay and are tried again; all others have no effect, nor have those that were
-  /// built on them.
+  /// Handles a failed commit. Essential steps stay queued for a retry; all other steps fail, as do the steps that
+  /// depend on them.
   private func rollBack(_ rows: [PendingRow], _ reason: String) {
     if outage == nil { logger.error("the store refuses writes", metadata: ["reason": "\(reason)"]) }
     outage = reason
@@ -366,7 +367,7 @@ public actor SQLiteJobStore: JobStore {
     if isDue && !isCommitting { commit() }
   }
 
-  /// Whether the last write was refused. A store that is asked while it is out tries by itself.
+  /// Returns why the store does not accept writes, or `nil` if it does. During an outage, tries a test write first.
   public func unavailability() async -> String? {
     if outage != nil && !isCommitting && !isClosed {
       let pool = self.pool

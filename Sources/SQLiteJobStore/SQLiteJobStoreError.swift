@@ -1,16 +1,16 @@
 /// Why a store cannot be opened. Each says what to do.
 public enum SQLiteJobStoreError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// Another live process has it open; what its lock file says.
+  /// Another live process has the store open. The value is the holder named in the lock file.
   case inUse(by: String)
   /// The file was written by a newer version.
   case newerVersion(found: Int, known: Int)
-  /// The file was written by an older version, and may not be brought up to date: it is opened for reading only.
+  /// The file was written by an older version, and cannot be migrated because it is opened read-only.
   case olderVersion(found: Int, known: Int)
-  /// The file is a database of something else, or no database.
+  /// The file belongs to another application, or is not a database.
   case foreignFile
-  /// The file is damaged; what SQLite found first.
+  /// The file is damaged. The value is the first problem that SQLite found.
   case corrupt(String)
-  /// The file system or SQLite refused; the reason in words.
+  /// The file system or SQLite failed for the given reason.
   case cannotOpen(String)
 
   public var description: String {

@@ -1,14 +1,13 @@
 import GRDB
 
-// The tables, as an append-only list of migrations: `PRAGMA user_version` counts those that a file has.
-//
-// `seq` is the order of creation; `queue_order` the order of queueing (`QueuePosition` and a count in
-// its lower bits), kept when a job is queued again, and on its way to another node. Status is a small
-// integer (`JobRow.number`). Payloads and outputs are blobs, so that any byte survives. Each index costs an insert about a
-// microsecond; these are the ones that a filter or a start needs.
-
+/// The tables, as an append-only list of migrations. `PRAGMA user_version` counts those applied.
+///
+/// `seq` is the creation order. `queue_order` is the enqueue order (`QueuePosition`, with a counter in the low bits); a
+/// job keeps it when it is requeued or transferred. Status is a small integer (`JobStatus.number`). Payloads and
+/// outputs are blobs, so that any byte survives. Each index adds about a microsecond to an insert, so there are only
+/// those that a filter or a start needs.
 enum Schema {
-  /// "Hero" in ASCII, so that file(1) and we know the file again.
+  /// "Hero" in ASCII, by which this program and file(1) recognize the file.
   static let applicationID = 0x4865_726F
 
   /// The first word of a job's options, which is its unique key where it has one.
@@ -64,13 +63,13 @@ enum Schema {
       stderr_dropped INTEGER NOT NULL
     );
     """,
-    // Runners change their owner; `new_owner` is set while jobs of one that was lost remain here.
+    // Changes of owner. `new_owner` is set while this node still holds jobs of a runner that it has lost.
     """
     ALTER TABLE runners ADD COLUMN epoch INTEGER NOT NULL DEFAULT 1;
     ALTER TABLE runners ADD COLUMN new_owner TEXT;
     """,
-    // Lists go by (`created_at`, `seq`), and `seq`, the rowid, is the last column of every index. `query` merges the
-    // statuses where none is asked for, so that each index serves its filter with a status and without.
+    // Listings sort by (`created_at`, `seq`), and `seq`, the rowid, is the last column of every index. Without a status
+    // filter, `query` merges one subquery per status, so each index serves its filter either way.
     """
     DROP INDEX jobs_by_runner;
     DROP INDEX jobs_by_status;
@@ -121,7 +120,7 @@ enum Schema {
     ALTER TABLE jobs ADD COLUMN ended INTEGER NOT NULL DEFAULT 0;
     CREATE INDEX jobs_by_end ON jobs (ended, completed_at) WHERE status >= 3;
     """,
-    // What has happened to a job stands beside it, as lines of `JobEvent`, and in the log of the node.
+    // Job histories, as lines of `JobEvent`, and the node's event log.
     """
     ALTER TABLE jobs ADD COLUMN history TEXT;
     ALTER TABLE incoming ADD COLUMN history TEXT;
@@ -134,7 +133,7 @@ enum Schema {
       events TEXT NOT NULL
     );
     """,
-    // What a client says of when and how often a job runs (`JobOptions`), and before which instant it does not start.
+    // Scheduling and retry options (`JobOptions`), and a job's earliest start.
     """
     ALTER TABLE jobs ADD COLUMN not_before INTEGER;
     ALTER TABLE jobs ADD COLUMN options TEXT;
@@ -146,9 +145,9 @@ enum Schema {
     ALTER TABLE jobs ADD COLUMN lease TEXT;
     ALTER TABLE incoming ADD COLUMN lease TEXT;
     """,
-    // Jobs whose key no other may have (`UniqueKey`).
+    // Indexes jobs by `UniqueKey`.
     "CREATE INDEX jobs_by_unique_key ON jobs (\(firstOption), status, created_at) WHERE \(hasUniqueKey)",
-    // What attempts wrote that did not end their job, and what one writes that goes on (`OutputPiece`).
+    // The output of earlier attempts and of running attempts (`OutputPiece`).
     """
     CREATE TABLE pieces (
       job INTEGER NOT NULL REFERENCES jobs (seq) ON DELETE CASCADE,
@@ -161,7 +160,7 @@ enum Schema {
       UNIQUE (job, attempt, number)
     );
     """,
-    // The same of jobs on their way from one node's store to another's.
+    // The output pieces of jobs that are being transferred to this node.
     """
     CREATE TABLE incoming_pieces (
       transfer TEXT NOT NULL,
@@ -174,9 +173,9 @@ enum Schema {
       UNIQUE (transfer, attempt, number)
     );
     """,
-    // To which trace the job of an event belongs.
+    // The trace context of each logged event's job.
     "ALTER TABLE log ADD COLUMN trace TEXT",
-    // What waits for a runner, in order; and the few of these that may wait for more than their turn.
+    // Indexes each runner's backlog in order, and separately the few waiting jobs with options or a start time.
     """
     DROP INDEX jobs_unfinished;
     CREATE INDEX jobs_waiting ON jobs (runner, queue_order) WHERE status = 1;
@@ -203,7 +202,7 @@ enum Schema {
     }
   }
 
-  /// How many migrations a file has; 0 of an empty one.
+  /// Returns the number of migrations applied; 0 for an empty file.
   private static func version(of database: Database) throws -> Int {
     let application = try Int.fetchOne(database, sql: "PRAGMA application_id") ?? 0
     let version = try Int.fetchOne(database, sql: "PRAGMA user_version") ?? 0

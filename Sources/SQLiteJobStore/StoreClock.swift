@@ -2,14 +2,14 @@ import ExactText
 import Glibc
 import Supervisor
 
-// How retention knows how long ago a job ended. The date does not say it: a clock may be set, a board may boot in 1970, and
-// then a job that ended a second ago looks ten days old. So a store counts time by itself, in a file that outlives each
-// process: by the clock that runs from boot, which nobody sets, and across a boot by the date, but for an hour at most.
-
-/// The time that a store has counted, and whether the date has moved along with it.
+/// A persistent monotonic clock by which retention measures the age of jobs. It also detects wall-clock jumps.
 ///
-/// A value: readings of the machine's clocks come in as arguments. Its time never goes back, and never runs faster than
-/// the machine's, but for `tolerance` with each boot.
+/// The wall clock is unreliable: it can be set, or a board can boot in 1970, so a job that just ended may look days
+/// old. The store therefore counts time itself and saves it in the file. It uses the boot clock, which cannot be set,
+/// and bridges a reboot with the wall clock if the gap is at most an hour.
+///
+/// This is a pure value that takes clock readings as arguments. Its time never goes back, and gains at most `tolerance`
+/// on real time per boot.
 struct StoreClock: Hashable, Sendable {
   /// The clocks of a machine at one instant, in milliseconds.
   struct Reading: Hashable, Sendable {
@@ -21,7 +21,7 @@ struct StoreClock: Hashable, Sendable {
     var bootID: String
   }
 
-  /// The date has leapt, and nobody has confirmed it.
+  /// An unconfirmed jump of the wall clock.
   struct Leap: Hashable, Sendable {
     /// By how much the date is ahead of where it was expected; negative when it is behind.
     var milliseconds: Int64
@@ -29,7 +29,7 @@ struct StoreClock: Hashable, Sendable {
     var since: Int64
   }
 
-  /// What becomes of a reading for whoever is to be told.
+  /// A change in the wall clock's state that the store should report.
   enum Event: Hashable, Sendable {
     case leapt(Leap)
     /// The date is back where it was expected.
@@ -38,26 +38,26 @@ struct StoreClock: Hashable, Sendable {
     case confirmed
   }
 
-  /// How far the date may leap unnoticed, in milliseconds, and how much time a boot may add.
+  /// The largest wall-clock jump that is ignored, and the most time that a reboot may add, in milliseconds.
   static let tolerance: Int64 = 3_600_000
-  /// For how long a date that has leapt must be steady to be the right one.
+  /// How long the wall clock must be steady after a jump to be accepted, in milliseconds.
   static let confirmation: Int64 = 86_400_000
 
-  /// Milliseconds; its origin means nothing.
+  /// The store's time, in milliseconds from an arbitrary origin.
   private(set) var time: Int64
   private var last: Reading?
-  /// The date less `time`, as it was confirmed last.
+  /// The last accepted value of the wall clock minus `time`.
   private var offset: Int64
   private(set) var leap: Leap?
 
-  /// Begins to count. Before the first reading nothing is known of the date.
-  /// - Parameter time: no earlier than any that the store has noted.
+  /// Starts a clock. The first reading establishes its offset from the wall clock.
+  /// - Parameter time: at least the latest time that the store has recorded.
   init(at time: Int64) {
     self.time = time
     offset = 0
   }
 
-  /// Lets the time that a reading shows pass.
+  /// Advances `time` to a reading, and returns any change in the wall clock's state.
   mutating func advance(to reading: Reading) -> Event? {
     defer { last = reading }
     guard let last else {
@@ -68,8 +68,8 @@ struct StoreClock: Hashable, Sendable {
     return judge(reading.date - time)
   }
 
-  /// The date is right, says an operator.
-  /// - Returns: whether there was any doubt.
+  /// Accepts the wall clock as correct.
+  /// - Returns: whether there was an unconfirmed jump.
   mutating func confirm() -> Bool {
     guard let leap else { return false }
     offset += leap.milliseconds
@@ -89,7 +89,7 @@ struct StoreClock: Hashable, Sendable {
   private mutating func judge(_ newOffset: Int64) -> Event? {
     let difference = newOffset - offset
     if abs(difference) <= Self.tolerance {
-      // Small steps, as time servers make them, add up to nothing.
+      // Absorb small adjustments, such as NTP's, so that they never add up to a jump.
       offset = newOffset
       defer { leap = nil }
       return leap == nil ? nil : .returned
@@ -107,7 +107,7 @@ struct StoreClock: Hashable, Sendable {
 }
 
 extension StoreClock.Reading {
-  /// - Parameter bootID: as this process has read it once.
+  /// Reads the machine's clocks, given the boot ID that this process has cached.
   static func now(bootID: String) -> Self {
     var time = timespec()
     clock_gettime(CLOCK_BOOTTIME, &time)
@@ -118,16 +118,16 @@ extension StoreClock.Reading {
 }
 
 extension StoreClock {
-  /// As it stands in the file: numbers and the boot's name with spaces between.
+  /// The stored form: numbers and the boot ID, separated by spaces.
   var text: String {
     let reading = last.map { "\($0.date) \($0.sinceBoot) \($0.bootID)" } ?? "- - -"
     return "\(time) \(offset) \(reading) " + (leap.map { "\($0.milliseconds) \($0.since)" } ?? "- -")
   }
 
-  /// - Returns: `nil` when the text is none of `text`.
+  /// Parses the format of `text`; returns `nil` if it is malformed.
   init?(_ text: String) {
     let words = text.split(separator: " ", omittingEmptySubsequences: false)
-    // Wide enough for every clock, and narrow enough for sums.
+    // The bound admits any real clock value and keeps sums from overflowing.
     func number(_ index: Int) -> Int64? { Int64(words[index]).flatMap { $0.magnitude < 1 << 60 ? $0 : nil } }
     guard words.count == 7, let time = number(0), let offset = number(1) else { return nil }
     self.init(at: time)
@@ -138,12 +138,12 @@ extension StoreClock {
     if let milliseconds = number(5), let since = number(6) { leap = Leap(milliseconds: milliseconds, since: since) }
   }
 
-  /// As the file has it.
-  /// - Parameter ended: when the store's last finished job ended, in the store's time.
+  /// Restores a saved clock, or starts a new one if `text` is missing or malformed.
+  /// - Parameter ended: when the last finished job ended, in the store's time.
   init(_ text: String?, atLeast ended: Int64) {
     self = text.flatMap(Self.init) ?? StoreClock(at: ended)
     guard time < ended else { return }
-    // Written before that job's end, when the clocks showed as much less: what passed until then is counted once.
+    // The clock was saved before that job ended. Shift the last reading too, so that the interval counts only once.
     last?.date &+= ended - time
     last?.sinceBoot &+= ended - time
     time = ended

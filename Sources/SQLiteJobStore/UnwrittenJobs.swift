@@ -13,14 +13,14 @@ struct UnwrittenJobs {
 
   var isEmpty: Bool { entries.isEmpty }
 
-  /// The record on disk, if there is one; `nil` for a job without steps under way.
+  /// Returns the committed record: `nil` if the job has no pending steps, `.some(nil)` if it is not on disk.
   func onDisk(_ id: JobID) -> JobRecord?? { entries[id].map(\.onDisk) }
 
   /// Whether a creation or a deletion is under way.
   func isReplacing(_ id: JobID) -> Bool { entries[id].map { $0.onDisk?.job != $0.newest?.job } ?? false }
 
-  /// Accepts a step, if it is legal.
-  /// - Parameter onDisk: the record, should this be the job's first step.
+  /// Accepts a step, or throws if it is illegal in the job's newest state.
+  /// - Parameter onDisk: the committed record; used only if the job has no pending steps yet.
   mutating func add(_ step: PendingStep, onDisk: JobRecord?) throws(JobStoreError) {
     var entry = entries[step.id] ?? Entry(onDisk: onDisk, newest: onDisk)
     entry.newest = try step.apply(to: entry.newest)
@@ -28,15 +28,15 @@ struct UnwrittenJobs {
     entries[step.id] = entry
   }
 
-  /// A transaction has written a job.
+  /// Records a job's newly committed state.
   /// - Returns: the record that was on disk before.
   mutating func written(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
     defer { entries[id]!.onDisk = record }
     return entries[id]!.onDisk
   }
 
-  /// A step is on disk.
-  /// - Returns: the record there, which a later step of the same transaction may have taken further.
+  /// Marks a step as committed.
+  /// - Returns: the record on disk, which may include later steps of the same transaction.
   mutating func end(_ step: PendingStep) -> JobRecord? {
     let place = entries.index(forKey: step.id)!
     entries.values[place].steps -= 1

@@ -1,5 +1,6 @@
 /// Base 64 (RFC 4648), for output that is not text.
 package enum Base64 {
+  /// Encodes bytes with the standard alphabet, with padding and without line breaks.
   package static func encode(_ bytes: [UInt8]) -> String {
     let alphabet: StaticString = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
     let count = (bytes.count + 2) / 3 * 4

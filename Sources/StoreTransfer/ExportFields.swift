@@ -3,12 +3,12 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// The members of an object in a line of an export, each with its type.
+/// Typed access to the members of a JSON object in an export line.
 struct ExportFields {
   private let object: JSONObject
   private let name: String
 
-  /// - Parameter name: of the object, for the words of an error.
+  /// - Parameter name: what error messages call the object.
   init(_ json: JSON, _ name: String) throws(ExportLineError) {
     guard case .object(let object) = json else { throw ExportLineError(reason: "is damaged: \(name) is no object") }
     self.object = object
@@ -21,7 +21,7 @@ struct ExportFields {
 
   private func has(_ key: String) -> Bool { object[key].map { !$0.isNull } ?? false }
 
-  /// `nil` when the member is not there.
+  /// Returns the result of `read`, or `nil` if the member is missing or null.
   func optional<Value>(
     _ key: String, _ read: (ExportFields) throws(ExportLineError) -> Value
   ) throws(ExportLineError) -> Value? {
@@ -33,13 +33,13 @@ struct ExportFields {
     return text
   }
 
-  /// From 0.
+  /// Reads a non-negative integer.
   func integer(_ key: String) throws(ExportLineError) -> Int64 {
     guard let number = object[key]?.intValue, number >= 0 else { throw wrong(key) }
     return number
   }
 
-  /// One of the words of an enumeration.
+  /// Reads an enum case by its raw value.
   func word<Word: CaseIterable & RawRepresentable<String>>(_ key: String) throws(ExportLineError) -> Word {
     guard let word = Word(exactly: try text(key)) else { throw wrong(key) }
     return word
@@ -79,7 +79,7 @@ struct ExportFields {
     return try ExportFields(member, "\(name)'s \(key)")
   }
 
-  /// Names as they were taken once, also those that would be refused today.
+  /// Reads environment variables without validating their names, since older versions accepted more.
   func variables(_ key: String) throws(ExportLineError) -> [VariableName: String] {
     var variables: [VariableName: String] = [:]
     for (name, value) in object[key]?.objectValue?.members ?? [] {

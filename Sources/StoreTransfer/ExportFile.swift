@@ -1,28 +1,30 @@
 import Glibc
 import Terminal
 
-// Where an export goes. A file is made for its owner alone; one that is broken off is cut back to its last checkpoint and
-// gone on with, so that in the end it has the same lines as if nothing had happened.
-
-/// The file of an export, or standard output, open for writing.
+/// The destination of an export: a file that only its owner can access, or standard output.
+///
+/// An interrupted export is truncated to its last checkpoint and resumed, which yields the same lines as an
+/// uninterrupted one.
 package struct ExportFile {
   /// `nil` for standard output.
   let path: String?
   private let descriptor: Int32
 
+  /// Streams the export to standard output, where it cannot be resumed.
   package static let standardOutput = ExportFile(path: nil, descriptor: STDOUT_FILENO)
 
-  /// What of an export stands in a file already.
+  /// The valid part of an existing export, up to its last checkpoint.
   package struct Beginning {
     let header: ExportHeader
     let checkpoint: ExportCheckpoint
-    /// As it was after the checkpoint.
+    /// The seal's state just after the checkpoint.
     let seal: ExportSeal
     fileprivate let byteCount: Int
+    /// Whether the file already has its `end` line, so that nothing remains to export.
     package let isComplete: Bool
   }
 
-  /// Makes a file.
+  /// Creates a file with mode 0600; fails if the path already exists.
   package static func make(_ path: String) throws(CommandFailure) -> ExportFile {
     let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     if descriptor < 0 && errno == EEXIST {
@@ -36,9 +38,9 @@ package struct ExportFile {
     return ExportFile(path: path, descriptor: descriptor)
   }
 
-  /// Opens the file of an export that was broken off, or makes it if it is not there.
-  /// - Parameter store: of which it must be.
-  /// - Returns: with what stands in it; `nil` when that is not enough to go on with, and was cut away.
+  /// Opens an interrupted export and truncates it to its last checkpoint, or creates the file if it is missing.
+  /// - Parameter store: the store from which the existing export must come.
+  /// - Returns: the file and its valid part, which is `nil` if there was no checkpoint and the file is now empty.
   package static func resume(
     _ path: String, of store: StoreIdentity
   ) throws(CommandFailure) -> (file: ExportFile, beginning: Beginning?) {
@@ -78,7 +80,7 @@ package struct ExportFile {
     } catch {
       switch error {
       case .brokenOff: break
-      // What follows the last checkpoint is written anew, whatever has become of it.
+      // Damage after the last valid checkpoint is harmless, because that part is rewritten.
       case .line(let number, _) where number > 1: break
       case .line, .unreadable:
         throw CommandFailure(
@@ -97,7 +99,7 @@ package struct ExportFile {
     }
   }
 
-  /// Returns when all is on disk.
+  /// Syncs the file to disk and closes it.
   func close() throws(CommandFailure) {
     guard path != nil else { return }
     guard fsync(descriptor) == 0 else { throw failure("write", errno) }

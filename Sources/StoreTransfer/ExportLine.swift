@@ -3,16 +3,15 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-// What stands in an export (docs/operations.md, "Backup, and moving between stores"), line by line:
-//
-//     {"format":"hero-supervisor-export","version":1,…}      the header
-//     {"runner":{…}}                                         one a runner
-//     {"job":{…}}                                            one a job, in the order of `ExportPart`
-//     {"checkpoint":{…}}                                     after each page: from here an export can go on
-//     {"end":{…}}                                            the last line
-//
-// `ExportSeal` adds a mark to each.
-
+/// One line of an export (docs/operations.md, "Backup, and moving between stores").
+///
+///     {"format":"hero-supervisor-export","version":1,…}      the header
+///     {"runner":{…}}                                         one per runner
+///     {"job":{…}}                                            one per job, in the order of `ExportPart`
+///     {"checkpoint":{…}}                                     after each page; an export can resume here
+///     {"end":{…}}                                            the last line
+///
+/// `ExportSeal` adds a mark to each line.
 enum ExportLine {
   case header(ExportHeader)
   case runner(RegisteredRunner)
@@ -21,7 +20,7 @@ enum ExportLine {
   case end(ExportCheckpoint)
 }
 
-/// Why a line is not one of an export; completes "line 7 …".
+/// Why an export line is invalid. The reason completes "line 7 …".
 struct ExportLineError: Error, Equatable {
   let reason: String
 }
@@ -31,16 +30,16 @@ struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   static let version: Int64 = 1
 
-  /// When it was begun.
+  /// When the export started.
   let createdAt: Timestamp
   let store: StoreIdentity
 }
 
-/// Which store, as far as can be told from within.
+/// Identifies the source of an export by its kind of store and, for SQLite, its file.
 package struct StoreIdentity: Hashable {
   enum Kind: String, CaseIterable { case sqlite, postgres }
   let kind: Kind
-  /// Of an SQLite file, made with it.
+  /// The random identity of an SQLite file; `nil` for PostgreSQL.
   var instance: String?
 }
 
@@ -48,7 +47,7 @@ package struct StoreIdentity: Hashable {
 struct ExportCheckpoint: Hashable {
   var runners = 0
   var jobs = 0
-  /// Where to go on; `nil` at the end.
+  /// Where to resume; `nil` at the end.
   var position: ExportPosition?
   /// SHA-256 of all lines before.
   var checksum: String

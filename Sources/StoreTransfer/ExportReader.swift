@@ -1,11 +1,11 @@
 import Configuration
 import Glibc
 
-/// Why an export cannot be read on.
+/// Why the rest of an export cannot be read.
 package enum ExportDamage: Error, Equatable, CustomStringConvertible {
-  /// A line is not what was written, or does not follow on the lines before. Lines count from 1.
+  /// A line is damaged or out of sequence. Lines count from 1.
   case line(Int, String)
-  /// It ends after so many whole lines, without its last one.
+  /// The export is truncated: it has this many complete lines and no `end` line.
   case brokenOff(after: Int)
   case unreadable(FileBytes.Failure)
 
@@ -18,7 +18,7 @@ package enum ExportDamage: Error, Equatable, CustomStringConvertible {
   }
 }
 
-/// Reads an export line by line; what it answers was checked together with all lines before.
+/// Reads an export line by line, and verifies each line against the running checksum before returning it.
 package struct ExportReader {
   private var lines: LineReader
   let seal = ExportSeal()
@@ -29,6 +29,7 @@ package struct ExportReader {
   private(set) var jobCount = 0
   private(set) var isComplete = false
 
+  /// Reads from an open descriptor, which the caller must close. `path` is used only in error messages.
   package init(_ descriptor: Int32, named path: String) { lines = LineReader(descriptor, named: path) }
 
   /// The next line; `nil` after the last.
@@ -63,7 +64,7 @@ package struct ExportReader {
     return bytes.starts(with: beginning) || (bytes.count < beginning.count && beginning.starts(with: bytes))
   }
 
-  /// - Parameter checksum: of all lines before.
+  /// Counts a line, and verifies a checkpoint against the counts and the `checksum` of all preceding lines.
   private mutating func count(_ line: ExportLine, _ checksum: String) throws(ExportLineError) {
     switch line {
     case .header: guard lineCount == 0 else { throw ExportLineError(reason: "is a second header") }

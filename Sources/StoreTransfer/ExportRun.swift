@@ -7,15 +7,18 @@ package struct ExportRun {
   private let file: ExportFile
   private let seal: ExportSeal
   private var position: ExportPosition?
+  /// The number of runners exported, including those written before a resume.
   package private(set) var runnerCount: Int
+  /// The number of jobs exported, including those written before a resume.
   package private(set) var jobCount: Int
   /// Whether the header and the runners are still to be written.
   private let isNew: Bool
 
-  /// Jobs in a page at most, and about how many bytes: what is in memory at a time, and lost when it is broken off.
+  /// Page limits in jobs and approximate bytes. They bound memory use and the work lost to an interruption.
   private static let pageJobs = 5000
   private static let pageBytes = 4 << 20
 
+  /// Prepares an export that resumes after `beginning`, or starts from scratch if it is `nil`.
   package init(_ store: MovableStore, into file: ExportFile, after beginning: ExportFile.Beginning?) {
     self.store = store
     self.file = file
@@ -26,6 +29,8 @@ package struct ExportRun {
     jobCount = beginning?.checkpoint.jobs ?? 0
   }
 
+  /// Writes all remaining pages, then syncs and closes the file.
+  /// - Throws: `JobStoreError` if the store cannot be read, `CommandFailure` if the file cannot be written.
   package mutating func run() async throws {
     var progress = ProgressLine()
     if isNew {
@@ -44,7 +49,7 @@ package struct ExportRun {
     try file.close()
   }
 
-  /// - Parameter isWhole: whether a checkpoint follows, or the end.
+  /// - Parameter isWhole: whether to append a checkpoint or, after the last page, the `end` line.
   private func write(_ lines: [ExportLine], isWhole: Bool = false) throws(CommandFailure) {
     var bytes: [UInt8] = []
     for line in lines { seal.append(line.json, to: &bytes) }

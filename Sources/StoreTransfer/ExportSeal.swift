@@ -1,18 +1,18 @@
 import JSONRPC
 
-// Each line ends with a mark, the beginning of the SHA-256 of all bytes of the export up to the mark. So a line that was
-// changed, lost or moved is known at that line, before anything is made of it:
-//
-//     {"job":{…},"mark":"0123456789abcdef"}
-
-/// Seals lines one after the other, or checks seals.
+/// Adds or verifies the checksum mark that ends each line of an export.
+///
+/// The mark is a prefix of the SHA-256 of all preceding bytes. A changed, missing or reordered line is therefore
+/// detected on the spot, before it is used:
+///
+///     {"job":{…},"mark":"0123456789abcdef"}
 final class ExportSeal {
   private let checksum: RunningChecksum
 
   init() { checksum = RunningChecksum() }
   private init(_ checksum: RunningChecksum) { self.checksum = checksum }
 
-  /// One that goes on from here by itself.
+  /// Returns an independent copy of the current state.
   func copy() -> ExportSeal { ExportSeal(checksum.copy()) }
 
   private static let opening = Array(#","mark":""#.utf8)
@@ -35,7 +35,7 @@ final class ExportSeal {
     checksum.add(bytes[mark...])
   }
 
-  /// Whether a line, with its end, follows on all lines before, as it was written.
+  /// Consumes a line, including its newline, and returns whether its mark matches the running checksum.
   func accepts(_ line: ArraySlice<UInt8>) -> Bool {
     guard line.count > Self.length else { return false }
     let end = line.suffix(Self.length)

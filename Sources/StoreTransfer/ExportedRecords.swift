@@ -1,9 +1,8 @@
 import JSONRPC
 import Supervisor
 
-// Runners and jobs as an export writes them, both ways. Texts are JSON strings; what a job wrote is any bytes, and in
-// base 64. Members that say nothing are left out: times that are not there, an environment without variables, standard
-// output that is the result.
+// Converts runners and jobs to and from export JSON. Text is a JSON string; job output may hold any byte, so it is base
+// 64. Redundant members are omitted: unset times, an empty environment, and standard output that equals the result.
 
 extension JSON {
   static func exported(_ runner: RegisteredRunner) -> JSON {
@@ -17,7 +16,7 @@ extension JSON {
 
   static func exported(_ exported: ExportedJob) -> JSON {
     let (record, job) = (exported.record, exported.record.job)
-    // One by one: `JSONObject` looks for a key before it appends it.
+    // Build an array, because `JSONObject` searches for the key on every insertion.
     var members: [(key: String, value: JSON)] = [
       ("id", .string(job.id.rawValue)), ("runner", .string(job.runner.rawValue)),
       ("executor", .string(job.executor.rawValue)), ("caller_id", .string(job.callerID)),
@@ -106,7 +105,7 @@ extension ExportedJob {
     self.init(record: record, output: output)
   }
 
-  /// As it can be put into a store: what ran, where it came from, waits again.
+  /// The job as it should be imported: one that was running in the source store is queued again.
   var settled: ExportedJob {
     guard record.status == .running else { return self }
     var record = record
@@ -118,7 +117,7 @@ extension ExportedJob {
 }
 
 extension JobRecord {
-  /// The result of a job that completed; nothing of another.
+  /// The result text of a completed job; empty for any other job.
   fileprivate var success: String.UTF8View {
     if case .success(let text)? = result { text.utf8 } else { "".utf8 }
   }

@@ -1,30 +1,32 @@
 import Supervisor
 import Terminal
 
-/// Puts what an export has into a store, in its order; each line was checked with all lines before it.
+/// Imports an export into a store, in order, verifying each line before using it.
 ///
-/// Runners come last: in a database that nodes share they are this process's until it ends, and nobody would run their
+/// Runners are registered last: in a shared database this process owns them until it exits, and no node would run their
 /// jobs meanwhile.
 package struct ImportRun {
   private let store: MovableStore
   private var reader: ExportReader
+  /// The progress so far, and any error that stopped the import.
   package private(set) var summary = ImportSummary()
   private var runners: [RegisteredRunner] = []
-  /// Of the jobs that wait.
+  /// The runners of the queued jobs, whose owners must be notified.
   private var runnersInLine: Set<RunnerName> = []
   private var batch: [ExportedJob] = []
   private var batchBytes = 0
 
-  /// Jobs that share a transaction at most, and about how many bytes.
+  /// The limits of one transaction, in jobs and approximate bytes.
   private static let batchJobs = 1000
   private static let batchSize = 8 << 20
 
+  /// Prepares an import into a store opened with `MovableStore.openForImport`.
   package init(_ reader: ExportReader, into store: MovableStore) {
     self.reader = reader
     self.store = store
   }
 
-  /// Goes as far as it can; `summary` says how far, and why not further.
+  /// Imports until the end of the export, a damaged line or a store error. `summary` holds the outcome.
   package mutating func run() async {
     var progress = ProgressLine()
     do throws(ExportDamage) {
@@ -62,7 +64,7 @@ package struct ImportRun {
       switch result {
       case .success(let creation):
         if creation.isNew { summary.jobs += 1 } else { summary.presentJobs += 1 }
-        // Also of one that was there: the import that put it there may have been interrupted.
+        // Include existing jobs: an earlier import may have been interrupted before it notified the owners.
         if job.record.status == .queued { runnersInLine.insert(job.record.job.runner) }
       case .failure(.conflict): summary.addConflict("job \(id)")
       case .failure(let error): summary.refusal = summary.refusal ?? error
@@ -90,17 +92,21 @@ package struct ImportRun {
 
 /// What an import has done.
 package struct ImportSummary {
+  /// The number of runners newly registered.
   package var runners = 0
+  /// The number of jobs newly created.
   package var jobs = 0
-  /// The same ones were there before.
+  /// The number of runners that already existed with the same queue.
   package var presentRunners = 0
+  /// The number of jobs that already existed with the same definition.
   package var presentJobs = 0
-  /// What was left out, as something else of that name is there.
+  /// The number of jobs and runners skipped because a different one has the same ID or name.
   package private(set) var conflicts = 0
-  /// The first of these.
+  /// The names of the first ten conflicts.
   package private(set) var firstConflicts: [String] = []
+  /// Why reading the export stopped early, if it did.
   package var damage: ExportDamage?
-  /// Why the store took no more.
+  /// The store error that stopped the import, if any.
   package var refusal: JobStoreError?
 
   mutating func addConflict(_ name: String) {

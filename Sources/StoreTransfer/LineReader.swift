@@ -2,7 +2,7 @@ import Configuration
 import Glibc
 import Terminal
 
-/// The lines of a file or a pipe, one after the other; holds one line and one piece of what follows.
+/// Reads lines from a file or pipe, buffering one line and one chunk of what follows.
 struct LineReader {
   private let descriptor: Int32
   private let path: String
@@ -12,7 +12,7 @@ struct LineReader {
   private var isAtEnd = false
 
   private static let piece = 1 << 18
-  /// No line of an export is longer; without a bound a file that has no lines would fill the memory.
+  /// The maximum line length in bytes. Without it, a file that has no newlines would exhaust memory.
   private static let longest = 1 << 30
 
   init(_ descriptor: Int32, named path: String) {
@@ -20,8 +20,8 @@ struct LineReader {
     self.path = path
   }
 
-  /// The next line with its end, which the last one may be without; `nil` after the last.
-  /// - Throws: `FileBytes.Failure`, also for a line that is too long.
+  /// Returns the next line including its newline, which the last line may lack; `nil` at the end of input.
+  /// - Throws: `FileBytes.Failure` on a read error or a line that is too long.
   mutating func next() throws(FileBytes.Failure) -> ArraySlice<UInt8>? {
     var looked = start
     while true {

@@ -7,12 +7,12 @@ import SQLiteJobStore
 import Supervisor
 import Terminal
 
-/// The store that the configuration chose, as an export or an import opens it: it runs no jobs, and deletes no old ones.
+/// The configured store, opened for an export or import. It runs no jobs and applies no retention.
 package enum MovableStore: Sendable {
   case sqlite(SQLiteJobStore)
   case postgres(PostgresJobStore)
 
-  /// Opens it for reading, beside the nodes that use it.
+  /// Opens the store for reading; nodes may keep using it.
   package static func openForExport(
     _ configuration: NodeConfiguration, loop: EventLoop, logger: Logger
   ) async throws(CommandFailure) -> MovableStore {
@@ -28,7 +28,7 @@ package enum MovableStore: Sendable {
     }
   }
 
-  /// Opens it for writing: a file for itself, a database beside the nodes that use it.
+  /// Opens the store for writing. SQLite needs exclusive access; nodes may keep using PostgreSQL.
   package static func openForImport(
     _ configuration: NodeConfiguration, loop: EventLoop, logger: Logger
   ) async throws(CommandFailure) -> MovableStore {
@@ -58,7 +58,7 @@ package enum MovableStore: Sendable {
     }
   }
 
-  /// A session of no node, which owns no runner and cannot be taken for one that does.
+  /// Opens a session under a random identity, so that it cannot be mistaken for a node that owns runners.
   private static func open(
     _ postgres: PostgresConfiguration, _ purpose: String, isWritten: Bool, loop: EventLoop, logger: Logger
   ) async throws(CommandFailure) -> PostgresJobStore {
@@ -83,6 +83,7 @@ package enum MovableStore: Sendable {
     }
   }
 
+  /// The identity written to an export's header, and checked when the export resumes.
   package var identity: StoreIdentity {
     switch self {
     case .sqlite(let store): StoreIdentity(kind: .sqlite, instance: store.instance)
@@ -98,8 +99,8 @@ package enum MovableStore: Sendable {
     }
   }
 
-  /// Records jobs in this order.
-  /// - Returns: for each what `JobStore.create` says.
+  /// Stores jobs in the given order.
+  /// - Returns: the result of `JobStore.create` for each job.
   func put(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
     switch self {
     case .sqlite(let store): await store.importJobs(jobs)
@@ -107,11 +108,12 @@ package enum MovableStore: Sendable {
     }
   }
 
-  /// There are jobs in these runners' lines that their owners, if they live, have not heard of.
+  /// Notifies the live owners of these runners that their backlogs have new jobs. Does nothing for SQLite.
   func tellOwners(of runners: Set<RunnerName>) async {
     if case .postgres(let store) = self { await store.tellOwners(of: runners) }
   }
 
+  /// Flushes pending writes and releases the file or the database connections.
   package func close() async {
     switch self {
     case .sqlite(let store): await store.close()
@@ -121,7 +123,7 @@ package enum MovableStore: Sendable {
 }
 
 extension CommandFailure {
-  /// What a store refused.
+  /// Wraps a store error, appending its reason to `message`.
   package init(message: String, hints: [String] = [], _ error: JobStoreError) {
     let reason =
       switch error {

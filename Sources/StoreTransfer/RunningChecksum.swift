@@ -1,9 +1,9 @@
 import COpenSSL
 
-/// SHA-256 (FIPS 180-4) over all bytes so far; it can be asked at any point, and goes on.
+/// An incremental SHA-256 (FIPS 180-4) whose digest can be read at any point without finalizing it.
 final class RunningChecksum {
   private let context: OpaquePointer
-  /// Finished in place of `context`.
+  /// A copy of `context` that is finalized to read the digest.
   private let scratch: OpaquePointer
 
   init() {
@@ -17,7 +17,7 @@ final class RunningChecksum {
     EVP_MD_CTX_free(scratch)
   }
 
-  /// One that goes on from here by itself.
+  /// Returns an independent copy of the current state.
   func copy() -> RunningChecksum {
     let copy = RunningChecksum()
     EVP_MD_CTX_copy_ex(copy.context, context)
@@ -31,7 +31,7 @@ final class RunningChecksum {
   /// 64 hexadecimal digits, as sha256sum(1) prints them.
   var text: String { hexadecimal(32) }
 
-  /// The first 16 of them.
+  /// The first 16 digits of `text`.
   var mark: String { hexadecimal(8) }
 
   private func hexadecimal(_ count: Int) -> String {

@@ -1,17 +1,17 @@
 import Glibc
 
-/// What execve(2) takes: bounds for the words and variables that a process is started with, known before there is one.
+/// The size limits of execve(2) for arguments and environment variables, computed before a process is spawned.
 struct ArgumentRoom: Sendable {
   /// The longest string, with the NUL at its end: MAX_ARG_STRLEN, 32 pages.
   static let stringBytes = 32 * Int(getpagesize())
-  /// All strings together, with their NULs and a pointer for each.
+  /// The limit for all strings together, including their NULs and one pointer each.
   let bytes: Int
 
-  /// ARG_MAX of <linux/limits.h>: so much is there whatever the limit of the stack is.
+  /// ARG_MAX of <linux/limits.h>: available regardless of the stack limit.
   private static let leastBytes = 131_072
-  /// Three quarters of the kernel's own size of a stack, 8 MiB: there is no more, whatever the limit is.
+  /// The kernel's cap regardless of the stack limit: three quarters of its default stack size of 8 MiB.
   private static let mostBytes = 6 << 20
-  /// For what is not known yet: the path of the program, an interpreter that it names in its first line, a wrapper's words.
+  /// Reserved for strings that are not known yet: the program's path, its shebang interpreter, a wrapper's arguments.
   private static let reservedBytes = 8192
 
   /// - Parameter stackLimit: `RLIMIT_STACK` of the process, of which the strings may fill a quarter.
@@ -19,13 +19,13 @@ struct ArgumentRoom: Sendable {
     bytes = min(Self.mostBytes, max(Self.leastBytes, Int(clamping: stackLimit / 4))) - Self.reservedBytes
   }
 
-  /// With the limit of the node, which jobs inherit.
+  /// Uses the node's stack limit, which jobs inherit.
   init() {
     var limit = rlimit()
     getrlimit(__rlimit_resource_t(RLIMIT_STACK.rawValue), &limit)
     self.init(stackLimit: UInt64(limit.rlim_cur))
   }
 
-  /// What a string takes of it.
+  /// Returns the bytes that a string counts against the limit.
   static func size(_ string: some StringProtocol) -> Int { string.utf8.count + 1 + MemoryLayout<UInt>.size }
 }

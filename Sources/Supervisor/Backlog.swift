@@ -1,28 +1,28 @@
 import ExactText
 
-/// The jobs of one queue that wait, in the order of their priorities and of the store's positions, and the slots of its
-/// runners: a value without clock, task or store. What happens goes in; `next()` says which job starts on which runner.
+/// The waiting jobs of one queue, ordered by priority and store position, and the slots of the queue's runners. A value
+/// without clock, task or store: the caller feeds it events, and `next(at:)` says which job starts on which runner.
 ///
-/// A slot is taken by a job that this node starts, until its end is about to be written, and by a job that runs elsewhere:
-/// one that the store calls running and that no runner of this queue holds. It may run on the node that owned the runner
-/// before, or be on its way back into the queue; either way what stands behind it must not overtake it. So what the store
-/// says of a runner (`Snapshot`) is applied as a whole: first what waits is inserted, then slots become free.
+/// A job that this node starts occupies a slot until its result is about to be written. A job that runs *elsewhere*
+/// occupies one too: the store lists it as running, but no runner of this queue holds it. It may be running on the
+/// runner's previous owner or be about to be requeued; either way, later jobs must not overtake it. A `Snapshot` of the
+/// store is therefore applied atomically: waiting jobs are inserted first, then slots are freed.
 ///
-/// Where each node has a store of its own, a former owner transfers what waits there in order, and says what it still runs
-/// (`Transfer`): until all has come, nothing starts that is behind what has come.
+/// With per-node stores, the previous owner transfers its waiting jobs in order and reports those that it still runs
+/// (`Transfer`). Until the transfer completes, no job starts whose position is after the last one received.
 ///
-/// Of a long backlog only the first part is here (`BacklogWindow`).
+/// Only the front of a long backlog is in memory (`BacklogWindow`).
 struct Backlog: Sendable {
   /// A job that waits.
   struct Ticket: Hashable, Sendable {
     let id: JobID
-    /// For which it is; another runner of the queue may execute it.
+    /// The runner that the job names; another runner of the queue may execute it.
     let runner: RunnerName
     let executor: ExecutorName
-    /// As the store gave it when the job was queued first; a job that is queued again keeps it.
+    /// Assigned by the store when the job was first enqueued; a requeued job keeps it.
     let position: Int64
     var timing: Rare<JobTiming> = .none
-    /// Who asked for it, where that matters.
+    /// The job's caller; the backlog keeps it only if there is a per-caller limit.
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
@@ -40,13 +40,13 @@ struct Backlog: Sendable {
   struct Fetcher: Hashable, Sendable {
     let number: UInt64
     let runner: RunnerName
-    /// Those that it has; `nil` for any.
+    /// The executors that the worker supports; `nil` for any.
     let executors: Set<ExecutorName>?
     /// How many more jobs it takes.
     var room: Int
   }
 
-  /// Jobs of a runner that come from a node which had it before.
+  /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
   struct Transfer: Hashable, Sendable {
     let runner: RunnerName
     let giver: NodeName
@@ -54,27 +54,27 @@ struct Backlog: Sendable {
 
   private struct Slots {
     var concurrency: Int
-    /// `nil` for all.
+    /// The executors that the runner may use locally; `nil` for all.
     var executors: Set<ExecutorName>?
     var isOpen: Bool
     var isPaused = false
     var workers = RunnerWorkers.local
-    /// What remote workers may use for it; `nil` for all.
+    /// The executors that its remote workers may use; `nil` for all.
     var leasedExecutors: Set<ExecutorName>?
     /// Whether it takes jobs.
     var takesJobs: Bool { isOpen && !isPaused }
-    /// Whether the store was asked what waits for it.
+    /// Whether the runner's backlog has been loaded from the store.
     var isRead: Bool
     var executing = 0
     /// Its jobs that run elsewhere.
     var elsewhere: Set<JobID> = []
-    /// The last reading that said so.
+    /// The number of the latest store read that set `elsewhere`.
     var lastReading = 0
     var rate: StartRate?
     var latest = LatestStarts()
 
     var free: Int { concurrency - executing - elsewhere.count }
-    /// When its rate lets it start another job; `nil` for at once.
+    /// Returns when the rate limit allows the next start; `nil` if it does now.
     func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
       rate.flatMap { latest.opening(by: $0, at: now) }
     }
@@ -82,13 +82,13 @@ struct Backlog: Sendable {
     func mayLease(_ executor: ExecutorName) -> Bool { leasedExecutors?.contains(executor) ?? true }
   }
 
-  /// A job between its start and its end on disk.
+  /// A started job whose result is not committed yet.
   private struct Held {
     let runner: RunnerName
     var hasSlot = true
   }
 
-  /// What stands in one line.
+  /// The key of a sub-queue: tickets with the same executor and priority share a line.
   struct Line: Hashable, Sendable {
     let executor: ExecutorName
     let priority: Int
@@ -96,54 +96,53 @@ struct Backlog: Sendable {
     init(_ ticket: Ticket) { (executor, priority) = (ticket.executor, ticket.priority) }
   }
 
-  /// Tickets by position, one line an executor, since a runner may be restricted to some, and priority.
+  /// Tickets by position, in one line per priority and executor, since a runner may be restricted to some executors.
   private var lines: [Line: TicketLine] = [:]
-  /// The jobs in line and the position of their valid ticket.
+  /// The jobs that wait only for their turn, with the position of each one's valid ticket.
   private var waiting: [JobID: Int64] = [:]
-  /// Jobs whose time has not come.
+  /// Delayed jobs that are not due yet.
   private var early: [JobID: Ticket] = [:]
   private var moments = JobMoments()
-  /// Jobs that wait for the end of others, and those of which nobody outside knows it yet.
+  /// Jobs that wait for dependencies, and those among them that `takeDependent` has not returned yet.
   private var dependent: [JobID: Ticket] = [:]
   private var newlyDependent: [Ticket] = []
   private var limits: KeyedLimits
-  /// One start in so many goes to the job that has waited longest, whatever its priority, so that each has its turn; 0 for
-  /// none.
+  /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
   private var startsOfUrgent = 0
   private var slots: [RunnerName: Slots] = [:]
   private var window: BacklogWindow
-  /// Whether the last runner that looked for a job found none in memory, or none but with a priority.
+  /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
   private var isStarved = false
   private var held: [JobID: Held] = [:]
-  /// Jobs that somebody queued again while a runner was not done with their last attempt.
+  /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
-  /// For each reading of the store that is under way the jobs that were held since it began.
+  /// For each store read in flight, the jobs that were held at any time since it began.
   private var readings: [Int: Set<JobID>] = [:]
   private var lastReading = 0
-  /// In the order in which they came.
+  /// Waiting remote workers, in arrival order.
   private var fetchers: [Fetcher] = []
-  /// The position up to which all has come of each transfer.
+  /// For each transfer, the position up to which all jobs have arrived.
   private var arrived: [Transfer: Int64] = [:]
-  /// What the givers said that they run.
+  /// The jobs that each giver last reported as running.
   private var runningAtGivers: [Transfer: Set<JobID>] = [:]
-  /// Which jobs may leave it.
+  /// How many jobs may start.
   enum Starts { case all, one, none }
-  /// `none` while the machine or the store cannot have it, or the node is stopping; `one` to find out.
+  /// `none` while the machine or the store cannot take jobs, or the node is stopping; `one` to probe for recovery.
   var starts = Starts.all
 
   /// - Parameters:
   ///   - window: how many jobs of a runner are read from the store at a time; `.max` where all are in memory.
-  ///   - perCaller: how many jobs of one caller may run at a time; `nil` for all.
+  ///   - perCaller: how many jobs of one caller may run at a time; `nil` for no limit.
   init(aging: Int = 0, window: Int = .max, perCaller: Int? = nil) {
     self.aging = aging
     limits = KeyedLimits(perCaller: perCaller)
     self.window = BacklogWindow(size: window)
   }
 
-  // MARK: What there is
+  // MARK: Queries
 
-  /// The jobs that wait here; unless `isWhole` there are more in the store.
+  /// The number of waiting jobs in memory; unless `isWhole`, the store may have more.
   var count: Int { waiting.count + early.count + dependent.count }
   var isEmpty: Bool { count == 0 }
   /// The waiting job with the lowest position.
@@ -151,16 +150,16 @@ struct Backlog: Sendable {
     lines.values.compactMap { line in line.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
       .id
   }
-  /// Whether all that waits is here.
+  /// Whether the whole backlog is in memory.
   var isWhole: Bool { window.isComplete }
   var runners: [RunnerName] { slots.keys.sorted() }
-  /// Runners that the store was not asked for yet; while there is one, nothing of the queue starts.
+  /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   var unread: [RunnerName] { slots.filter { !$0.value.isRead }.keys.sorted() }
   /// Jobs that run elsewhere, by runner.
   var elsewhere: [RunnerName: Set<JobID>] { slots.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
-  /// How many jobs stand before one that waits, at most: tickets of withdrawn jobs may be among them. `nil` if it does not
-  /// wait here.
+  /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
+  /// not wait here.
   func count(before id: JobID) -> Int? {
     guard let position = waiting[id] else { return nil }
     let priority = lines.first { $0.value.has(id, at: position) }?.key.priority ?? 0
@@ -171,10 +170,10 @@ struct Backlog: Sendable {
     return min(before, waiting.count - 1)
   }
 
-  /// For which key a job stands aside, since others of it run or have started lately; `nil` if it does not.
+  /// Returns the key whose concurrency or rate limit holds a job back, if any.
   func aside(_ id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
 
-  /// Until when a job waits at least; `nil` for one that does not wait for its time.
+  /// Returns the earliest start time of a delayed job; `nil` for any other job.
   func time(of id: JobID) -> Timestamp? { early[id]?.timing.value?.notBefore }
 
   /// Whether a job waits, or is held by a runner of this queue.
@@ -182,7 +181,7 @@ struct Backlog: Sendable {
     waiting[id] != nil || held[id] != nil || early[id] != nil || dependent[id] != nil
   }
 
-  /// Whether a job handed over now would start at once on this runner.
+  /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
     guard waiting.isEmpty, isWhole, readings.isEmpty, arrived.isEmpty, starts == .all, mayStart,
       let slots = slots[runner]
@@ -195,8 +194,8 @@ struct Backlog: Sendable {
   /// Whether a remote worker waits for jobs of this runner.
   func hasFetcher(of runner: RunnerName) -> Bool { fetchers.contains { $0.runner == runner } }
 
-  /// Whether anything may start: an open runner has a slot that no job elsewhere takes. Which runner of a queue executes a
-  /// job elsewhere is not known, so that it may be any.
+  /// Whether an open runner has a slot that no job running elsewhere occupies. Slots are summed over the queue, because
+  /// any of its runners may be executing such a job.
   private var mayStart: Bool {
     guard starts != .none else { return false }
     var free = 0
@@ -211,7 +210,7 @@ struct Backlog: Sendable {
 
   mutating func add(_ runner: RunnerName, concurrency: Int, executors: Set<ExecutorName>?, isOpen: Bool, isRead: Bool) {
     var new = Slots(concurrency: concurrency, executors: executors, isOpen: isOpen, isRead: isRead)
-    // A runner that comes back counts what it still executes.
+    // Jobs that a re-added runner is still executing keep their slots.
     new.executing = held.values.count { $0.runner == runner && $0.hasSlot }
     slots[runner] = new
   }
@@ -223,14 +222,14 @@ struct Backlog: Sendable {
     runningAtGivers = runningAtGivers.filter { $0.key.runner != runner }
   }
 
-  /// Whether this runner takes jobs.
+  /// Sets whether a runner takes jobs.
   mutating func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
     slots[runner]?.isOpen = isOpen
     isStarved = false
   }
 
-  /// Something else was said of a runner.
-  /// - Parameter leasedExecutors: what remote workers may use for it; `nil` for all.
+  /// Applies a runner's changed settings.
+  /// - Parameter leasedExecutors: the executors that its remote workers may use; `nil` for all.
   mutating func adjust(
     _ runner: RunnerName, concurrency: Int, executors: Set<ExecutorName>?, isPaused: Bool,
     workers: RunnerWorkers = .local, leasedExecutors: Set<ExecutorName>? = nil, rate: StartRate? = nil
@@ -248,12 +247,12 @@ struct Backlog: Sendable {
 
   // MARK: Remote workers
 
-  /// A worker waits for jobs: as long as it does, its runner has slots for it, as many as `concurrency` leaves.
+  /// Registers a waiting remote worker, which may use the free slots of its runner until it is removed.
   mutating func add(_ fetcher: Fetcher) { fetchers.append(fetcher) }
 
   mutating func removeFetcher(_ number: UInt64) { fetchers.removeAll { $0.number == number } }
 
-  /// A job that a worker has since before this queue was here takes a slot of this runner, until `release` or `drop`.
+  /// Gives a slot to a job that a worker leased before this queue existed here, until `release` or `drop`.
   mutating func resume(_ ticket: Ticket, on runner: RunnerName, at now: ContinuousClock.Instant) {
     let id = ticket.id
     withdraw(id)
@@ -267,8 +266,8 @@ struct Backlog: Sendable {
 
   // MARK: Waiting
 
-  /// Puts a job where its priority and its position say, unless it is there, or held. One that has to wait for its time comes
-  /// there by `elapsed`.
+  /// Inserts a job by priority and position, unless it already waits or is held. A delayed job becomes eligible through
+  /// `elapsed`.
   mutating func insert(_ ticket: Ticket) {
     let ticket = prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
@@ -279,7 +278,7 @@ struct Backlog: Sendable {
     if ticket.timing.value == nil { truncateIfLong() }
   }
 
-  /// Without what does not matter here.
+  /// Returns the ticket without its caller, unless there is a per-caller limit.
   private func prepared(_ ticket: Ticket) -> Ticket {
     guard limits.perCaller == nil else { return ticket }
     var ticket = ticket
@@ -287,7 +286,7 @@ struct Backlog: Sendable {
     return ticket
   }
 
-  /// Beyond two pages the rest stays in the store, unless a runner looks for something that it may start.
+  /// Leaves jobs beyond two pages in the store, unless a runner is starved of jobs that it may start.
   private mutating func truncateIfLong() {
     guard waiting.count / 2 > window.size, !isStarved, let last = lines.values.compactMap(\.last?.position).max() else {
       return
@@ -295,18 +294,18 @@ struct Backlog: Sendable {
     window.truncate(slots.keys, at: last)
   }
 
-  /// Puts a job in line for another attempt: once the runner is done with the last one, if it is not yet.
+  /// Inserts a job for another attempt; deferred until `drop` if a runner still holds the previous attempt.
   mutating func insertAgain(_ ticket: Ticket) {
     guard held[ticket.id] == nil else {
       returning[ticket.id] = ticket
       return
     }
-    // A page may have had it in its former place.
+    // A page read may have inserted the job at its old position.
     withdraw(ticket.id)
     insert(ticket)
   }
 
-  /// Keeps a job that waits for something else than its turn.
+  /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
   private mutating func isNotInLine(_ ticket: Ticket) -> Bool {
     guard let timing = ticket.timing.value else { return false }
     if !timing.after.isEmpty {
@@ -320,13 +319,13 @@ struct Backlog: Sendable {
     return true
   }
 
-  /// The jobs that have come since the last call and wait for the end of others; `admit` follows.
+  /// Returns the jobs with dependencies inserted since the last call. Call `admit` for each once they are met.
   mutating func takeDependent() -> [Ticket] {
     defer { newlyDependent = [] }
     return newlyDependent
   }
 
-  /// What a job was to run after has ended.
+  /// Reinserts a job whose dependencies are met.
   mutating func admit(_ id: JobID) {
     guard var ticket = dependent.removeValue(forKey: id), var timing = ticket.timing.value else { return }
     timing.after = []
@@ -334,7 +333,7 @@ struct Backlog: Sendable {
     insert(ticket)
   }
 
-  /// As `insert` for each; what it costs grows with the jobs and with those that wait, not with their product.
+  /// Inserts many jobs by merging, so the cost grows with the sum of new and waiting jobs, not with their product.
   mutating func insert(_ tickets: [Ticket]) {
     var new: [Ticket] = []
     for ticket in tickets.lazy.map(prepared) where !knows(ticket.id) && window.admit(ticket) {
@@ -349,7 +348,7 @@ struct Backlog: Sendable {
     for ticket in new { waiting[ticket.id] = ticket.position }
   }
 
-  /// Takes a waiting job out; whether it was there.
+  /// Removes a waiting job and returns whether it was present.
   @discardableResult
   mutating func withdraw(_ id: JobID) -> Bool {
     window.noteRemoved(id)
@@ -363,8 +362,8 @@ struct Backlog: Sendable {
   /// When `elapsed` is to be called; `nil` for never.
   var due: Timestamp? { moments.next }
 
-  /// Jobs whose time has come stand in line from now on.
-  /// - Returns: those for which it is too late; they wait no more.
+  /// Makes the delayed jobs that are due eligible to start.
+  /// - Returns: the jobs that missed their start deadline, which have been removed.
   mutating func elapsed(at now: Timestamp) -> [Ticket] {
     var late: [Ticket] = []
     while let moment = moments.take(at: now) {
@@ -383,13 +382,13 @@ struct Backlog: Sendable {
     return late
   }
 
-  /// A job that waits for its time waits for it no more.
+  /// Ends a job's delay.
   mutating func enter(_ id: JobID) {
     guard var ticket = early.removeValue(forKey: id) ?? dependent[id] else { return }
     var timing = ticket.timing.value
     timing?.notBefore = nil
     ticket.timing = Rare(timing)
-    // It still waits for the end of others.
+    // The job may still have unmet dependencies.
     guard dependent[id] == nil else {
       dependent[id] = ticket
       return
@@ -400,7 +399,7 @@ struct Backlog: Sendable {
 
   // MARK: Starts and ends
 
-  /// The first job that a runner with a free slot may execute; it is held by that runner from now on.
+  /// Dequeues the first job that a runner with a free slot may execute; that runner holds it from now on.
   mutating func next(at now: ContinuousClock.Instant) -> Start? {
     if waiting.isEmpty { isStarved = false }
     guard !waiting.isEmpty, mayStart else { return nil }
@@ -419,7 +418,7 @@ struct Backlog: Sendable {
     return nil
   }
 
-  /// When a rate lets `next` have more; `nil` if it has to wait for something else, or for nothing.
+  /// Returns when a rate limit next allows a start; `nil` if no job waits or something else blocks the queue.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     guard !waiting.isEmpty, mayStart else { return nil }
     let ofRunners = slots.values.compactMap { $0.opening(at: now) }.min()
@@ -427,7 +426,7 @@ struct Backlog: Sendable {
     return min(ofKeys, ofRunners ?? ofKeys)
   }
 
-  /// The first job that a runner may execute, and by which remote worker: one that waits comes before the node.
+  /// Dequeues the first job that a runner may execute, preferring a waiting remote worker to local execution.
   private mutating func takeFirst(
     for runner: RunnerName, _ slots: Slots, upTo limit: Int64, at now: ContinuousClock.Instant
   ) -> (Ticket, fetcher: UInt64?)? {
@@ -457,13 +456,13 @@ struct Backlog: Sendable {
       guard head.position <= limit else { continue }
       let hasAllBefore = head.position <= window.horizon
       if hasAllBefore, head.position < oldest?.position ?? .max { oldest = head }
-      // What is still in the store has no priority: it goes before those that have less.
+      // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
       guard line.priority > 0 || hasAllBefore && (line.priority == 0 || window.isComplete) else { continue }
       if first.map({ (-line.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
     }
     isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
     guard let first else { return nil }
-    // The oldest may still be in the store, where none has a priority.
+    // The oldest job may be only in the store, and then has priority 0.
     let lowest = oldest?.priority ?? (window.isComplete ? first.priority : 0)
     startsOfUrgent = first.priority > lowest ? startsOfUrgent + 1 : 0
     var taken = first
@@ -474,7 +473,7 @@ struct Backlog: Sendable {
     return taken
   }
 
-  /// Takes off the heads of lines what cannot start now.
+  /// Removes tickets that cannot start now from the head of each line.
   private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
     var isDone = false
     while !isDone {
@@ -483,10 +482,10 @@ struct Backlog: Sendable {
         while let head = lines[line]!.first {
           // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
           let isWithdrawn = waiting[head.id] != head.position
-          // One whose key has as many running, or lately started, as it may stands aside until another one has a turn.
+          // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
           guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
           lines[line]!.removeFirst()
-          // Others of its keys have the turn that it does not take, perhaps in a line that was passed already.
+          // Its turn passes to other jobs with the same keys, possibly in a line that this loop has already visited.
           for key in limits.free(of: head, at: now) where letIn(key) { isDone = false }
         }
         if lines[line]!.first == nil { lines[line] = nil }
@@ -494,8 +493,8 @@ struct Backlog: Sendable {
     }
   }
 
-  /// The first jobs that stood aside for a key stand in line again, one of each line: which of them can start is not known.
-  /// - Returns: whether there was one.
+  /// Reinserts the first job of every line that was set aside for a key, since it is unknown which of them can start.
+  /// - Returns: whether any job was reinserted.
   @discardableResult
   private mutating func letIn(_ key: KeyedLimits.Key) -> Bool {
     let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
@@ -503,14 +502,14 @@ struct Backlog: Sendable {
     return !tickets.isEmpty
   }
 
-  /// Its end is about to be written before anything that is asked for from now on: the next one may start.
+  /// Frees a job's slot. Call it once the write of the job's result is ordered before all later store requests.
   mutating func release(_ id: JobID) {
     guard let job = held[id], job.hasSlot else { return }
     held[id]!.hasSlot = false
     slots[job.runner]?.executing -= 1
   }
 
-  /// The runner is done with it: its end is on disk, or it did not start.
+  /// Forgets a held job whose result is committed or that did not start.
   mutating func drop(_ id: JobID) {
     release(id)
     held[id] = nil
@@ -518,16 +517,16 @@ struct Backlog: Sendable {
     if let ticket = returning.removeValue(forKey: id) { insert(ticket) }
   }
 
-  /// It could not start, or was queued again: it waits where it was.
+  /// Returns a job that could not start, or was requeued, to its original position.
   mutating func putBack(_ ticket: Ticket) {
-    // It was none for a rate either.
+    // The start does not count against rate limits either.
     if let runner = held[ticket.id]?.runner { slots[runner]?.latest.takeBack() }
     limits.takeBack(ticket)
     drop(ticket.id)
     insert(ticket)
   }
 
-  /// A job of this runner runs elsewhere, as the store says.
+  /// Gives one of the runner's slots to a job that runs elsewhere.
   mutating func occupy(_ id: JobID, of runner: RunnerName) {
     drop(id)
     withdraw(id)
@@ -535,56 +534,56 @@ struct Backlog: Sendable {
     slots[runner]?.elsewhere.insert(id)
   }
 
-  /// It runs elsewhere no more.
+  /// Frees the slot of a job that no longer runs elsewhere.
   mutating func vacate(_ id: JobID, of runner: RunnerName) { slots[runner]?.elsewhere.remove(id) }
 
   // MARK: Transfers
 
-  /// A giver has jobs that wait, perhaps: nothing starts before it has said which is the first.
+  /// Blocks all starts until the giver's first waiting jobs have arrived or the transfer ends.
   mutating func begin(_ transfer: Transfer) { if arrived[transfer] == nil { arrived[transfer] = .min } }
 
-  /// A giver's next job that waits has this position. It may stand before what has come, if it was queued again.
+  /// Records the position of the giver's next waiting job. A requeued job may precede those already received.
   mutating func expect(_ position: Int64, of transfer: Transfer) {
     arrived[transfer] = min(arrived[transfer] ?? .max, position - 1)
   }
 
-  /// All that waits there has come, up to this position.
+  /// Records that all of the giver's waiting jobs up to this position have arrived.
   mutating func advance(_ transfer: Transfer, to position: Int64) {
     if let known = arrived[transfer] { arrived[transfer] = max(known, position) }
   }
 
-  /// Nothing more comes, or it is not waited for.
+  /// Stops waiting for a transfer that is complete or abandoned.
   mutating func end(_ transfer: Transfer) { arrived[transfer] = nil }
 
-  /// What a giver runs takes slots here.
+  /// Replaces the set of jobs that a giver still runs, which occupy slots here.
   mutating func setRunning(_ jobs: Set<JobID>, at transfer: Transfer) {
     for id in (runningAtGivers[transfer] ?? []).subtracting(jobs) { vacate(id, of: transfer.runner) }
     for id in jobs { occupy(id, of: transfer.runner) }
     runningAtGivers[transfer] = jobs.isEmpty ? nil : jobs
   }
 
-  // MARK: The part in the store
+  // MARK: Paging
 
-  /// Whether there is little left here of a backlog that goes on in the store.
+  /// Whether to read another page: the store has more jobs and those in memory are running low.
   var wantsMore: Bool {
     !window.isComplete && !window.isReading
       && (waiting.count < window.size / 2 || isStarved || slots.keys.contains(where: window.awaitsFirstPage))
   }
 
-  /// The backlog of a runner is to be read from its beginning.
+  /// Restarts paging at the beginning of a runner's backlog.
   mutating func restart(_ runner: RunnerName) { if slots[runner] != nil { window.restart(runner) } }
 
   /// Whether no page was read since `restart`.
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { window.awaitsFirstPage(runner) }
 
-  /// The store is about to be asked for more; `takePages` or `cancelPages` follows.
-  /// - Returns: behind which position, for each runner.
+  /// Begins a page read; `takePages` or `cancelPages` must follow.
+  /// - Returns: for each runner, the position after which to read.
   mutating func beginPages() -> [RunnerName: Int64] { window.beginReading(started: Set(held.keys)) }
 
   mutating func cancelPages() { window.cancelReading() }
 
   mutating func takePages(_ pages: [RunnerName: BacklogPage]) {
-    // Whoever still finds nothing says so when he looks.
+    // The next search sets the flag again if it still finds nothing.
     isStarved = false
     insert(window.endReading(pages))
   }
@@ -598,8 +597,8 @@ struct Backlog: Sendable {
     var running: [(id: JobID, runner: RunnerName)] = []
   }
 
-  /// The store is about to be asked.
-  /// - Returns: what `apply` or `cancelReading` wants to know.
+  /// Marks the start of a snapshot read.
+  /// - Returns: the token to pass to `apply` or `cancelReading`.
   mutating func beginReading() -> Int {
     lastReading += 1
     readings[lastReading] = Set(held.keys)
@@ -608,8 +607,8 @@ struct Backlog: Sendable {
 
   mutating func cancelReading(_ reading: Int) { readings[reading] = nil }
 
-  /// Takes over what the store says of these runners. A job that runs and was held here at any time since the reading
-  /// began is this queue's own affair; any other takes a slot, until a later snapshot says that it runs no more.
+  /// Applies a store snapshot for these runners. Ignores running jobs that this queue held at any time since the read
+  /// began; any other running job occupies a slot until a later snapshot no longer lists it.
   mutating func apply(_ snapshot: Snapshot, of runners: some Sequence<RunnerName>, since reading: Int) {
     let ours = readings.removeValue(forKey: reading) ?? []
     insert(snapshot.waiting)
@@ -625,7 +624,7 @@ struct Backlog: Sendable {
 }
 
 extension Backlog.Ticket {
-  /// Of a job that waits; `nil` of any other.
+  /// Creates the ticket of a queued job; `nil` for any other job.
   init?(_ record: JobRecord) {
     guard record.status == .queued, let position = record.position else { return nil }
     self.init(
@@ -634,7 +633,7 @@ extension Backlog.Ticket {
       caller: ExactText(record.job.callerID))
   }
 
-  /// Of a job that runs, for when it waits again.
+  /// Creates the ticket with which a running job would be requeued.
   init(started record: JobRecord) {
     self.init(
       id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,

@@ -1,15 +1,15 @@
-/// Which part of a queue's backlog is in memory: a value. The rest stays in the store, however long it is.
+/// Tracks which part of a queue's backlog is in memory. The rest stays in the store, however long it is.
 ///
-/// A runner whose backlog may continue in the store has a horizon: up to this position all its waiting jobs are in memory, or on
-/// their way from the call that queued them. A job that is queued behind it stays in the store until its page is read. Jobs that
-/// wait for more than their turn (`JobTiming`) are always in memory, since a priority or a time may bring them to the head.
+/// A runner whose backlog may continue in the store has a *horizon*: all its waiting jobs up to that position are in
+/// memory, or about to be inserted by the call that enqueued them. Jobs beyond it stay in the store until their page is
+/// read. Jobs with a `JobTiming` are always in memory, since a priority or a due time may bring them to the head.
 struct BacklogWindow: Sendable {
   private struct Reading {
-    /// The horizons when it began; without those of runners that were restarted since.
+    /// The horizons when the read began, except those of runners restarted since.
     var horizons: [RunnerName: Int64]
-    /// Jobs that have started, or were withdrawn, since it began: the pages may show them in an outdated state.
+    /// Jobs started or withdrawn since the read began, for which the pages may be stale.
     var removed: Set<JobID>
-    /// Jobs that were queued behind a horizon since it began.
+    /// Jobs enqueued beyond a horizon since the read began.
     var queued: [JobID: Backlog.Ticket] = [:]
   }
 
@@ -28,8 +28,8 @@ struct BacklogWindow: Sendable {
   /// Whether no page was read since `restart`.
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { horizons[runner] == .min }
 
-  /// A job was queued.
-  /// - Returns: whether it is to be in memory; if not, its page will have it.
+  /// Records a newly enqueued job.
+  /// - Returns: whether to keep it in memory; if not, a later page contains it.
   mutating func admit(_ ticket: Backlog.Ticket) -> Bool {
     if isComplete || reaches(ticket) { return true }
     reading?.queued[ticket.id] = ticket
@@ -40,46 +40,46 @@ struct BacklogWindow: Sendable {
     ticket.timing.value != nil || ticket.position <= horizons[ticket.runner] ?? .max
   }
 
-  /// A job has started, or was withdrawn.
+  /// Records that a job has started or was withdrawn.
   mutating func noteRemoved(_ id: JobID) {
     reading?.removed.insert(id)
     reading?.queued[id] = nil
   }
 
-  /// What is queued behind a position stays in the store from now on.
+  /// Sets the horizon of runners that have none, so that jobs enqueued beyond `position` stay in the store.
   mutating func truncate(_ runners: some Sequence<RunnerName>, at position: Int64) {
     for runner in runners where horizons[runner] == nil { horizons[runner] = position }
     setHorizon()
   }
 
-  /// The backlog of a runner is to be read from its beginning.
+  /// Restarts paging at the beginning of a runner's backlog.
   mutating func restart(_ runner: RunnerName) {
     horizons[runner] = .min
     reading?.horizons[runner] = nil
     setHorizon()
   }
 
-  /// A runner has left the queue.
+  /// Forgets a runner that has left the queue.
   mutating func remove(_ runner: RunnerName) {
     horizons[runner] = nil
     reading?.horizons[runner] = nil
     setHorizon()
   }
 
-  /// The store is about to be asked for more.
+  /// Begins a page read.
   /// - Parameter started: jobs that run, or are about to.
-  /// - Returns: behind which position, for each runner.
+  /// - Returns: for each runner, the position after which to read.
   mutating func beginReading(started: Set<JobID>) -> [RunnerName: Int64] {
     reading = Reading(horizons: horizons, removed: started)
     return horizons
   }
 
-  /// The store did not answer.
+  /// Abandons a failed page read.
   mutating func cancelReading() { reading = nil }
 
-  /// The store has answered. Of each runner as much is taken as of the one whose page ends first: what is behind that cannot start
-  /// before the next reading anyway.
-  /// - Returns: the jobs that are to be in memory now.
+  /// Completes a page read. Cuts all pages at the lowest page end, since later jobs cannot start before the next read
+  /// anyway.
+  /// - Returns: the jobs to insert into the backlog.
   mutating func endReading(_ pages: [RunnerName: BacklogPage]) -> [Backlog.Ticket] {
     guard let reading else { return [] }
     self.reading = nil
@@ -105,14 +105,15 @@ struct BacklogWindow: Sendable {
   private mutating func setHorizon() { horizon = horizons.values.min() ?? .max }
 }
 
-/// A part of a runner's backlog, as its store has it.
+/// One page of a runner's backlog, read from the store.
 public struct BacklogPage: Hashable, Sendable {
-  /// In the order of their positions. The first page also has all jobs that wait for more than their turn (`JobTiming`), wherever they
-  /// stand; later pages have none of these.
+  /// The jobs, ordered by position. The first page also has all jobs with a `JobTiming`, whatever their position; later
+  /// pages have none of those.
   public var jobs: [WaitingJob]
-  /// The position of the last job of a page behind which there may be more; `nil` of the last page.
+  /// The position after which the next page begins; `nil` on the last page.
   public var end: Int64?
 
+  /// Creates a page from jobs ordered by position.
   public init(jobs: [WaitingJob], end: Int64?) {
     self.jobs = jobs
     self.end = end

@@ -1,12 +1,14 @@
 import ExactText
 import Synchronization
 
-/// What the waiting jobs of one caller are together.
+/// The total size of one caller's waiting jobs.
 public struct CallerLoad: Hashable, Sendable {
+  /// The number of created or queued jobs.
   public var jobs: Int
-  /// Of their payloads.
+  /// The total size of their payloads.
   public var bytes: Int
 
+  /// Creates a load from a job count and payload bytes.
   public init(jobs: Int, bytes: Int) {
     self.jobs = jobs
     self.bytes = bytes
@@ -17,15 +19,16 @@ public struct CallerLoad: Hashable, Sendable {
   }
 }
 
-/// How much each caller has waiting, as far as this node knows: a value. To count it in the store for each new job would cost
-/// more the more there is. What was counted last, with all that has come since, is an upper bound, but for what was being
-/// written meanwhile and what other nodes take; so the store is asked when that reaches the limit, and now and then.
+/// A cache of each caller's load, because counting in the store for every new job gets slower as the backlog grows.
+///
+/// The last count plus the jobs accepted since is an upper bound, except for concurrent writes and jobs that other
+/// nodes accept. The store is therefore queried only when the estimate reaches the limit or the entry expires.
 struct CallerLoads: Sendable {
   private struct Entry {
     var load: CallerLoad
-    /// From when on what other nodes have taken may matter.
+    /// When the entry expires, since other nodes may have accepted jobs meanwhile.
     let end: ContinuousClock.Instant
-    /// Until then nobody looks again, since there was no room when it was counted.
+    /// Until then, jobs over the limit are refused without a recount, because the last count left no capacity.
     let pause: ContinuousClock.Instant
   }
 
@@ -35,7 +38,7 @@ struct CallerLoads: Sendable {
   private static let callersAtOnce = 1000
   private static let shortestTrust: Duration = .seconds(5)
 
-  /// Whether one more job of a caller may wait; if so, it counts from now on.
+  /// Checks a new job against its caller's limit and counts it if accepted; `.unknown` calls for a recount.
   mutating func add(_ job: CallerLoad, of caller: ExactText, within limit: CallerLoad, at now: ContinuousClock.Instant)
     -> Verdict
   {
@@ -46,8 +49,8 @@ struct CallerLoads: Sendable {
     return .accepted
   }
 
-  /// The store was asked, since a job came.
-  /// - Parameter took: how long. Ten times as long it is not asked again if the job has no room, nor for what others take.
+  /// Caches the load that the store reported for the admission of `job`.
+  /// - Parameter took: the query's duration. The entry, and a refusal, stay valid for at least ten times as long.
   mutating func counted(
     _ load: CallerLoad, of caller: ExactText, before job: CallerLoad, within limit: CallerLoad, took: Duration,
     at now: ContinuousClock.Instant
@@ -61,7 +64,7 @@ struct CallerLoads: Sendable {
   }
 }
 
-/// The same for all tasks of a node.
+/// A `CallerLoads` behind a mutex, shared by all tasks of a node.
 final class SharedCallerLoads: Sendable {
   private let loads = Mutex(CallerLoads())
 
@@ -69,7 +72,7 @@ final class SharedCallerLoads: Sendable {
 }
 
 extension RunnerContext {
-  /// Refuses a new job of a caller of whom as much waits as may.
+  /// Throws if a new job would exceed its caller's limit on waiting jobs or payload bytes.
   func refuseExcess(_ job: Job) async throws(SupervisorError) {
     guard settings.maxWaitingPerCaller != nil || settings.maxWaitingBytesPerCaller != nil else { return }
     let limit = CallerLoad(
@@ -86,7 +89,7 @@ extension RunnerContext {
         return $0.add(own, of: caller, within: limit, at: .now)
       }
     }
-    // A call whose answer was lost is made again: that is no new job.
+    // A retry after a lost response adds no job, so an existing job passes.
     guard verdict != .accepted, (try? await store.record(job.id)) == nil else { return }
     guard own.bytes <= limit.bytes else {
       throw .invalidJob(

@@ -2,6 +2,7 @@ import Gossip
 
 /// A change of the cluster, as one node sees it.
 public struct ClusterChange: Hashable, Sendable {
+  /// The types of change; the raw values are the event names.
   public enum Kind: String, Hashable, Sendable, CaseIterable {
     case nodeJoined = "node.joined"
     case nodeFailed = "node.failed"
@@ -22,11 +23,13 @@ public struct ClusterChange: Hashable, Sendable {
     case scheduleDeleted = "schedule.deleted"
   }
 
+  /// What happened to the node or runner.
   public let kind: Kind
-  /// The node that it is about; of a runner its owner.
+  /// The affected node, or the owner of the affected runner; `nil` for a removed runner.
   public let node: NodeName?
+  /// The affected runner; `nil` for a change of a node.
   public var runner: RunnerName?
-  /// The owner before.
+  /// The previous owner of a moved or removed runner.
   public var former: NodeName?
   /// The schedule that it is about.
   public var schedule: ScheduleName?
@@ -131,13 +134,14 @@ struct ClusterSnapshot: Hashable, Sendable {
   }
 }
 
-/// The changes of members and runners from now on, as a node hears of them.
+/// A stream of member and runner changes, as this node learns of them.
 public actor ClusterFeed {
   private nonisolated let registry: RunnerRegistry
   public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
   private var last: ClusterSnapshot
   private var changes: [ClusterChange] = []
 
+  /// Creates a feed that reports changes from now on.
   public init(_ registry: RunnerRegistry) {
     self.registry = registry
     last = ClusterSnapshot(registry)

@@ -1,61 +1,71 @@
 import Cluster
 import Gossip
 
-// What an operator asks about the cluster.
-
 /// A node as the membership sees it.
 public struct ClusterMember: Sendable {
+  /// The name that identifies the node in the cluster.
   public let name: NodeName
   /// `alive`, `suspect`, `failed` or `left`.
   public let state: String
+  /// The address at which peers reach it; empty without a cluster.
   public let address: String
+  /// The API address that it advertises; may be empty.
   public let api: String
+  /// The counter that the member raises to refute a suspicion (SWIM).
   public let incarnation: UInt64
+  /// The zone that it advertises; may be empty.
   public let zone: String
-  /// What it says of itself, for runners.
+  /// The labels that it advertises for runner placement.
   public let labels: [String]
+  /// Its software version; empty without a cluster.
   public let version: String
-  /// How many it owns.
+  /// The number of runners that it owns.
   public let runners: Int
   /// When the state began.
   public let since: Timestamp
+  /// Whether it is releasing its runners to peers.
   public let isDraining: Bool
-  /// What does not work between it and other members, in a few words each: `no link from n3`, `no UDP`.
+  /// Short descriptions of its connectivity problems, such as `no link from n3` or `no UDP`.
   public let problems: [String]
 }
 
-/// The cluster as this node sees it.
+/// An operator's summary of the cluster as this node sees it.
 public struct ClusterStatus: Sendable {
+  /// The reporting node.
   public let node: NodeName
+  /// The cluster's name; empty without a cluster.
   public let cluster: String
-  /// How many members are in which state; every state is there.
+  /// The number of members in each state, including states with none.
   public let members: [String: Int]
+  /// The number of runners in the whole cluster.
   public let runners: Int
+  /// The number of runners that this node owns.
   public let ownedRunners: Int
-  /// Those whose owner is not there.
+  /// The number of runners whose owner is not a live member.
   public let unavailableRunners: Int
+  /// The nodes that are currently absent (`Ownership.absent`).
   public let unreachable: [NodeName]
-  /// How much this node doubts itself; 0 is healthy (Lifeguard).
+  /// The local health score (Lifeguard); 0 is healthy, higher is worse.
   public let health: Int
-  /// Why the node takes no work, if so.
+  /// Why the node takes no work; `nil` if it is ready.
   public let unreadiness: String?
-  /// Jobs here that wait for the new owner of their runner.
+  /// The number of local jobs that await transfer to their runner's new owner.
   public let jobsToHandOver: Int
-  /// Jobs that another node may have moved here, and which wait for its word.
+  /// The number of incoming jobs whose transfer the giver has not confirmed or withdrawn yet.
   public let jobsInDoubt: Int
-  /// Of the store that the nodes share, if they do.
+  /// The status of the shared store; `nil` with per-node stores.
   public let sharedStore: SharedStoreStatus?
-  /// What members say of what arrives between them.
+  /// The network faults that members report between each other.
   public let pathFaults: [ReportedFault]
-  /// Why the node has found none of the others that it was told of, if so.
+  /// Why the node has reached none of its configured peers; `nil` if that is not the case.
   public let solitude: String?
 }
 
 extension RunnerRegistry {
-  /// Where the APIs of the members are that this node knows, whatever their state, as they say themselves.
+  /// The advertised API addresses of all known members, whatever their state.
   public var apiAddresses: [String] { ownership.members.values.map(\.profile.api).filter { !$0.utf8.isEmpty } }
 
-  /// All members, by name; a node without a cluster is its only one.
+  /// Returns all members by name; a node without a cluster returns only itself.
   public func members() async -> [ClusterMember] {
     let counts = Dictionary(grouping: ownership.claims.values, by: \.owner).mapValues(\.count)
     guard let cluster else {
@@ -82,6 +92,7 @@ extension RunnerRegistry {
     }
   }
 
+  /// Summarizes members, runners and pending transfers from this node's view.
   public func clusterStatus() async -> ClusterStatus {
     var states = Dictionary(uniqueKeysWithValues: MemberState.allCases.map { ("\($0)", 0) })
     for member in await members() { states[member.state, default: 0] += 1 }

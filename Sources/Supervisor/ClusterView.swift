@@ -2,8 +2,8 @@ import EventLoop
 import Gossip
 import Synchronization
 
-/// Who takes part in the cluster and which node owns which runner, as this node knows it. The one copy: `RunnerRegistry`
-/// keeps it up to date and decides by it, `LocalNode` looks at it while jobs change their owner.
+/// This node's only copy of cluster membership and runner ownership. `RunnerRegistry` updates it and bases its
+/// decisions on it; `LocalNode` reads it during job transfers.
 final class ClusterView: Sendable {
   private struct State: Sendable {
     var ownership: Ownership
@@ -11,7 +11,7 @@ final class ClusterView: Sendable {
     var hasEnded = false
   }
 
-  // A lock, because two actors use it without waiting for each other; both are on the same loop, so that it is always free.
+  // Two actors access the state synchronously, hence the lock. They share one loop, so it is never contended.
   private let state: Mutex<State>
   /// Calls that wait for changes of owners and members.
   let changes: Waiters
@@ -44,8 +44,8 @@ final class ClusterView: Sendable {
 
   // MARK: Waiting
 
-  /// Waits for the next change, but not for ever: what a caller waits for may have happened already. On the loop.
-  /// - Returns: whether it is worth to look again; not once the caller is cancelled, or the node ends.
+  /// Waits for the next change, with a timeout because the awaited change may already have happened. Call on the loop.
+  /// - Returns: whether to check again; `false` once the task is cancelled or the node shuts down.
   func change(within time: Duration) async -> Bool {
     let count = state.withLock { $0.changeCount }
     await changes.waitUnlessCancelled(
@@ -53,13 +53,13 @@ final class ClusterView: Sendable {
     return state.withLock { !$0.hasEnded } && !Task.isCancelled
   }
 
-  /// Owners or members have changed. On the loop.
+  /// Wakes the waiters after a change of owners or members. Call on the loop.
   func changed() {
     state.withLock { $0.changeCount += 1 }
     changes.resumeAll()
   }
 
-  /// Nobody is served any more: whoever waits for a change stops waiting. On the loop.
+  /// Ends all current and future waits at shutdown. Call on the loop.
   func end() {
     state.withLock { $0.hasEnded = true }
     changed()

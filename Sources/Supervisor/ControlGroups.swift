@@ -4,8 +4,8 @@ import Glibc
 
 /// Control groups (cgroup v2) for the jobs of a node: one each, below the group that the node itself is in.
 ///
-/// What is in a group can neither leave it without rights that jobs do not have, nor outrun the kernel when all of it is
-/// killed (`cgroup.kill`); and what it may use together is bounded.
+/// A process cannot leave its group without privileges that jobs lack, nor escape `cgroup.kill` by forking. The group
+/// also limits the combined resource use of its processes.
 public final class ControlGroups: Sendable {
   /// The bounds of one job's group; `nil` leaves a resource unbounded.
   public struct Limits: Hashable, Sendable {
@@ -16,6 +16,7 @@ public final class ControlGroups: Sendable {
     /// Processes and threads (`pids.max`).
     public var processes: Int?
 
+    /// Creates limits; omitted resources are unbounded.
     public init(memoryBytes: Int? = nil, processors: Double? = nil, processes: Int? = nil) {
       self.memoryBytes = memoryBytes
       self.processors = processors
@@ -31,7 +32,7 @@ public final class ControlGroups: Sendable {
       return names
     }
 
-    /// With the bound of processes that a job has which got none.
+    /// Returns the limits with the default process limit filled in, if `boundsProcesses` is set.
     func bounded(_ boundsProcesses: Bool) -> Limits {
       var limits = self
       if boundsProcesses { limits.processes = processes ?? ResourceLimits.defaultProcesses }
@@ -52,19 +53,18 @@ public final class ControlGroups: Sendable {
     }
   }
 
-  /// Of all jobs.
+  /// The directory of the parent group of all jobs.
   public let path: String
   /// Whether each job's processes are counted and bounded (`pids.max`), also without a limit of its executor.
   public let boundsProcesses: Bool
   private let directory: Int32
 
-  /// Makes the group of all jobs, in the group that this process is in, and ends what a former process of the same node left
-  /// there. Blocking, for the time until that is dead.
+  /// Creates the parent group of all jobs inside this process's group and kills any orphans that a previous run of the
+  /// node left there. Blocks while they exit.
   /// - Parameters:
   ///   - instance: identity of the data directory, which tells nodes in one group apart.
-  ///   - controllers: what the limits of executors need. The node then moves into a group of its own beside that of the
-  ///     jobs, since a group with processes cannot share out its resources.
-  ///     The one that bounds processes is enabled besides, where it is there.
+  ///   - controllers: those that the executors' limits need; `pids` is added where available. To enable any, the node
+  ///     moves into a sibling of the jobs' group, since a group with processes cannot delegate controllers.
   /// - Throws: `ControlGroupsUnavailable`.
   public convenience init(instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
     try self.init(in: try Self.own(), instance: instance, controllers: controllers)
@@ -94,7 +94,7 @@ public final class ControlGroups: Sendable {
 
   deinit { close(directory) }
 
-  /// Removes the group of all jobs, once each job's was.
+  /// Removes the parent group. Call it after every job's group has been removed.
   public func remove() { rmdir(path) }
 
   /// The group that this process is in, as a directory.
@@ -112,7 +112,7 @@ public final class ControlGroups: Sendable {
       guard root == "/" || group == root || group.hasPrefix("\(root)/") else { continue }
       let below = root == "/" ? group : group.dropFirst(root.count)
       var path = below == "/" || below.isEmpty ? String(mount) : "\(mount)\(below)"
-      // Started by a process of an earlier node that had moved there.
+      // This process inherited the group that an earlier node had moved into.
       if path.hasSuffix("/hero-node") { path.removeLast(10) }
       guard !path.contains("/../"), access("\(path)/cgroup.procs", F_OK) == 0 else { continue }
       return path
@@ -121,15 +121,15 @@ public final class ControlGroups: Sendable {
       reason: "no file system of control groups of version 2 is mounted that shows \(group)")
   }
 
-  /// Whether the processes of jobs can be bounded though no executor asks for that: not where other processes than the
-  /// node's are in the group.
+  /// Tries to enable `pids` even if no executor needs it, and returns whether it is usable. Fails if the group contains
+  /// processes other than the node's.
   private static func enablesPids(_ controllers: Set<String>, in group: String) -> Bool {
     if controllers.contains("pids") { return true }
     do throws(ControlGroupsUnavailable) { try enable(controllers.union(["pids"]), in: group) } catch { return false }
     return true
   }
 
-  /// Shares out resources to the groups below one.
+  /// Enables controllers for the children of a group.
   private static func enable(_ controllers: Set<String>, in group: String) throws(ControlGroupsUnavailable) {
     let available = Set(
       KernelFiles.lines("\(group)/cgroup.controllers").first?.split(separator: " ").map(String.init) ?? [])
@@ -138,7 +138,7 @@ public final class ControlGroups: Sendable {
       throw ControlGroupsUnavailable(
         reason: "\(group) has no controller \(missing.joined(separator: ", ")) (systemd: Delegate=yes)")
     }
-    // The root of all groups, which has no type, may have processes as well.
+    // Only the root group, which has no `cgroup.type`, may both contain processes and delegate controllers.
     if access("\(group)/cgroup.type", F_OK) == 0 { try vacate(group) }
     let value = controllers.sorted().map { "+\($0)" }.joined(separator: " ")
     guard write(value, to: "\(group)/cgroup.subtree_control") else {
@@ -147,10 +147,10 @@ public final class ControlGroups: Sendable {
     }
   }
 
-  /// Moves this process, and what it has started, into a group of its own below the one that is to share out resources.
+  /// Moves this process and its children into a child group, so that `group` can delegate controllers.
   ///
-  /// With processes in it, the kernel refuses some controllers. Others (`cpu`, `pids`) it enables, and makes it a group of
-  /// threads, below which no job can be.
+  /// While a group contains processes, the kernel refuses some controllers. It accepts others (`cpu`, `pids`) but makes
+  /// the group a thread root, below which no job can run.
   private static func vacate(_ group: String) throws(ControlGroupsUnavailable) {
     let pids = KernelFiles.lines("\(group)/cgroup.procs").compactMap { Int32($0) }
     if pids.isEmpty { return }
@@ -191,25 +191,25 @@ public final class ControlGroups: Sendable {
   /// The group of one job; `close` removes it.
   struct Group: Sendable {
     let path: String
-    /// Of its directory, high enough to be inherited (`ChildProcess.Options.inherited`).
+    /// The descriptor of its directory, numbered high enough to be inherited (`ChildProcess.Options.inherited`).
     let descriptor: Int32
 
-    /// How often which shortage of memory met its processes: `oom_kill`, whatever was short; `oom`, at its own limit. Empty
-    /// without that controller.
+    /// The counters of `memory.events`: `oom_kill` counts kills for any memory shortage, `oom` only shortages at the
+    /// group's own limit. Empty without the memory controller.
     var memoryEvents: [Substring: Int] {
       let fields = KernelFiles.lines("\(path)/memory.events").map { $0.split(separator: " ") }
       return Dictionary(fields.filter { $0.count == 2 }.map { ($0[0], Int($0[1]) ?? 0) }) { $1 }
     }
 
-    /// Removes it if nothing is in it, as after every launcher that was not killed itself.
-    /// - Returns: whether it is gone; if not, `close` is to follow.
+    /// Removes the group if it is empty, as it is unless the launcher was killed.
+    /// - Returns: whether the group is gone; if not, call `close`.
     func closeIfEmpty() -> Bool {
       guard rmdir(path) == 0 || errno == ENOENT else { return false }
       Glibc.close(descriptor)
       return true
     }
 
-    /// Removes it. What is still in it, since its launcher was killed, is killed first. Blocking.
+    /// Kills any processes that outlived a killed launcher and removes the group. Blocking.
     func close() {
       Glibc.close(descriptor)
       for _ in 0..<200 {
@@ -259,8 +259,10 @@ public final class ControlGroups: Sendable {
 
 /// Why jobs get no control groups.
 public struct ControlGroupsUnavailable: Error, CustomStringConvertible, Sendable {
+  /// The failed step or missing feature, worded for the operator.
   public let reason: String
   public var description: String { reason }
 
+  /// Creates an error whose description is `reason`.
   public init(reason: String) { self.reason = reason }
 }

@@ -1,37 +1,37 @@
-/// A store of one node's own. When a runner changes its owner, its jobs go from one such store to another
+/// A store that belongs to a single node. When a runner changes owner, its jobs move from one such store to another
 /// (`JobTransfer.swift`).
 public protocol EmbeddedJobStore: JobStore {
-  /// Keeps jobs that were offered, apart from those of the node: no list, read or count shows them.
+  /// Stages offered jobs apart from the node's own: no list, read or count shows them.
   /// - Throws: `unavailable`; then none is kept.
   func keep(_ jobs: [IncomingJob]) async throws(JobStoreError)
 
-  /// Forgets a job and writes down to whom it was moved, in one transaction.
+  /// Deletes a job and records its receiver, in one transaction.
   ///
   /// - Parameters:
-  ///   - status: which the job must have.
-  ///   - attempt: how often it must have been started.
+  ///   - status: the status that the job must have.
+  ///   - attempt: the attempt count that the job must have.
   /// - Throws: `wrongState` or `notFound` when it is not as it was offered, `unavailable`; then nothing was written.
   func move(_ job: MovedJob, from status: JobStatus, attempt: Int) async throws(JobStoreError)
 
-  /// Makes a job that was kept the node's own, as it was offered, with its position, in one transaction.
+  /// Turns a staged job into one of the node's own, with its offered state and position, in one transaction.
   /// - Returns: `.existed` with the present record when the node has the same job already; then nothing was written.
   /// - Throws: `conflict` when the id belongs to a job with other fields; `unavailable`.
   func admit(_ job: IncomingJob) async throws(JobStoreError) -> JobCreation
 
-  /// Forgets jobs that were kept and stay with their giver.
+  /// Discards staged jobs that stay with their giver.
   func drop(_ transfers: [TransferID]) async throws(JobStoreError)
 
-  /// Forgets a job that nobody has started.
-  /// - Throws: `wrongState` when somebody has, `notFound`, `unavailable`.
+  /// Deletes a job that is still in the `created` state.
+  /// - Throws: `wrongState` in any other state, `notFound`, `unavailable`.
   func dropCreated(_ id: JobID) async throws(JobStoreError)
 
-  /// Forgets that jobs were moved: their receiver has them.
+  /// Deletes the records of moves that the receiver has acknowledged.
   func forgetMoved(_ transfers: [TransferID]) async throws(JobStoreError)
 
-  /// What has happened to jobs, for each as lines of `JobEvent`; `nil` for one that has no history or is not there.
+  /// Returns each job's history as `JobEvent` lines; `nil` for a job that is missing or has no history.
   func histories(_ ids: [JobID]) async throws(JobStoreError) -> [String?]
 
-  /// What the attempts of a job wrote; of more than so many bytes the last attempts.
+  /// Returns the output of a job's attempts; only that of the latest ones if the total exceeds `bytes`.
   func pieces(of id: JobID, atMost bytes: Int) async throws(JobStoreError) -> [AttemptPiece]
 
   /// Jobs of a runner that wait in its queue, in order.
@@ -45,18 +45,18 @@ public protocol EmbeddedJobStore: JobStore {
     of runners: [RunnerName], before position: Int64, atMost limit: Int
   ) async throws(JobStoreError) -> Int
 
-  /// The next jobs that wait for runners.
+  /// Reads the next page of each runner's backlog.
   /// - Parameters:
-  ///   - positions: for each runner the position behind which its page begins; `Int64.min` for the first page.
-  ///   - limit: of each runner.
+  ///   - positions: for each runner, the position after which its page begins; `Int64.min` for the first page.
+  ///   - limit: the page size per runner.
   func backlog(
     behind positions: [RunnerName: Int64], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
 
-  /// Forgets a runner that has another owner; not one that has come back meanwhile.
+  /// Deletes the registration of a runner that has another owner, unless it has returned meanwhile.
   func forgetDeparted(_ runner: RunnerName) async throws(JobStoreError)
 
-  /// What is kept, and what was moved and not forgotten.
+  /// Returns the unresolved transfers: staged incoming jobs and unacknowledged moves.
   func transfers() async throws(JobStoreError) -> (incoming: [IncomingJob], moved: [MovedJob])
 }
 

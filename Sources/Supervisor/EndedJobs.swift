@@ -1,16 +1,22 @@
 import Cluster
 
-/// How many jobs have ended, by how they did.
+/// Counts of finished jobs by final status.
 public struct EndedJobs: Hashable, Sendable {
+  /// The number of jobs that succeeded.
   public private(set) var completed = 0
+  /// The number of jobs that failed, excluding timeouts.
   public private(set) var failed = 0
+  /// The number of jobs that exceeded their timeout.
   public private(set) var timeout = 0
 
+  /// Creates counts of zero.
   public init() {}
 
+  /// The sum over all final statuses.
   public var total: Int { completed + failed + timeout }
 
-  /// - Parameter status: one that is not final changes nothing.
+  /// Adds `count` jobs to the counter for a status.
+  /// - Parameter status: ignored unless it is final.
   public mutating func add(_ status: JobStatus, _ count: Int = 1) {
     switch status {
     case .completed: completed += count
@@ -20,6 +26,7 @@ public struct EndedJobs: Hashable, Sendable {
     }
   }
 
+  /// Adds the counts status by status.
   public static func + (a: EndedJobs, b: EndedJobs) -> EndedJobs {
     var sum = a
     sum.add(.completed, b.completed)

@@ -1,25 +1,25 @@
 import EventLoop
 
-/// Waits for events that are not there yet, once for all callers who wait for the same ones: a thousand subscribers cost
-/// each node one question, and wake for nothing that they did not ask for.
+/// Shares one long poll among all callers that wait for the same events: a thousand subscribers cost each node one
+/// request, and wake only for events that match their filter.
 actor EventWatches {
-  /// What comes behind some positions.
+  /// The result of one long poll.
   struct News: Sendable {
-    /// Whose events they are.
+    /// The node that logged the events.
     let node: NodeName
-    /// None if there were none for a while.
+    /// Empty if the poll timed out.
     let events: [LoggedEvent]
     /// Up to where the logs were read.
     let positions: ClusterCursor
   }
 
-  /// Waits a while for what comes behind some positions; `nil` when it is time to read all logs again.
+  /// Long-polls for events after `start`; returns `nil` when all logs must be read again.
   typealias Search = @Sendable (LogRequest, _ start: ClusterCursor) async -> News?
 
   /// One search, and those who wait for it.
   private struct Watch {
     let key: [UInt8]
-    /// No event that was asked for lies before them.
+    /// No matching event lies before these positions.
     var positions: ClusterCursor
     var waiting = 0
     let ended: Waiters
@@ -32,17 +32,18 @@ actor EventWatches {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var watches: [UInt64: Watch] = [:]
   private var lastNumber: UInt64 = 0
-  /// Those that others may join, by what they ask for in bytes: callers' names that look alike are not the same.
+  /// The watches that callers may join, keyed by the encoded request so that caller IDs compare by bytes.
   private var joinable: [[UInt8]: UInt64] = [:]
 
   init(on loop: EventLoop) { self.loop = loop }
 
+  /// Waits for matching events, joining a running watch where possible.
   /// - Parameters:
-  ///   - request: which events; those with the same one wait together.
-  ///   - positions: up to where the logs were read, and had no other event.
-  ///   - search: begun unless one runs that does.
-  /// - Returns: events, of which the caller may know some, or none when the time is over; `nil` when it is time to read all
-  ///   logs again.
+  ///   - request: selects the events; callers with equal requests share a watch.
+  ///   - positions: how far the caller has read the logs without finding further events.
+  ///   - search: the long poll to start if no running watch covers the request.
+  /// - Returns: events, some of which the caller may have seen, or none on timeout; `nil` when all logs must be read
+  ///   again.
   func next(
     _ request: LogRequest, after positions: ClusterCursor, within time: Duration, search: @escaping Search
   ) async -> News? {
@@ -67,7 +68,7 @@ actor EventWatches {
     lastNumber += 1
     let number = lastNumber
     watches[number] = Watch(key: key, positions: start, ended: Waiters(on: loop))
-    // One that is further than this caller stays with those who wait for it.
+    // This may replace a watch that is ahead of this caller; that one keeps running for its own waiters.
     joinable[key] = number
     watches[number]!.task = Task(executorPreference: loop) { await self.run(number, request, search) }
     return number

@@ -18,13 +18,14 @@ public struct ResourceLimits: Hashable, Sendable {
   public var openFiles: Int?
   /// Processes and threads of the user (`RLIMIT_NPROC`).
   public var processes: Int?
-  /// How many processes and threads a job may have whose executor says nothing, where its control group bounds them; else
-  /// how many all jobs of another user than the node's may have together.
+  /// The limit on processes and threads if the executor sets none. It applies per job where a control group enforces
+  /// it; otherwise to all jobs of a user other than the node's together.
   public static let defaultProcesses = 4096
 
   /// Bounds of the job's control group, for all its processes together.
   public var group: ControlGroups.Limits
 
+  /// Creates limits; children inherit the node's own for omitted resources.
   public init(
     memoryBytes: Int? = nil, cpuSeconds: Int? = nil, openFiles: Int? = nil, processes: Int? = nil,
     group: ControlGroups.Limits = ControlGroups.Limits()
@@ -39,24 +40,28 @@ public struct ResourceLimits: Hashable, Sendable {
 
 /// An executor that runs a process, as the configuration names it.
 public struct ExecutorConfiguration: Hashable, Sendable {
+  /// The name by which jobs select this executor.
   public let name: ExecutorName
   /// Program and arguments; `{payload_file}` and `{payload}` are replaced.
   public var command: [String]
+  /// How the child receives the job's payload.
   public var payload: PayloadPassing
-  /// Put before the command, e.g. `["bwrap", …]`. Its program is looked up when the node starts, and runs with the job's
-  /// rights, without the job's variables. It must pass descriptor 3 on.
+  /// Put before the command, e.g. `["bwrap", …]`. Its program is looked up when the node starts, and runs with the
+  /// job's rights, without the job's variables. It must pass descriptor 3 on.
   public var wrapper: [String]
   /// Set for every job of this executor; a job's own `env_vars` come later and win.
   public var environment: [VariableName: String]
   /// The user that the child runs as; `nil` is the node's own.
   public var user: String?
+  /// The resource limits applied to each job.
   public var limits: ResourceLimits
-  /// Whether a program that the job runs may have more rights than the job, as setuid programs have; `nil` says yes only
-  /// if the job runs as the node's own user.
+  /// Whether a job may gain privileges, as through setuid programs; `nil` allows it only if the job runs as the node's
+  /// own user.
   public var allowsNewPrivileges: Bool?
-  /// The walls around its jobs; `nil` for none. Without a `user`, they then run as `nobody` on a node that is root.
+  /// The sandbox for its jobs; `nil` for none. On a root node, sandboxed jobs without a `user` run as `nobody`.
   public var sandbox: SandboxSettings?
 
+  /// Creates a configuration; `Executors` resolves its user, wrapper and sandbox later.
   public init(
     name: ExecutorName, command: [String], payload: PayloadPassing = .stdin, wrapper: [String] = [],
     environment: [VariableName: String] = [:], user: String? = nil, limits: ResourceLimits = ResourceLimits(),

@@ -3,7 +3,7 @@ import Glibc
 
 /// How one kind of payload is run.
 public enum Executor: Sendable {
-  /// In the node itself: the answer is the payload. For smoke tests and latency.
+  /// In the node itself: the result is the payload. For smoke tests and latency measurements.
   case echo
   /// By a child process.
   case process(ProcessExecutor)
@@ -11,10 +11,11 @@ public enum Executor: Sendable {
 
 /// A configured executor whose user has been looked up.
 public struct ProcessExecutor: Sendable {
+  /// The settings from which the executor was built.
   public let configuration: ExecutorConfiguration
-  /// Numbers and home of the user that the child runs as; `nil` is the node's own.
+  /// The IDs and home directory of the user that the child runs as; `nil` for the node's own.
   let account: Account?
-  /// The configuration's, with the program's path.
+  /// The configured wrapper, with its program resolved to an absolute path.
   private let wrapper: [String]
   private let sandbox: Sandbox?
 
@@ -25,7 +26,7 @@ public struct ProcessExecutor: Sendable {
   }
 
   /// - Parameters:
-  ///   - searchPath: where a wrapper's program is looked up: directories between colons.
+  ///   - searchPath: the colon-separated directories in which to look up a wrapper's program.
   ///   - privatePaths: what no job in a sandbox may see.
   init(
     _ configuration: ExecutorConfiguration, searchPath: String, privatePaths: [String] = []
@@ -61,7 +62,8 @@ public struct ProcessExecutor: Sendable {
     return Account(uid: entry.pointee.pw_uid, gid: entry.pointee.pw_gid, home: String(cString: entry.pointee.pw_dir))
   }
 
-  /// A wrapper is a wall around the job: neither the job's `PATH` nor a later change of the node's has a say in it.
+  /// Resolves a wrapper's program once. A wrapper is a security boundary, so neither the job's `PATH` nor a later
+  /// change of the node's may affect it.
   private static func located(
     _ wrapper: [String], in searchPath: String, for executor: ExecutorName
   ) throws(InvalidExecutor) -> [String] {
@@ -92,15 +94,15 @@ public struct ProcessExecutor: Sendable {
   }
 
   private static func fill(_ mark: String, in word: String, with value: String) -> String {
-    // Nearly every word is the mark or has none, and Swift's search takes 20 µs.
+    // Fast path: nearly every word equals the placeholder or contains none, and Swift's search takes 20 µs.
     if word.isExactly(mark) { return value }
     return word.utf8.contains(UInt8(ascii: "{")) ? word.replacing(mark, with: value) : word
   }
 
-  /// What the launcher is to do for one job.
+  /// Builds the launcher's instructions for one job.
   /// - Parameters:
-  ///   - environment: the job's.
-  ///   - wrapperEnvironment: without anything that the job chose.
+  ///   - environment: the job's variables, as `NAME=value`.
+  ///   - wrapperEnvironment: the wrapper's variables, which must contain nothing that the job chose.
   ///   - groupBoundsProcesses: whether its control group has a bound for its processes.
   func order(
     for job: Job, payloadFile: String?, environment: [String], wrapperEnvironment: () -> [String],
@@ -111,7 +113,7 @@ public struct ProcessExecutor: Sendable {
     if let account, runsAsOtherUser { order.identity = (account.uid, account.gid) }
     order.forbidsNewPrivileges = isSandboxed || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
     order.limits = configuration.limits
-    // Of the node's own user this would count the node and all else that the user runs; root it does not bound.
+    // For the node's own user, `RLIMIT_NPROC` would count the node and all the user's other processes; root is exempt.
     if !groupBoundsProcesses, runsAsOtherUser || isSandboxed {
       order.limits.processes = order.limits.processes ?? ResourceLimits.defaultProcesses
     }
@@ -126,23 +128,26 @@ public struct ProcessExecutor: Sendable {
 
 /// Why an executor cannot be used.
 public struct InvalidExecutor: Error, Hashable, Sendable {
+  /// The name of the rejected executor.
   public let executor: ExecutorName
+  /// What is wrong with its configuration, worded for the operator.
   public let reason: String
 }
 
 /// All executors of a node, by name: the built-in ones and those of the configuration, which may replace them.
 public struct Executors: Sendable {
   private let table: [ExecutorName: Executor]
-  /// Those that run jobs as another user than the node's.
+  /// The executors that run jobs as a user other than the node's.
   public let ofOtherUsers: [ExecutorName]
-  /// These, and those that run jobs in a sandbox.
+  /// The executors that isolate jobs, by another user or by a sandbox.
   public let separating: [ExecutorName]
-  /// The built-in ones that only a runner gets which names them: their jobs would run as the node's own user without any
-  /// wall, on a node that is root or has sandboxes, and those of the others be separated from nothing.
+  /// The built-in executors that a runner may use only if it names them. Where other executors isolate their jobs,
+  /// these would defeat that isolation by running unconfined as the node's own user.
   public let withheld: [ExecutorName]
-  /// What a runner may use that names none; `nil` for all.
+  /// The executors available to a runner that names none; `nil` for all.
   let unnamed: Set<ExecutorName>?
 
+  /// Resolves the users, wrappers and sandboxes of the built-in and configured executors.
   /// - Parameters:
   ///   - searchPath: the node's `PATH`, for the programs of wrappers.
   ///   - privatePaths: what no job in a sandbox may see: the node's data directory, its configuration, its keys.
@@ -166,11 +171,13 @@ public struct Executors: Sendable {
     unnamed = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)
   }
 
+  /// Looks up an executor; `nil` if this node has none of that name.
   public subscript(name: ExecutorName) -> Executor? { table[name] }
 
+  /// The names of all executors, sorted.
   public var names: [ExecutorName] { table.keys.sorted() }
 
-  /// Those with walls around their jobs, by name.
+  /// The executors that run jobs in a sandbox, sorted by name.
   public var sandboxed: [ProcessExecutor] {
     names.compactMap { name in
       guard case .process(let process) = table[name], process.isSandboxed else { return nil }
@@ -185,11 +192,11 @@ public struct Executors: Sendable {
     }
   }
 
-  /// They read the payload from a file: a program that read it from standard input would share it with whatever the payload
-  /// starts, and a command that empties its standard input would cut the rest of a script, in the middle of a line.
+  /// The built-in executors read the payload from a file. On standard input, the script would be shared with the
+  /// commands that it starts, and one that consumes its input would cut the script off mid-line.
   private static let builtIn = [
     ExecutorConfiguration(name: .shell, command: ["/bin/sh", "{payload_file}"], payload: .file),
-    // Modules are those of the working directory, as with a payload on standard input, and not those beside the file.
+    // Import modules from the working directory, as for a script on standard input, not from beside the file.
     ExecutorConfiguration(
       name: .python, command: ["python3", "{payload_file}"], payload: .file,
       environment: [
@@ -199,7 +206,10 @@ public struct Executors: Sendable {
 }
 
 extension ExecutorName {
+  /// The built-in executor that returns the payload without starting a process.
   public static let echo = ExecutorName(trusted: "echo")
+  /// The built-in executor that runs the payload with `/bin/sh`.
   public static let shell = ExecutorName(trusted: "shell")
+  /// The built-in executor that runs the payload with `python3`.
   public static let python = ExecutorName(trusted: "python")
 }

@@ -1,16 +1,17 @@
 import Glibc
 
-/// Says that a live process uses a data directory: flock(2) on a file in it, which the kernel releases with the process,
-/// however it ends.
+/// An exclusive lock on a data directory: flock(2) on a file in it, which the kernel releases however the process ends.
 public struct FileLock: Sendable {
+  /// Why the lock could not be acquired.
   public enum Failure: Error, Sendable {
-    /// Another live process holds it; what it wrote into the file.
+    /// Another process holds the lock; `by` is the file's content, which names its PID.
     case inUse(by: String)
     case cannotOpen(String)
   }
 
   private let descriptor: Int32
 
+  /// Acquires the lock without blocking and writes this process's PID to the file, creating it if needed.
   /// - Throws: `inUse` while another process holds it.
   public init(path: String) throws(Failure) {
     descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)

@@ -2,7 +2,7 @@ import Glibc
 
 /// The name of an entry of a directory: bytes without NUL or slash, in whatever encoding.
 struct FileName: Hashable, Sendable, CustomStringConvertible {
-  /// As the system takes and gives it, with the NUL at its end.
+  /// The NUL-terminated form that system calls use.
   let bytes: [CChar]
 
   init(_ text: String) { bytes = Array(text.utf8CString) }

@@ -1,20 +1,20 @@
 import Glibc
 
-// The guard: a second, tiny process of the same binary that outlives its node by some milliseconds. It holds the read
-// end of a pipe over which the node names the launchers of its jobs. The pipe is closed on exec, so that it ends exactly
-// when the node is gone and every child that it was about to start has started: then the guard ends them all.
-
+/// The guard: a second, tiny process of the same binary that outlives its node just long enough to kill its jobs.
+///
+/// It reads a pipe over which the node reports the launchers of its jobs. The pipe is close-on-exec, so it reaches EOF
+/// exactly when the node is gone and every child that it was spawning has started. The guard then kills them all.
 public enum GuardProcess {
-  /// What the binary is started with to become the guard; the instance follows.
+  /// The command-line flag that runs the binary as the guard; the instance ID follows it.
   public static let argument = "--guard-process"
 
   /// Runs until standard input ends, then kills what the node left, and returns.
   ///
-  /// Input: lines `+PID` (a job started, PID is its launcher), `-PID` (it ended), `=MILLISECONDS` (what runs is killed at this
-  /// time, by `nowMilliseconds`, unless another one is named before; the node may be stopped, SIGSTOP), and `=` (at no time).
+  /// Input lines: `+PID` (a job's launcher started), `-PID` (it ended), `=MILLISECONDS` (sets or replaces a deadline,
+  /// by `nowMilliseconds`, at which all jobs are killed even if the node is suspended by SIGSTOP), and `=` (clears it).
   public static func run(instance: String) {
     setsid()
-    // On a machine that is out of breath the jobs would outlive their node longer. Only root may; others try in vain.
+    // Raise the priority so that jobs die promptly on an overloaded machine. This fails harmlessly unless root.
     setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
     for signal in [SIGINT, SIGTERM, SIGHUP, SIGPIPE] { Glibc.signal(signal, SIG_IGN) }
     var launchers: Set<Int32> = []
@@ -23,7 +23,7 @@ public enum GuardProcess {
     var end: Int64?
     while true {
       if let deadline = end {
-        // What was said last counts before the time that was named before; and a machine that slept is noticed soon.
+        // Pending input takes precedence over the deadline. The short timeout detects a system suspend promptly.
         let left = min(max(0, deadline - nowMilliseconds), 250)
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {

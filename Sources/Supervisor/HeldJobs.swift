@@ -1,8 +1,9 @@
 import EventLoop
 
-/// Which runner of this node holds a job, from before its start is recorded until its end is on disk. Also runners that have
-/// another owner by now, or that were replaced: what they hold must be found to be stopped, read and waited for. A job that
-/// runs here by the store and is not among them was lost on the way, and nobody will ever end it.
+/// Tracks which local runner holds each job, from before its start is recorded until its result is committed.
+///
+/// It includes runners that were released or replaced, whose jobs must still be found to be stopped, read and awaited.
+/// A job that the store lists as running here but that no runner holds is abandoned and will never finish by itself.
 actor HeldJobs {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -12,7 +13,7 @@ actor HeldJobs {
 
   func add(_ id: JobID, _ runner: Runner) { holders[id] = runner }
 
-  /// A later runner may hold it by now: it was queued again, and the end of this hold is told late.
+  /// Ends a runner's hold, unless the job was requeued and another runner holds it by now.
   func remove(_ id: JobID, _ runner: Runner) {
     if holders[id] === runner { holders[id] = nil }
   }

@@ -5,22 +5,30 @@ import ExactText
 /// Two jobs with equal fields are the same job, so creating one again is harmless; the same id with other fields is
 /// a conflict.
 public struct Job: Hashable, Sendable {
-  /// How many variables a new job may have.
+  /// The maximum number of environment variables of a new job.
   public static let maximumVariables = 1000
 
+  /// Identifies the job; unique within one store.
   public let id: JobID
+  /// Identifies the client, for filters and per-caller limits.
   public let callerID: String
+  /// The client's context, by which jobs can be filtered.
   public let contextID: String
+  /// The executor's input, such as a script.
   public let payload: String
+  /// The runner whose queue receives the job.
   public let runner: RunnerName
+  /// Selects how the payload is run.
   public let executor: ExecutorName
   /// Seconds, fractions allowed; 0 means the runner's default.
   public let timeoutSeconds: Double
+  /// Variables for the job's process, which override the executor's.
   public let environment: [VariableName: String]
-  /// `nil` for a job that has none.
+  /// The scheduling and retry options; `nil` if all have their defaults.
   public var options: JobOptions? { rareOptions.value }
   private let rareOptions: Rare<JobOptions>
 
+  /// Creates a job, normalizing `.plain` options to `nil`.
   public init(
     id: JobID, callerID: String, contextID: String, payload: String, runner: RunnerName, executor: ExecutorName,
     timeoutSeconds: Double = 0, environment: [VariableName: String] = [:], options: JobOptions? = nil
@@ -44,13 +52,13 @@ public struct Job: Hashable, Sendable {
       && (a.rareOptions == b.rareOptions || untraced(a.options) == untraced(b.options))
   }
 
-  /// Whoever repeats a call may do so in another span, or trace: it is the same job.
+  /// Strips the trace context for comparison: a call retried in another span or trace is still the same job.
   private static func untraced(_ options: JobOptions?) -> JobOptions {
     var options = options ?? .plain
     options.trace = nil
     return options
   }
 
-  /// By the id, which says nearly all.
+  /// Hashes only the ID, which nearly always identifies the job.
   public func hash(into hasher: inout Hasher) { hasher.combine(id) }
 }

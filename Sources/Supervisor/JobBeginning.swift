@@ -1,16 +1,16 @@
 import EventLoop
 import Glibc
 
-/// Tells when the command of a job runs: a pipe whose other end only the launcher and the job's process have, until the
-/// process executes the command, which closes it, or ends without having done so.
+/// Detects when a job's command starts. Only the launcher and the job's process hold the write end of this pipe, which
+/// closes when the process executes the command or exits without doing so.
 final class JobBeginning: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
   private let pipe: PipeStream
-  /// What the launcher inherits.
+  /// The write end, which the launcher inherits.
   private(set) var descriptor: Int32
 
-  /// On the loop.
+  /// Creates the pipe. Call on the loop.
   init(on loop: EventLoop) throws(UVError) {
     let ends = try PipeStream.make(ourEnd: 0, on: loop)
     pipe = ends.ours
@@ -24,8 +24,8 @@ final class JobBeginning: @unchecked Sendable {
     }
   }
 
-  /// The launcher has been started: calls `body` once when the command runs or could not be run, unless this is closed
-  /// before.
+  /// Calls `body` once when the command has started or failed to start, unless `close` comes first. Call it after
+  /// spawning the launcher.
   func wait(_ body: @escaping @Sendable () -> Void) {
     closeDescriptor()
     pipe.startReading { [pipe] _ in

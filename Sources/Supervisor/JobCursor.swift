@@ -2,19 +2,21 @@ import ExactText
 
 /// Where a page of a store's jobs ends, as text `TIME-SEQ`.
 ///
-/// Lists go by the time of creation, newest first, and jobs of the same millisecond by their `seq`. So a page may begin
-/// behind a job that is no longer there.
+/// Lists are ordered by creation time, newest first, then by `seq`, so a cursor stays valid after its job is deleted.
 public struct JobCursor: Hashable, Sendable {
+  /// The creation time of the page's last job.
   public let createdAt: Timestamp
-  /// The store's own number of the job, which grows.
+  /// The store's increasing sequence number of that job.
   public let seq: Int64
 
+  /// Creates the cursor that continues after the job with this sort key.
   public init(createdAt: Timestamp, seq: Int64) {
     self.createdAt = createdAt
     self.seq = seq
   }
 
-  /// - Throws: `invalidCursor` for what no page has answered.
+  /// Parses the format of `text`.
+  /// - Throws: `invalidCursor` if the text is malformed or out of range.
   public init(_ text: String) throws(JobStoreError) {
     // Two numbers of 19 digits at most.
     guard text.utf8.count <= 39 else { throw .invalidCursor(text) }
@@ -24,9 +26,10 @@ public struct JobCursor: Hashable, Sendable {
       (0..<253_402_300_800_000).contains(time)
     else { throw .invalidCursor(text) }
     self.init(createdAt: Timestamp(milliseconds: time), seq: seq)
-    // As it was written, to the byte: no sign, no leading zero.
+    // Accept only the canonical form: no sign, no leading zero.
     guard self.text.isExactly(text) else { throw .invalidCursor(text) }
   }
 
+  /// The serialized form: milliseconds since 1970, a hyphen and `seq`.
   public var text: String { "\(createdAt.milliseconds)-\(seq)" }
 }

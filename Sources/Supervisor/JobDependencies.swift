@@ -1,24 +1,25 @@
 import EventLoop
 import HeapModule
 
-/// What becomes of a job when one ends badly after which it was to run.
+/// What happens to a job when one of its dependencies does not succeed.
 public enum DependencyPolicy: String, Hashable, Sendable, CaseIterable {
   /// It fails as well.
   case fail
   /// It runs all the same.
   case run
-  /// It waits until the other has completed, by another attempt.
+  /// It waits until another attempt of the dependency succeeds.
   case wait
 }
 
 /// A job that is to run after another one.
 public struct JobDependent: Hashable, Sendable {
+  /// The ID of the waiting job.
   public let id: JobID
+  /// The runner in whose queue it waits.
   public let runner: RunnerName
 }
 
-/// Waits for the ends of jobs after which others are to run, wherever in the cluster those are, and lets the others into their
-/// queues, or fails them.
+/// Watches the dependencies of local jobs anywhere in the cluster, and admits or fails the dependents when they end.
 actor JobDependencies {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -31,7 +32,7 @@ actor JobDependencies {
     var missing: Set<JobID>
   }
   private var waiting: [JobID: Waiting] = [:]
-  /// What goes on for a job that others wait for.
+  /// The watch on one dependency.
   private struct Watch {
     enum State {
       /// No task runs for it until this instant.
@@ -62,8 +63,8 @@ actor JobDependencies {
   /// Waits for a job's end.
   private var end: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
 
-  /// A job that nobody has made yet gives no sign when it is made at another node. To ask for it costs a call to each node, and
-  /// it may never come: the longer it is missing, the more seldom.
+  /// A missing dependency is polled, since its creation on another node sends no signal. Each poll costs a call to
+  /// every node and the job may never appear, so the interval backs off exponentially.
   private static var shortestPause: Duration { .milliseconds(100) }
   private static var longestPause: Duration { .seconds(60) }
 
@@ -72,7 +73,7 @@ actor JobDependencies {
   /// - Parameter end: waits for the end of a job of the cluster.
   func use(_ end: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) { self.end = end }
 
-  /// Of which jobs one still waits.
+  /// Returns a job's unmet dependencies, sorted.
   func missing(for id: JobID) -> [JobID] { (waiting[id]?.missing ?? []).sorted() }
 
   /// Jobs of this node that wait for one, by id, with their runners.
@@ -98,12 +99,12 @@ actor JobDependencies {
     beginDueLookups()
   }
 
-  /// The jobs of a queue are another node's by now.
+  /// Stops tracking the jobs of a queue that no longer runs on this node.
   func forget(_ queue: JobQueue) {
     for id in waiting.keys where waiting[id]!.queue === queue { forget(id) }
   }
 
-  /// A job waits no more.
+  /// Stops tracking a dependent job and cancels the watches that only it needed.
   func forget(_ id: JobID) {
     for missing in waiting.removeValue(forKey: id)?.missing ?? [] {
       watches[missing]?.dependents.remove(id)

@@ -1,11 +1,11 @@
 import Logging
 
-// One line of the log for each job that ends: what an operator reads when she asks what became of it, and why.
+// Logs one line for each finished job, which tells an operator its outcome and the reason.
 
 extension RunnerContext {
-  /// Says that a job has ended. What the node did itself, in the call that asked for it (`echo`), is said at `debug`.
+  /// Logs and measures a job's end. A success without an exit status, such as that of `echo`, is logged at `debug`.
   /// - Parameters:
-  ///   - record: as it was written.
+  ///   - record: the committed record.
   ///   - exitStatus: what its process passed to exit(3); `nil` when there was none or a signal ended it.
   ///   - reason: why it did not complete, in the node's words: never what the job wrote.
   func logEnd(of record: JobRecord, exitStatus: Int64? = nil, reason: String? = nil) {

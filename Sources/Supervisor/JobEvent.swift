@@ -3,20 +3,21 @@ import ExactText
 
 /// One thing that happened to a job, as its history and the events of the cluster tell it.
 public struct JobEvent: Hashable, Sendable {
+  /// The types of event; stores persist the raw values.
   public enum Kind: String, Hashable, Sendable, CaseIterable {
     case created, queued, started
-    /// It waits again: its node was lost or stopped, or somebody asked for it once more.
+    /// The job is queued again: its node was lost or stopped, or a client requested a retry.
     case requeued
     /// An attempt failed, and another one follows.
     case retrying
-    /// Its start was taken back, since nothing of it had run.
+    /// The start was rolled back, since nothing of the job had run.
     case unstarted
     case completed, failed, timeout
     /// It came from another node, with its runner.
     case moved
     case deleted
 
-    /// How a job ended.
+    /// Maps a final status to its event; any other status maps to `failed`.
     public init(_ status: JobStatus) {
       self =
         switch status {
@@ -26,7 +27,7 @@ public struct JobEvent: Hashable, Sendable {
         }
     }
 
-    /// The state of the job from then on; `nil` where it has none, or keeps the one it had.
+    /// The job's status after the event; `nil` if it is unchanged or the job is deleted.
     public var status: JobStatus? {
       switch self {
       case .created: .created
@@ -40,23 +41,26 @@ public struct JobEvent: Hashable, Sendable {
     }
   }
 
+  /// What happened to the job.
   public let kind: Kind
+  /// When it happened.
   public let at: Timestamp
-  /// Who did it.
+  /// The node that caused the event.
   public let node: NodeName
   /// Which attempt it is about; 0 before the first.
   public let attempt: Int
-  /// Why, in words; empty when there is nothing to say.
+  /// A one-line explanation; may be empty.
   public let reason: String
-  /// Who asked for it, as the log of changes names keys; empty for what nodes do by themselves.
+  /// The requesting API key, as the audit log names it; empty for a node's own actions.
   public let who: String
 
-  /// The longest reason, in bytes; a job's result has the whole.
+  /// The length to which a reason is truncated; the job's result keeps the full text.
   public static let maximumReasonBytes = 300
 
-  /// Who is behind the call that is being carried out.
+  /// The originator of the current call; empty if there is none.
   public static var caller: String { ClusterSystem.origin ?? "" }
 
+  /// Creates an event, reducing `reason` and `who` to one line of bounded length each.
   public init(
     _ kind: Kind, at time: Timestamp, node: NodeName, attempt: Int = 0, reason: String = "", who: String = ""
   ) {
@@ -68,7 +72,7 @@ public struct JobEvent: Hashable, Sendable {
     self.who = Self.line(who)
   }
 
-  /// In one line, without control characters.
+  /// Truncates text and replaces its control characters with spaces.
   private static func line(_ text: String) -> String {
     let short = text.shortened(toBytes: maximumReasonBytes)
     guard short.utf8.contains(where: { $0 < 0x20 || $0 == 0x7F }) else { return short }
@@ -86,10 +90,10 @@ public struct JobEvent: Hashable, Sendable {
   }
 }
 
-// MARK: From what stores write
+// MARK: Events of store writes
 
 extension JobEvent {
-  /// What is told of a record that is new in a store: all that has happened to it already.
+  /// Returns the events that lead up to the state of a newly stored record.
   public static func creation(of record: JobRecord, at node: NodeName, by who: String = "") -> [JobEvent] {
     var events = [JobEvent(.created, at: record.createdAt, node: node, who: who)]
     guard record.status != .created else { return events }
@@ -106,10 +110,10 @@ extension JobEvent {
     return events
   }
 
-  /// What is told of a step; `nil` of one that leaves the job where it was.
+  /// Creates the event for a transition; `nil` if the transition does not change the job's status.
   /// - Parameters:
   ///   - attempt: how often the job has been started, this step included.
-  ///   - who: asked for it.
+  ///   - who: the requester; empty for a node's own action.
   public init?(_ step: JobTransition, attempt: Int, at node: NodeName, by who: String = "") {
     switch step {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
@@ -139,7 +143,7 @@ extension JobResult {
 // MARK: As text
 
 extension Collection<JobEvent> {
-  /// The lines of all, as `JobEvent.text`; built at once, since each job has several.
+  /// Serializes all events like `JobEvent.text`, into one buffer since each job has several.
   public func text(at time: String? = nil, attempt: String? = nil) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(count * 80)
@@ -164,16 +168,16 @@ extension Collection<JobEvent> {
 }
 
 extension JobEvent {
-  /// A line as stores keep it: the time in milliseconds, the kind, the attempt, the node, the reason, and who asked for it if
-  /// somebody did, with tabs between.
+  /// Serializes the event as a tab-separated line: time in milliseconds, kind, attempt, node, reason and, if there is
+  /// one, the requester.
   /// - Parameters:
-  ///   - time: what stands for the time, where a database fills it in.
-  ///   - attempt: the same.
+  ///   - time: a placeholder for the time, if the database fills it in.
+  ///   - attempt: a placeholder for the attempt, likewise.
   public func text(at time: String? = nil, attempt: String? = nil) -> String {
     [self].text(at: time, attempt: attempt)
   }
 
-  /// Reads lines of `text`. One that only a newer node understands is left out.
+  /// Parses lines written by `text`, skipping any that only a newer version understands.
   public static func list(_ text: String) -> [JobEvent] {
     text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
       let fields = line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
@@ -191,15 +195,18 @@ extension JobEvent {
 
 /// One execution of a job, as its history has it.
 public struct JobAttempt: Hashable, Sendable {
+  /// The attempt's number, from 1.
   public let number: Int
+  /// The node that started it.
   public let node: NodeName
+  /// The time of its `started` event.
   public let startedAt: Timestamp
   /// The event that ended it; `nil` while it runs.
   public var end: JobEvent?
 }
 
 extension [JobEvent] {
-  /// The attempts, in their order. A start that was taken back is none.
+  /// The attempts in order, excluding starts that were rolled back.
   public var attempts: [JobAttempt] {
     var attempts: [JobAttempt] = []
     for event in self {

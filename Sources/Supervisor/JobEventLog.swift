@@ -1,18 +1,22 @@
 import EventLoop
 import Synchronization
 
-// The events of jobs as a node logs them, in the order in which they were written to its disk, or to the database.
-
-/// An event with the job that it is about, and its place in the log of its node.
+/// An entry in a node's event log, which lists job events in commit order.
 public struct LoggedEvent: Hashable, Sendable {
+  /// Its position in that node's log.
   public let position: Int64
+  /// The job that the event is about.
   public let job: JobID
+  /// The runner that the job names.
   public let runner: RunnerName
+  /// The job's caller, for filtering.
   public let callerID: String
+  /// What happened, and when.
   public let event: JobEvent
-  /// To which its job belongs.
+  /// The job's trace context, if it has one.
   public let trace: TraceContext?
 
+  /// Creates an entry from an event and the attributes of its job.
   public init(
     position: Int64, job: JobID, runner: RunnerName, callerID: String, event: JobEvent, trace: TraceContext? = nil
   ) {
@@ -27,7 +31,7 @@ public struct LoggedEvent: Hashable, Sendable {
 
 /// Where to read a log.
 public enum LogPlace: Hashable, Sendable {
-  /// Behind a position.
+  /// After a position.
   case after(Int64)
   /// From the first event that was logged at or after this instant.
   case since(Timestamp)
@@ -37,14 +41,16 @@ public enum LogPlace: Hashable, Sendable {
 
 /// A part of a log.
 public struct LogPage: Hashable, Sendable {
+  /// The entries, in log order.
   public let events: [LoggedEvent]
-  /// Up to where the log was read.
+  /// The last position scanned; the next read continues after it.
   public let last: Int64
-  /// Whether there may be more behind it.
+  /// Whether more events may follow this page.
   public let isFull: Bool
-  /// Where the log begins, if events behind the place that was asked for are not there any more.
+  /// Where the log now begins, if some of the requested events have been pruned; otherwise `nil`.
   public let oldest: Int64?
 
+  /// Creates a page; pass `oldest` only to report pruned events.
   public init(events: [LoggedEvent], last: Int64, isFull: Bool, oldest: Int64? = nil) {
     self.events = events
     self.last = last
@@ -53,22 +59,24 @@ public struct LogPage: Hashable, Sendable {
   }
 }
 
-/// Tells tasks that something has changed. On the loop.
+/// A change counter that tasks can wait on. Use it on the loop.
 public final class ChangeSignal: Sendable {
   private let changes = Atomic<UInt64>(0)
   private let waiters: Waiters
 
+  /// Creates a signal with a count of zero.
   public init(on loop: EventLoop) { waiters = Waiters(on: loop) }
 
-  /// How often it has been given; to be read before the state that it is about.
+  /// The number of signals so far. Read it before the state that it covers, so that no change is missed.
   public var count: UInt64 { changes.load(ordering: .relaxed) }
 
+  /// Increments `count` and wakes all waiters.
   public func signal() {
     changes.wrappingAdd(1, ordering: .relaxed)
     waiters.resumeAll()
   }
 
-  /// Waits until it has been given more often, the time is over, or the task is cancelled.
+  /// Waits until `count` differs from `seen`, the timeout elapses, or the task is cancelled.
   public func wait(after seen: UInt64, atMost time: Duration) async {
     await waiters.waitUnlessCancelled(while: { count == seen }, atMost: time)
   }

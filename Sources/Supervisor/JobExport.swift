@@ -1,12 +1,12 @@
 import ExactText
 
-// Reading a whole store while others write it, a page at a time, without holding it still meanwhile.
+// Exports a whole store page by page without blocking its writers.
 //
-// A job only ever moves forward: it is created, then it waits or runs, then it has ended. So whoever reads all that is
-// created, then all that is in line, then all that has ended, meets every job at least once, whatever happens between
-// two pages, or between two processes that read one after the other. A job that moves on meanwhile is met twice.
+// A job moves forward: created, then queued or running, then ended. Reading the three groups in that order therefore
+// visits every job at least once, whatever happens between two pages or between two processes that read in succession.
+// A job that advances meanwhile is visited again.
 
-/// A third of an export, in the order of reading.
+/// One of the three phases of an export, in reading order.
 public enum ExportPart: String, CaseIterable, Sendable {
   /// Created and never queued, oldest first.
   case created
@@ -24,7 +24,7 @@ public enum ExportPart: String, CaseIterable, Sendable {
     }
   }
 
-  /// What comes after it.
+  /// The following phase; `nil` after the last.
   public var next: ExportPart? {
     switch self {
     case .created: .inLine
@@ -34,17 +34,20 @@ public enum ExportPart: String, CaseIterable, Sendable {
   }
 }
 
-/// How far an export has come. As text it outlives the process: `ended:1790000000000:17`.
+/// The cursor of an export. Its text form, such as `ended:1790000000000:17`, lets another process resume.
 public struct ExportPosition: Hashable, Sendable, CustomStringConvertible {
+  /// The phase being read.
   public let part: ExportPart
-  /// Where the last job before stands in its part, as the store orders it; empty at the part's start.
+  /// The store's sort key of the last exported job; empty at the start of a phase.
   public let place: [Int64]
 
+  /// Creates a position, by default at the start of the phase.
   public init(_ part: ExportPart, place: [Int64] = []) {
     self.part = part
     self.place = place
   }
 
+  /// The position at which a full export begins.
   public static let start = ExportPosition(.created)
 
   /// Reads what `description` wrote.
@@ -61,10 +64,12 @@ public struct ExportPosition: Hashable, Sendable, CustomStringConvertible {
 
 /// A job with all that a store has of it.
 public struct ExportedJob: Hashable, Sendable {
+  /// The job and its state.
   public let record: JobRecord
-  /// What it wrote; `nil` as long as it has not ended.
+  /// The job's output; `nil` until it has ended.
   public let output: JobOutput?
 
+  /// Pairs a record with its output.
   public init(record: JobRecord, output: JobOutput?) {
     self.record = record
     self.output = output
@@ -73,11 +78,13 @@ public struct ExportedJob: Hashable, Sendable {
 
 /// Some jobs of one part.
 public struct ExportPage: Hashable, Sendable {
+  /// The jobs in export order; may be empty even if more pages follow.
   public let jobs: [ExportedJob]
-  /// Where to go on; `nil` when that was all. There may be no jobs in between.
+  /// Where to continue; `nil` when the export is complete.
   public let next: ExportPosition?
 
-  /// - Parameter isWhole: whether nothing of the part comes after these jobs.
+  /// Creates a page that continues after `lastPlace`, or with the next phase.
+  /// - Parameter isWhole: whether these are the last jobs of `part`.
   public init(_ jobs: [ExportedJob], of part: ExportPart, isWhole: Bool, lastPlace: [Int64]) {
     self.jobs = jobs
     next = isWhole ? part.next.map { ExportPosition($0) } : ExportPosition(part, place: lastPlace)

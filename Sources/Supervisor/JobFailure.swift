@@ -7,8 +7,8 @@ struct JobFailure: Hashable, Sendable {
   let condition: RetryCondition
   var exitStatus: Int64?
 
-  /// `nil` for an attempt that completed, was stopped, or did not come to run.
-  /// - Parameter timeoutSeconds: what held for the job.
+  /// Returns `nil` for an attempt that succeeded, was stopped or lost, or never started.
+  /// - Parameter timeoutSeconds: the job's effective timeout.
   init?(_ ending: JobEnding, timeoutSeconds: Double) {
     switch ending {
     case .exited(0), .notStarted, .lost, .stopped: return nil

@@ -1,8 +1,9 @@
 import Cluster
 import EventLoop
 
-/// What happens to one job and what it writes, in order, until it has ended.
+/// An ordered stream of one job's events and output, which ends with the job.
 public actor JobFeed {
+  /// One update: an event or a chunk of output.
   public enum News: Hashable, Sendable {
     case event(LoggedEvent)
     case output(OutputPart)
@@ -16,11 +17,11 @@ public actor JobFeed {
   private var cursor: String?
   private var request = OutputRequest(stdout: 0, stderr: 0, limit: 1 << 16)
   private var news: [News] = []
-  /// Set once the job has ended: told when all that it wrote was told.
+  /// The job's final event, held back until all output has been delivered.
   private var end: LoggedEvent?
   private var isOver = false
 
-  /// For how long one question waits; then it is asked again.
+  /// The timeout of one long poll, after which it is repeated.
   private static let patience = Duration.seconds(30)
 
   /// Begins with the job's state as it is, and with all that it has written.
@@ -29,7 +30,7 @@ public actor JobFeed {
     self.id = id
     self.scope = scope
     filter.job = id
-    // In this order: what happens in between is told twice rather than not at all.
+    // Get the cursor first, so that an event between the two reads is duplicated rather than lost.
     cursor = try await registry.events(after: nil, filter, limit: 1, waiting: .zero).cursor
     let details = try await registry.details(id, of: scope)
     guard let last = details.history.last(where: { $0.kind.status != nil }) else { return }
@@ -62,7 +63,7 @@ public actor JobFeed {
     case failed(SupervisorError)
   }
 
-  /// Asks for events and for output at once; the one that is first will do, since what the other had is asked for again.
+  /// Polls events and output concurrently and takes the first response; the next call repeats the other request.
   private func wait() async throws(SupervisorError) {
     let (registry, cursor, filter) = (registry, cursor, filter)
     let found = await withTaskGroup(of: Found.self) { group in
@@ -100,7 +101,7 @@ public actor JobFeed {
     }
   }
 
-  /// The output says that the job has ended: its event may be on its way, and need not be waited for.
+  /// Takes the final event from the job's history once the output is final, instead of waiting for the event log.
   private func learnEnd() async throws(SupervisorError) {
     let details = try await registry.details(id, of: scope)
     guard details.record.status.isFinal, let last = details.history.last(where: { $0.kind.status?.isFinal == true })
@@ -112,7 +113,7 @@ public actor JobFeed {
       trace: details.record.job.options?.trace)
   }
 
-  /// Asks for what comes next, and changes nothing: what is not taken is asked for again.
+  /// Requests the next output without advancing the offsets; `take` advances them.
   private func output(waiting time: Duration) async throws(SupervisorError) -> OutputPart {
     var asked = request
     asked.patience = Int(time / .milliseconds(1))

@@ -1,18 +1,21 @@
 import Cluster
 import Synchronization
 
-/// What became of the jobs of a node, minute by minute, for as long as `JobHistory.minutes` goes back.
+/// The job statistics of one minute.
 public struct JobMinute: Hashable, Sendable {
   /// Minutes since 1970, in UTC.
   public let minute: Int
+  /// Jobs that succeeded.
   public var completed = 0
   /// Jobs that failed or ran into their timeout.
   public var failed = 0
-  /// Jobs that started for the first time, and for how long all of them together had waited.
+  /// Jobs that started for the first time.
   public var started = 0
+  /// The total waiting time of the jobs counted in `started`.
   public var waitedMilliseconds = 0
-  /// Jobs that ended and had run, and for how long all of them together.
+  /// Jobs that ended after having run.
   public var ran = 0
+  /// The total running time of the jobs counted in `ran`.
   public var ranMilliseconds = 0
 
   init(_ minute: Int) { self.minute = minute }
@@ -29,12 +32,12 @@ public struct JobMinute: Hashable, Sendable {
   }
 }
 
-/// The last hour of a node's jobs, in memory: it begins anew with the node. A minute costs the same however many jobs it had.
+/// A node's job statistics for the last hour, in constant memory. They are lost on restart.
 struct JobHistory: Sendable {
-  /// The present one and those before.
+  /// The number of minutes kept, including the current one.
   static let minutes = 60
 
-  /// Each minute in its place, until the one an hour later takes it.
+  /// A ring buffer indexed by the minute of the hour.
   private var ring = (0..<minutes).map { JobMinute($0) }
 
   /// The first start of a job.
@@ -46,7 +49,7 @@ struct JobHistory: Sendable {
     }
   }
 
-  /// - Parameter ran: milliseconds; `nil` of a job that never ran.
+  /// - Parameter ran: milliseconds; `nil` for a job that never ran.
   mutating func ended(at time: Timestamp, isCompleted: Bool, ran: Int64?) {
     change(time) { minute in
       if isCompleted { minute.completed += 1 } else { minute.failed += 1 }
@@ -90,9 +93,8 @@ extension JobMinute: WireValue {
 }
 
 extension RunnerRegistry {
-  /// The last hour of the jobs of one node, or of all together.
-  /// - Returns: a value for each minute from the first in which something happened to the present one; and nodes whose jobs
-  ///   are missing.
+  /// Returns the last hour's job statistics of one node, or of the whole cluster if `target` is `nil`.
+  /// - Returns: an entry for each minute from the first with activity to the current one, and the unreachable nodes.
   public func history(of target: NodeName?) async throws(SupervisorError) -> (
     minutes: [JobMinute], unreachable: [NodeName]
   ) {

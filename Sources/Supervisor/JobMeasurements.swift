@@ -1,14 +1,14 @@
 import EventLoop
 import Synchronization
 
-/// How long the jobs of a node wait and run, and how often they are started, all runners together: for `GET /metrics` and
-/// `node.history`.
+/// How long the jobs of a node wait and run, and how often they are started, all runners together: for `GET /metrics`
+/// and `node.history`.
 public final class JobMeasurements: Sendable {
   /// From a job's creation to its first start.
   public let waiting = Histogram(.long)
   /// From the last start of a job to its end.
   public let running = Histogram(.long)
-  /// From the start on disk until there is a process: workspace, control group and launcher.
+  /// From the committed start until the process exists, covering workspace, control group and launcher.
   public let launching = Histogram(.short)
   /// The times of schedules that this node has handled.
   public let firings = Tally<FiringOutcome>()
@@ -29,32 +29,32 @@ public final class JobMeasurements: Sendable {
   /// Jobs that did not complete, though they were started more than once.
   public var exhausted: UInt64 { exhaustions.load(ordering: .relaxed) }
 
-  /// When the last of them ended; `nil` if there was none.
+  /// When the latest job counted in `exhausted` ended; `nil` if there was none.
   public var lastExhausted: Timestamp? {
     let time = lastExhaustion.load(ordering: .relaxed)
     return time == 0 ? nil : Timestamp(milliseconds: time)
   }
 
-  /// Starts of jobs, and those of them that were not the first of their job.
+  /// The number of attempts started, and how many of them were retries.
   public var attempts: (all: UInt64, again: UInt64) {
     let again = retries.load(ordering: .relaxed)
     return (waiting.count + again, again)
   }
 
-  /// An attempt has begun.
-  /// - Parameter record: as it was written.
+  /// Records the start of an attempt.
+  /// - Parameter record: the committed record.
   func started(_ record: JobRecord) {
     guard record.attempt <= 1 else {
       return retries.store(retries.load(ordering: .relaxed) + 1, ordering: .relaxed)
     }
     waiting.add(record.startedAt.map { Self.time(from: record.createdAt, to: $0) } ?? .zero)
     guard let start = record.startedAt else { return }
-    // That a job waits for its own time is no delay.
+    // A scheduled delay (`runAt`) does not count as waiting time.
     let ready = max(record.createdAt, record.job.options?.runAt ?? record.createdAt)
     history.withLock { $0.started(at: start, waited: start.milliseconds - ready.milliseconds) }
   }
 
-  /// A job has ended; one that never ran took no time.
+  /// Records a job's end, and its running time if it ran.
   func ended(_ record: JobRecord) {
     guard let end = record.completedAt else { return }
     if record.status != .completed, record.attempt > 1 {
@@ -75,7 +75,7 @@ public final class JobMeasurements: Sendable {
 }
 
 extension RunnerRegistry {
-  /// Of the jobs of this node.
+  /// The metrics of this node's jobs.
   public nonisolated var measurements: JobMeasurements { context.measurements }
 
   /// How many runners of the cluster are paused.

@@ -1,12 +1,12 @@
 import HeapModule
 
-/// When something is to be done about jobs that wait: one that waits for its time comes into line, or it is too late for one.
-/// A value; jobs that have left the backlog meanwhile are passed over by whoever takes their moment.
+/// A min-heap of the due times and start deadlines of waiting jobs. Entries stay when their job leaves the backlog, so
+/// the caller of `take` must skip stale ones.
 struct JobMoments: Sendable {
   struct Moment: Comparable, Sendable {
     let at: Timestamp
     let ticket: Backlog.Ticket
-    /// Whether it may not start any more, or may from now on.
+    /// `true` for a start deadline, `false` for the end of a delay.
     let isEnd: Bool
 
     static func == (a: Moment, b: Moment) -> Bool { a.at == b.at }
@@ -15,7 +15,7 @@ struct JobMoments: Sendable {
 
   private var moments = Heap<Moment>()
 
-  /// The first of them.
+  /// The time of the earliest entry.
   var next: Timestamp? { moments.min?.at }
 
   mutating func add(_ ticket: Backlog.Ticket) {
@@ -24,7 +24,7 @@ struct JobMoments: Sendable {
     if let time = timing.startBefore { moments.insert(Moment(at: time, ticket: ticket, isEnd: true)) }
   }
 
-  /// Takes the first out, if its time has come.
+  /// Removes and returns the earliest entry if it is due.
   mutating func take(at now: Timestamp) -> Moment? {
     guard let next, next <= now else { return nil }
     return moments.removeMin()

@@ -1,54 +1,62 @@
 import ExactText
 
-// When and how often a job runs: what its client may say beside the contract's fields.
-
-/// What few jobs have, apart from the job, so that all others are as small as without it.
+/// A heap-allocated optional for values that few jobs have, which keeps all other jobs small.
 public indirect enum Rare<Value: Hashable & Sendable>: Hashable, Sendable {
   case none
   case some(Value)
 
+  /// Boxes a value; `nil` allocates nothing.
   public init(_ value: Value?) { self = value.map { .some($0) } ?? .none }
 
+  /// The content as an ordinary optional.
   public var value: Value? { if case .some(let value) = self { value } else { nil } }
 }
 
-/// The optional fields of a job that say when, how soon and how often it runs. Where they say nothing, its runner's settings
-/// hold.
+/// The fields beyond the contract's that control when and how often a job runs. Unset fields fall back to the runner's
+/// settings.
 public struct JobOptions: Hashable, Sendable {
+  /// The valid range of `priority`.
   public static let priorities = -100...100
-  /// How often a job may be started in all, as a client may say it.
+  /// The valid range of `RetryPolicy.maxAttempts`.
   public static let attempts = 1...1000
 
-  /// Of the jobs that wait in a queue those with the highest go first.
+  /// Jobs with a higher priority start first within their queue.
   public var priority = 0
-  /// It waits at least until then.
+  /// The earliest start time.
   public var runAt: Timestamp?
-  /// It fails if it has not been started by then.
+  /// The start deadline; the job fails if it has not started by then.
   public var startBefore: Timestamp?
   /// Jobs that must have ended before. They may be anywhere in the cluster, and need not exist yet.
   public var after: [JobID] = []
-  /// If one of these does not complete.
+  /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail
-  /// How many jobs with the same key may run at a time in their queue, and start.
+  /// The concurrency and rate limit shared by the queue's jobs with the same key.
   public var limit: ConcurrencyLimit?
+  /// The deduplication key: the job is not created while another job holds it.
   public var unique: UniqueKey?
+  /// The trace context, which the job's process receives as `TRACEPARENT`.
   public var trace: TraceContext?
+  /// Overrides the runner's retry policy field by field.
   public var retry = RetryPolicy()
 
+  /// Creates options with every field at its default.
   public init() {}
 
+  /// The default options, equivalent to having none.
   public static let plain = JobOptions()
 }
 
 /// Bounds how many jobs of one kind run at a time: of one customer, on one device.
 public struct ConcurrencyLimit: Hashable, Sendable {
-  /// Compared by its bytes.
+  /// Names the group of jobs that share the limit; compared by bytes.
   public let key: ExactText
-  /// At least 1. Of jobs with different numbers each looks at its own.
+  /// The maximum number of running jobs, at least 1. If jobs of one key disagree, each is checked against its own
+  /// value.
   public let concurrency: Int
   /// How often jobs of the key may start.
   public var rate: StartRate?
 
+  /// Creates a limit, by default without a rate limit.
   public init(key: ExactText, concurrency: Int, rate: StartRate? = nil) {
     self.key = key
     self.concurrency = concurrency
@@ -56,21 +64,23 @@ public struct ConcurrencyLimit: Hashable, Sendable {
   }
 }
 
-/// Which ends of a job are followed by another attempt, how many there are, and how long it waits between two.
+/// Which failures are retried, how many times, and with what delay.
 public struct RetryPolicy: Hashable, Sendable {
-  /// How often it may be started in all, also after the loss of a node.
+  /// The maximum number of attempts, including those after a node loss.
   public var maxAttempts: Int?
-  /// After what another attempt follows.
+  /// The failures that trigger a retry.
   public var conditions: Set<RetryCondition>?
+  /// The delay between attempts.
   public var backoff: Backoff?
 
+  /// Creates a policy; omitted fields stay unset, so that defaults apply.
   public init(maxAttempts: Int? = nil, conditions: Set<RetryCondition>? = nil, backoff: Backoff? = nil) {
     self.maxAttempts = maxAttempts
     self.conditions = conditions
     self.backoff = backoff
   }
 
-  /// This policy, and another one where it says nothing.
+  /// Returns this policy with its unset fields taken from `other`.
   func completed(by other: RetryPolicy) -> RetryPolicy {
     RetryPolicy(
       maxAttempts: maxAttempts ?? other.maxAttempts, conditions: conditions ?? other.conditions,
@@ -103,22 +113,27 @@ public enum RetryCondition: Hashable, Comparable, Sendable {
 
 /// The pauses between the attempts of a job.
 public struct Backoff: Hashable, Sendable {
+  /// How the pause grows with the number of attempts.
   public enum Kind: String, Hashable, Sendable, CaseIterable { case constant, linear, exponential }
 
-  /// The longest pause that there is, in seconds: a year.
+  /// The upper limit of any pause, in seconds: a year.
   public static let longest = 31_536_000.0
 
+  /// The growth curve of the pauses.
   public var kind = Kind.exponential
-  /// After the first attempt.
+  /// The pause after the first attempt.
   public var seconds = 1.0
-  /// By which an exponential pause grows each time.
+  /// The multiplier per attempt of an exponential backoff.
   public var factor = 2.0
+  /// The cap on a pause, applied before jitter.
   public var maxSeconds = 300.0
-  /// The part of a pause, from 0 to 1, that is random: so many jobs that failed together do not come back together.
+  /// The largest fraction, from 0 to 1, randomly cut from a pause, so that jobs that failed together retry apart.
   public var jitter = 0.1
 
+  /// Creates the default backoff, which doubles from one second up to five minutes.
   public init() {}
 
+  /// Returns the delay before the next attempt, rounded to milliseconds.
   /// - Parameters:
   ///   - attempt: the number of the one that has ended, from 1.
   ///   - fraction: random, from 0 up to 1.
@@ -133,7 +148,7 @@ public struct Backoff: Hashable, Sendable {
     return .milliseconds(Int64((pause * (1 - jitter * fraction) * 1000).rounded()))
   }
 
-  /// Stops where it is beyond any pause.
+  /// Raises `base` to a power, saturating once the result is outside the range of any pause.
   private func power(_ base: Double, _ exponent: Int) -> Double {
     var result = 1.0
     for _ in 0..<max(exponent, 0) where result < 1e12 && result > 1e-12 { result *= base }
@@ -144,11 +159,11 @@ public struct Backoff: Hashable, Sendable {
 // MARK: As text
 
 extension JobOptions {
-  /// As stores keep them and nodes send them: `priority=5 run_at=1790000000000 …`; `nil` when there are none.
+  /// The storage and wire format, `priority=5 run_at=1790000000000 …`; `nil` if no option is set.
   public var text: String? {
     var words: [String] = []
     if let unique {
-      // Stores find it by the first word.
+      // The unique key must be the first word, where stores look it up.
       words = [unique.word, "unique_while=\(unique.states.map(\.rawValue).sorted().joined(separator: ","))"]
       if unique.seconds > 0 { words.append("unique_for=\(unique.seconds)") }
     }
@@ -164,7 +179,7 @@ extension JobOptions {
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
 
-  /// Any text in a word: what is no letter, digit or one of "-_.:@/" is percent-encoded (RFC 3986, section 2.1).
+  /// Percent-encodes all bytes except letters, digits and "-_.:@/" (RFC 3986, section 2.1).
   static func encoded(_ text: String) -> String {
     String(
       decoding: text.utf8.flatMap { byte -> [UInt8] in
@@ -191,7 +206,7 @@ extension JobOptions {
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// Reads `text`. What only a newer node knows is left out.
+  /// Parses the format of `text`, ignoring options that only a newer version knows.
   public init(text: String) {
     for word in text.utf8.split(separator: UInt8(ascii: " ")) {
       let parts = word.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -255,6 +270,7 @@ extension RetryPolicy {
 }
 
 extension RetryCondition {
+  /// The spelling in `retry_on`: a keyword or a decimal exit status.
   public var text: String {
     switch self {
     case .failed: "failed"
@@ -264,7 +280,7 @@ extension RetryCondition {
     }
   }
 
-  /// Reads `text`; `nil` of any other word.
+  /// Parses the format of `text`; `nil` for anything else.
   public init?(text: String) {
     switch ExactText(text) {
     case "failed": self = .failed
@@ -281,17 +297,20 @@ extension RetryCondition {
 
 /// What decides when a waiting job may start, beside its position.
 public struct JobTiming: Hashable, Sendable {
+  /// Jobs with a higher priority start first.
   public var priority = 0
-  /// It does not start before.
+  /// The earliest start time.
   public var notBefore: Timestamp?
-  /// It is too late for it from then on.
+  /// The start deadline, at which the job expires.
   public var startBefore: Timestamp?
-  /// What must have ended before.
+  /// The jobs that must end first.
   public var after: [JobID] = []
+  /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail
+  /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
 
-  /// `nil` of a job that starts when its turn comes.
+  /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   public init?(_ options: JobOptions?, notBefore: Timestamp?) {
     guard options != nil || notBefore != nil else { return nil }
     priority = options?.priority ?? 0

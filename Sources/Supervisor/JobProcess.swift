@@ -1,33 +1,34 @@
 import EventLoop
 import Glibc
 
-// The processes of a job, from its start until nothing of it is left: its output, its time limit, its end. The node's own
-// child is the launcher, which has the job's main process for a child and ends when nothing of the job is left.
-
 /// How a job's process ended.
 enum JobEnding: Hashable, Sendable {
   case exited(Int64)
   case signalled(Int32)
-  /// The kernel ended it by SIGXCPU, since it used more processor time than it may, in seconds; or by SIGKILL, which does to
-  /// one that ignores SIGXCPU, a second later, and may have come from elsewhere.
+  /// It exceeded its CPU limit, in seconds. The kernel sends SIGXCPU, then SIGKILL a second later if that is ignored; a
+  /// SIGKILL may also have come from elsewhere.
   case outOfProcessorTime(limit: Int, signal: Int32)
-  /// Its time was over.
+  /// It exceeded its timeout.
   case timedOut
   /// Someone stopped it; the reason in words.
   case stopped(String)
   /// Its command could not be started.
   case notStarted(UVError)
-  /// The kernel killed it for its memory: since its control group used more than it may, or since the machine, or a group
-  /// around the node, had none left.
+  /// The OOM killer ended it: its control group hit its own limit, or the machine or an enclosing group ran out of
+  /// memory.
   case outOfMemory(byOwnLimit: Bool)
   /// Its launcher was ended by this signal, so nobody knows how it ended.
   case lost(signal: Int32)
 }
 
+/// Supervises a job's processes: captures their output, enforces the timeout and reports how they ended.
+///
+/// The node's direct child is the launcher, which spawns the job's main process and exits once all of the job's
+/// processes are gone.
 actor JobProcess {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  /// The launcher's.
+  /// The launcher's process ID.
   nonisolated let pid: Int32
 
   private let child: ChildProcess
@@ -42,9 +43,9 @@ actor JobProcess {
   private var cause: JobEnding?
   private let clock: Timer
   private var openStreams = 0
-  /// Given when it has written something, and when it is closed.
+  /// Signalled on new output and on `close`.
   nonisolated let outputSignal: ChangeSignal
-  /// After `run`: whether its launcher ended before all of it was gone.
+  /// After `run`: whether processes of the job may have outlived the launcher.
   private(set) var hasSurvivors = false
   private let streams: Waiters
   private let beginning: JobBeginning?
@@ -53,7 +54,7 @@ actor JobProcess {
   private var hasPieces = false
   /// Bytes that were written since `keepOutput`.
   private var newBytes = 0
-  /// So many are kept at once; fewer after a second.
+  /// This much new output is flushed immediately; less is flushed after a second.
   private static var spooledBytes: Int { 65_536 }
 
   /// Starts the launcher. On the loop.
@@ -102,7 +103,7 @@ actor JobProcess {
     }
   }
 
-  /// Feeds `input`, collects the output, and answers when nothing of the job is left.
+  /// Feeds `input`, collects the output, and returns when the launcher has exited.
   /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
   func run(input: [UInt8]?, timeout: Duration?) async -> JobEnding {
     collect(child.stdout, isError: false)
@@ -130,13 +131,13 @@ actor JobProcess {
     return status.signal != 0 ? .signalled(status.signal) : .exited(status.code)
   }
 
-  /// After `run`: waits until nobody can write output any more.
-  /// - Returns: whether that was so in time; something that is no descendant of the launcher may still hold the output.
+  /// After `run`: waits for EOF on both output streams.
+  /// - Returns: `false` on timeout; a process that is not a descendant of the launcher may still hold a pipe open.
   func outputEnded(within time: Duration) async -> Bool {
     await streams.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time)
   }
 
-  /// The last call: lets go of everything.
+  /// Releases all resources. Must be the last call.
   func close() {
     for stream in [child.stdout, child.stderr] { stream?.close() }
     beginning?.close()
@@ -146,10 +147,11 @@ actor JobProcess {
     outputSignal.signal()
   }
 
-  /// Ends it early: SIGTERM to its process group, then SIGKILL to all of it after the grace. The first reason stays.
+  /// Sends SIGTERM to the job's process group, then kills all its processes after the grace period. The first reason
+  /// wins.
   func stop(_ reason: String) { end(.stopped(reason)) }
 
-  /// Ends it at once: SIGKILL to all of it.
+  /// Kills all of the job's processes immediately.
   func kill(_ reason: String) {
     if cause == nil { cause = .stopped(reason) }
     killAll()
@@ -157,8 +159,8 @@ actor JobProcess {
 
   private func killAll() {
     child.kill(SIGQUIT)
-    // A job with the node's own user id may have stopped its launcher, and stop it again and again: then the launcher is
-    // killed itself, and what it leaves comes to the node.
+    // A job that runs as the node's user can suspend its launcher, even repeatedly. In that case the launcher itself is
+    // killed, and its orphans are reparented to the node.
     child.kill(SIGCONT)
     clock.schedule(after: Self.launcherTime) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
   }
@@ -182,24 +184,24 @@ actor JobProcess {
     return output
   }
 
-  /// Hands over what it writes, each second and whenever there are 64 KiB of it, until the task is cancelled.
+  /// Passes new output to `keep` every second or every 64 KiB, until the task is cancelled.
   func spoolOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async {
     while true {
       await streams.waitUnlessCancelled(while: { newBytes == 0 })
       await streams.waitUnlessCancelled(while: { newBytes < Self.spooledBytes }, atMost: .seconds(1))
       if Task.isCancelled { return }
       do throws(JobStoreError) { try await keepOutput(keep) } catch {
-        // The end has all of it; meanwhile there may be room again.
+        // The final write includes all output anyway; retry in case the store recovers before then.
         try? await loop.sleep(for: .seconds(5))
       }
     }
   }
 
-  /// Whether its result does not say all that it wrote.
+  /// Whether there is output that the job's result does not contain.
   var hasMoreThanResult: Bool { hasPieces || stderr.count > 0 || stdout.dropped > 0 }
 
-  /// Hands over what was not kept yet.
-  /// - Parameter keep: throws if it could not be written: then it is handed over again.
+  /// Flushes the output that has not been stored yet.
+  /// - Parameter keep: stores the pieces; if it throws, the next call passes that output again.
   func keepOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async throws(JobStoreError) {
     guard newBytes > 0 else { return }
     let new = newBytes

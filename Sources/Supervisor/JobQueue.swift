@@ -1,43 +1,45 @@
 import EventLoop
 import Logging
 
-/// The queue that one or more runners drain: `Backlog` says which job starts where, and this actor starts it. It holds ids
-/// only; payloads stay in the store until a job starts. The store decides what a job's state is; a ticket whose job has
-/// meanwhile ended is dropped when its turn comes.
+/// The queue that one or more runners drain: `Backlog` says which job starts where, and this actor starts it. It holds
+/// ids only; payloads stay in the store until a job starts. The store decides what a job's state is; a ticket whose job
+/// has meanwhile ended is dropped when its turn comes.
 public actor JobQueue {
   nonisolated let context: RunnerContext
   nonisolated var loop: EventLoop { context.loop }
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  /// The name by which runners share this queue.
   public nonisolated let name: QueueName
 
   private var backlog: Backlog
   private var runners: [RunnerName: Runner] = [:]
   /// Tells when jobs have ended for which others wait.
   private var dependencies: JobDependencies { context.dependencies }
-  /// Has the part of a long backlog that is not in memory; `nil` for a shared store, whose owners look at all of it.
+  /// The store from which a long backlog is paged in; `nil` for a shared store, whose backlog is loaded in full.
   private var store: (any EmbeddedJobStore)? { context.embedded }
-  /// Reads more of it.
+  /// The page read in flight.
   private var pageReading: Task<Void, Never>?
-  /// Whether the store did not answer last.
+  /// Whether the last page read failed.
   private var isUnreadable = false
-  /// Wakes the queue when a job's time has come, or may have.
+  /// Wakes the queue to check for due and expired jobs.
   private var clock: Task<Void, Never>?
   private var clockTime: Timestamp?
-  /// Wakes the queue when a rate lets it start more.
+  /// Wakes the queue when a rate limit allows another start.
   private var opening: (task: Task<Void, Never>, time: ContinuousClock.Instant)?
-  /// Set once something could not be started.
+  /// The gate that put this queue on hold after a failed start.
   private var gate: StartGate?
   private var isDraining = false
-  /// A job that was seen at its head, so that its record is read once.
+  /// Caches the creation time of the head job, so that its record is read only once.
   private var head: (id: JobID, createdAt: Timestamp)?
   /// The highest epoch of its runners so far (`QueuePosition`).
   private(set) var generation: UInt64 = 0
-  /// Calls of remote workers that wait for jobs, with what they have got.
+  /// The pending fetch calls of remote workers, with the jobs assigned to each.
   private var fetches: [UInt64: Fetch] = [:]
   private var lastFetch: UInt64 = 0
   /// Runners whose jobs remote workers may execute.
   private var leasing: Set<RunnerName> = []
-  /// Runners that require what this node lacks. Each runner of a queue may execute jobs of the others: all wait.
+  /// Runners whose requirements this node does not meet. Any one pauses the whole queue, since its runners execute each
+  /// other's jobs.
   private(set) var misplaced: Set<RunnerName> = []
 
   private struct Fetch {
@@ -76,58 +78,59 @@ public actor JobQueue {
   }
 
   var runnerNames: [RunnerName] { backlog.runners }
-  /// Runners of which the store was not asked yet; while there is one, nothing of the queue starts.
+  /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   var unread: [RunnerName] { backlog.unread }
   /// Jobs that run elsewhere and take slots here.
   var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
 
-  /// Whether a job handed over now would start at once on this runner.
+  /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool { backlog.isFree(for: runner) }
 
-  /// A job waits, at the place that the store gave it.
+  /// Adds a job at the position that the store assigned.
   func enqueue(_ ticket: Backlog.Ticket) {
     backlog.insert(ticket)
     pump()
   }
 
-  /// An ended job waits for another attempt. Its runner may not be done with the last one: its end is on disk, and was told.
+  /// Enqueues a finished job for another attempt. Its result is committed and reported, but its runner may still hold
+  /// it.
   func enqueueAgain(_ ticket: Backlog.Ticket) {
     backlog.insertAgain(ticket)
     pump()
   }
 
-  /// A job waits for its next attempt once its runner is done with the last one, unless that has another owner by now.
+  /// Enqueues a job's next attempt once `runner` drops the current one, unless the runner has changed owner.
   func enqueueAgain(_ ticket: Backlog.Ticket, of runner: Runner) {
     if runners[runner.name] === runner { backlog.insertAgain(ticket) }
   }
 
-  /// Back to its place: it could not start.
+  /// Returns a job that could not start to its original position.
   func putBack(_ ticket: Backlog.Ticket) { backlog.putBack(ticket) }
 
-  /// The jobs after which one was to run have ended.
+  /// Unblocks a job whose dependencies are met.
   func admit(_ id: JobID) {
     backlog.admit(id)
     pump()
   }
 
-  /// A job is not to run.
+  /// Removes a job from the backlog and fails it.
   func refuse(_ id: JobID, _ reason: String) {
     backlog.withdraw(id)
     guard let runner = runners.values.first else { return }
     Task(executorPreference: loop) { await runner.fail(id, reason) }
   }
 
-  /// A job waits for its time no more.
+  /// Ends a job's delay.
   func enter(_ id: JobID) {
     backlog.enter(id)
     pump()
   }
 
-  /// Until when a job waits at least; `nil` for one that does not wait for its time.
+  /// Returns the earliest start time of a delayed job; `nil` for any other job.
   func time(of id: JobID) -> Timestamp? { backlog.time(of: id) }
 
-  /// Nothing of this queue starts until the gate says so.
-  /// - Returns: `false` if nothing of it starts ever again.
+  /// Suspends all starts until the gate reopens the queue.
+  /// - Returns: `false` if the queue is draining and will never start a job again.
   func hold(by gate: StartGate) -> Bool {
     guard !isDraining else { return false }
     backlog.starts = .none
@@ -135,8 +138,8 @@ public actor JobQueue {
     return true
   }
 
-  /// One job starts, if there is one that could.
-  /// - Returns: which.
+  /// Starts at most one job as a probe while the queue is on hold.
+  /// - Returns: the job that started, if any.
   func tryOne() -> JobID? {
     guard !isDraining else { return nil }
     backlog.starts = .one
@@ -144,14 +147,14 @@ public actor JobQueue {
     return pump()
   }
 
-  /// It may start jobs again.
+  /// Resumes starting jobs after a hold.
   func open() {
     guard !isDraining else { return }
     backlog.starts = .all
     pump()
   }
 
-  /// Takes a waiting job out of the backlog; whether it was there.
+  /// Removes a waiting job and returns whether it was present.
   @discardableResult
   func withdraw(_ id: JobID) -> Bool {
     dependencies.assumeIsolated { $0.forget(id) }
@@ -159,10 +162,10 @@ public actor JobQueue {
     return backlog.withdraw(id)
   }
 
-  /// Further than so many jobs the store does not count to say where one stands.
+  /// The most jobs that the store counts to find a job's place in the queue.
   static var farthest: Int { 10_000 }
 
-  /// How many jobs stand before one that waits; `nil` if it does not wait here. `farthest` may stand for more.
+  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. `farthest` may mean more.
   func count(before record: JobRecord) async -> Int? {
     if let count = backlog.count(before: record.job.id) { return count }
     guard !backlog.isWhole, let store else { return nil }
@@ -170,7 +173,7 @@ public actor JobQueue {
       of: backlog.runners, before: record.position ?? .max, atMost: Self.farthest)
   }
 
-  /// For which key a job stands aside, since others of it run or have started lately; `nil` if it does not.
+  /// Returns the key whose concurrency or rate limit holds a job back, if any.
   func aside(_ id: JobID) -> KeyedLimits.Key? { backlog.aside(id) }
 
   /// Whether a job waits here, or is held by a runner of this queue.
@@ -178,7 +181,7 @@ public actor JobQueue {
 
   // MARK: Runners
 
-  /// - Parameter isRead: whether the backlog of this runner is here; if not, nothing of the queue starts before `apply`.
+  /// - Parameter isRead: whether the runner's backlog is loaded; if not, no job starts before `apply` or `setRead`.
   func add(_ runner: Runner, isOpen: Bool, isRead: Bool = true) {
     let settings = runner.settings
     runners[runner.name] = runner
@@ -189,7 +192,7 @@ public actor JobQueue {
     adjust(runner)
   }
 
-  /// Something else was said of a runner.
+  /// Applies a runner's changed settings.
   func adjust(_ runner: Runner) {
     let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
     if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
@@ -218,23 +221,23 @@ public actor JobQueue {
     pump()
   }
 
-  /// Whether this runner takes jobs.
+  /// Sets whether a runner takes jobs.
   func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
     backlog.setOpen(runner, isOpen)
     if isOpen { pump() }
   }
 
-  /// Its backlog is here.
+  /// Marks a runner's backlog as loaded.
   func setRead(_ runner: RunnerName) {
     backlog.setRead(runner)
     pump()
   }
 
-  /// No job of this queue starts any more.
+  /// Permanently stops starting jobs.
   func drain() {
     isDraining = true
     backlog.starts = .none
-    // Nothing of a node that stops waits on the loop.
+    // A stopping node must leave no task waiting on the loop.
     clock?.cancel()
     opening?.task.cancel()
     pageReading?.cancel()
@@ -246,7 +249,7 @@ public actor JobQueue {
   // MARK: Remote workers
 
   /// Waits for jobs that a worker may have.
-  /// - Returns: what has left the queue for it; `nil` if its runner is not here any more, or starts nothing.
+  /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is draining.
   func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
     let deadline = ContinuousClock.now + .milliseconds(request.patience)
     let signal = ChangeSignal(on: loop)
@@ -270,7 +273,7 @@ public actor JobQueue {
   /// Whether a remote worker waits for jobs of this runner.
   func hasFetcher(of runner: RunnerName) -> Bool { backlog.hasFetcher(of: runner) }
 
-  /// A remote worker has this job since before the runner was here.
+  /// Gives a slot to a job that a remote worker leased before this node hosted the runner.
   func resume(_ ticket: Backlog.Ticket, on runner: RunnerName) { backlog.resume(ticket, on: runner, at: .now) }
 
   // MARK: Jobs on runners
@@ -287,7 +290,7 @@ public actor JobQueue {
     pump()
   }
 
-  /// A job of this runner runs elsewhere, and takes one of its slots until `vacate`, or until a snapshot knows better.
+  /// Gives one of the runner's slots to a job that runs elsewhere, until `vacate` or a snapshot frees it.
   func occupy(_ id: JobID, of runner: RunnerName) {
     backlog.occupy(id, of: runner)
   }
@@ -318,7 +321,7 @@ public actor JobQueue {
     pump()
   }
 
-  // MARK: The part in the store
+  // MARK: Paging
 
   /// Reads the backlog of a runner from its beginning; returns when the first page is here.
   func read(_ runner: RunnerName) async {
@@ -330,7 +333,7 @@ public actor JobQueue {
     }
   }
 
-  /// The first page of a runner, of a node that starts.
+  /// Loads the first page of a runner's backlog at node startup.
   func take(_ page: BacklogPage, of runner: RunnerName) {
     backlog.restart(runner)
     _ = backlog.beginPages()
@@ -347,7 +350,7 @@ public actor JobQueue {
 
   private func read(behind positions: [RunnerName: Int64], in store: any EmbeddedJobStore) async {
     do throws(JobStoreError) {
-      // Those of all runners together are about a page.
+      // Split about one page among all runners.
       backlog.takePages(try await store.backlog(behind: positions, limit: max(Self.page / positions.count, 20)))
       isUnreadable = false
     } catch {
@@ -369,7 +372,7 @@ public actor JobQueue {
 
   func cancelReading(_ reading: Int) { backlog.cancelReading(reading) }
 
-  /// Takes over what a store says of these runners (`Backlog.apply`).
+  /// Applies a store snapshot for these runners (`Backlog.apply`).
   /// - Returns: the jobs of the queue that run elsewhere.
   func apply(_ snapshot: Backlog.Snapshot, of runners: [RunnerName], since reading: Int) -> [RunnerName: Set<JobID>] {
     backlog.apply(snapshot, of: runners, since: reading)
@@ -377,8 +380,8 @@ public actor JobQueue {
     return backlog.elsewhere
   }
 
-  /// Starts what may start.
-  /// - Returns: the last job of it.
+  /// Starts every job that can start now.
+  /// - Returns: the last job started.
   @discardableResult
   private func pump() -> JobID? {
     for ticket in backlog.takeDependent() { dependencies.assumeIsolated { $0.add(ticket, of: self) } }
@@ -388,7 +391,7 @@ public actor JobQueue {
     while let start = backlog.next(at: now) {
       last = start.ticket.id
       guard let runner = runners[start.runner] else { preconditionFailure("a runner without a queue") }
-      // At once, as both are on the loop: a stop that comes before the task runs must find the job there.
+      // Synchronous, as both actors share the loop: a stop that arrives before the task runs must find the job.
       runner.assumeIsolated { $0.take(start.ticket.id) }
       if let fetcher = start.fetcher {
         fetches[fetcher]!.tickets.append(start.ticket)
@@ -419,7 +422,7 @@ public actor JobQueue {
     pump()
   }
 
-  /// A clock may leap while a job waits by it.
+  /// Caps each sleep, because the wall clock may jump while a job waits.
   private static var longestSleep: Duration { .seconds(60) }
 
   private func keepTime() {

@@ -38,6 +38,7 @@ public struct ProcessIdentity: Hashable, Sendable {
   /// `/proc/sys/kernel/random/boot_id`
   public let bootID: String
 
+  /// Creates an identity from values read from `/proc`.
   public init(pid: Int32, startTicks: UInt64, bootID: String) {
     self.pid = pid
     self.startTicks = startTicks
@@ -45,18 +46,24 @@ public struct ProcessIdentity: Hashable, Sendable {
   }
 }
 
-/// What a job wrote, as bytes. `Dropped` counts the bytes beyond `max_output_bytes` that were not kept, `End` how many of the
-/// bytes that are there came after those.
+/// A job's captured output. Of a stream that exceeds `max_output_bytes`, the beginning and the end are kept.
 public struct JobOutput: Hashable, Sendable {
+  /// The retained bytes of standard output.
   public var stdout: [UInt8]
+  /// The retained bytes of standard error.
   public var stderr: [UInt8]
+  /// The number of bytes omitted from `stdout`.
   public var stdoutDropped: Int
+  /// The number of bytes omitted from `stderr`.
   public var stderrDropped: Int
+  /// How many trailing bytes of `stdout` follow the omitted part.
   public var stdoutEnd: Int
+  /// How many trailing bytes of `stderr` follow the omitted part.
   public var stderrEnd: Int
-  /// Whether the store may have pieces of it, which it takes the place of.
+  /// Whether the store may hold `OutputPiece`s that this output supersedes.
   public var replacesPieces = false
 
+  /// Creates an output, by default empty and untruncated.
   public init(
     stdout: [UInt8] = [], stderr: [UInt8] = [], stdoutDropped: Int = 0, stderrDropped: Int = 0, stdoutEnd: Int = 0,
     stderrEnd: Int = 0
@@ -72,12 +79,14 @@ public struct JobOutput: Hashable, Sendable {
   var isEmpty: Bool { stdout.isEmpty && stderr.isEmpty && stdoutDropped == 0 && stderrDropped == 0 }
 }
 
-/// A part of what an attempt has written, which the store keeps while the attempt goes on, and when another one follows.
+/// A chunk of an attempt's output, which the store keeps while the attempt runs and after it is retried.
 public struct OutputPiece: Hashable, Sendable {
-  /// Its place: pieces are read in the order of their numbers, and one takes the place of another with its number.
+  /// The sequence number, which orders the pieces. A piece replaces an earlier one with the same number.
   public var number: Int
+  /// The chunk's bytes of both streams.
   public var output: JobOutput
 
+  /// Creates the piece with this sequence number.
   public init(number: Int, output: JobOutput) {
     self.number = number
     self.output = output
@@ -86,32 +95,37 @@ public struct OutputPiece: Hashable, Sendable {
 
 /// A job and its state, as the store keeps it.
 public struct JobRecord: Hashable, Sendable {
+  /// The job as the client submitted it.
   public let job: Job
+  /// The current stage of its life cycle.
   public var status: JobStatus
-  /// How often it was started: 0 until its first start, 2 when it was queued again once and started again. A start of which
-  /// nothing has run is taken back.
+  /// The number of attempts started so far. A start that ran nothing is rolled back and does not count.
   public var attempt: Int
+  /// When the job was first recorded.
   public let createdAt: Timestamp
+  /// The time of the latest transition, or of creation.
   public var updatedAt: Timestamp
+  /// When the latest attempt started; `nil` before the first and while requeued.
   public var startedAt: Timestamp?
+  /// When the job reached its final status, successful or not.
   public var completedAt: Timestamp?
-  /// Present exactly when `status.isFinal`, but in a list that does not read it (`JobQuery.parts`).
+  /// Present exactly when `status.isFinal`, except in a list that omits it (`JobQuery.parts`).
   public var result: JobResult?
   /// Present while running, once the child exists.
   public var process: ProcessIdentity?
-  /// Its place among the jobs that wait, given by the store when it was queued first, and kept: what was queued later has
-  /// a greater one. A record that is created as queued says where its owner's positions begin
-  /// (`QueuePosition`).
+  /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards. A
+  /// record created as queued passes in the base of its owner's positions (`QueuePosition`).
   public var position: Int64?
-  /// While it waits: it does not start before.
+  /// The earliest start time of a waiting job.
   public var notBefore: Timestamp?
-  /// Of the remote worker that executes it, or did last (`JobLease`).
+  /// The lease of the remote worker that executes the job, or did so last.
   public var lease: JobLease? {
     get { rareLease.value }
     set { rareLease = Rare(newValue) }
   }
   private var rareLease: Rare<JobLease>
 
+  /// Creates a record; `updatedAt` defaults to `createdAt`.
   public init(
     job: Job, status: JobStatus = .created, attempt: Int = 0, createdAt: Timestamp, updatedAt: Timestamp? = nil,
     startedAt: Timestamp? = nil, completedAt: Timestamp? = nil, result: JobResult? = nil,
@@ -134,7 +148,7 @@ public struct JobRecord: Hashable, Sendable {
 }
 
 extension JobRecord {
-  /// About what it takes in memory, and on the wire.
+  /// An estimate of the record's size in memory and on the wire.
   public var approximateBytes: Int {
     var bytes = 300 + job.payload.utf8.count + job.callerID.utf8.count + job.contextID.utf8.count
     for (name, value) in job.environment { bytes += name.rawValue.utf8.count + value.utf8.count }

@@ -1,13 +1,15 @@
 import Cluster
 
-/// The runners whose jobs a call may see and change, as its key says. It goes with the call to the node that carries it
-/// out, where another job may have the same id: ids are unique within one store only.
+/// The runners whose jobs a call's API key may see and change. The scope travels with the call to the executing node,
+/// where the ID may name a different job: IDs are unique only within one store.
 public struct JobScope: Hashable, Sendable, WireValue {
   /// `nil` for the jobs of all runners.
   private let runners: Set<RunnerName>?
 
+  /// The unrestricted scope.
   public static let all = JobScope(runners: nil)
 
+  /// Creates a scope limited to these runners; `nil` allows all.
   public init(runners: Set<RunnerName>?) { self.runners = runners }
 
   /// - Throws: `outOfScope`.

@@ -3,24 +3,26 @@ import Logging
 
 /// What all runners of a node share.
 public struct JobSettings: Sendable {
+  /// This node's name, which jobs see as `HERO_NODE`.
   public var node: NodeName
   /// Identity of the data directory; every child carries it (`Leftovers`).
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes: Int
-  /// One start in so many goes to the job that has waited longest, whatever its priority; 0 for none.
+  /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   public var priorityAging: Int
   /// How many jobs of one caller may wait; `nil` for no bound.
   public var maxWaitingPerCaller: Int?
-  /// How many bytes the payloads of these may have; `nil` for no bound.
+  /// The maximum total payload size of one caller's waiting jobs; `nil` for no bound.
   public var maxWaitingBytesPerCaller: Int?
   /// How many jobs of one caller may run at a time in a queue; `nil` for no bound.
   public var maxRunningPerCaller: Int?
-  /// Between SIGTERM and SIGKILL.
+  /// The grace period between SIGTERM and SIGKILL.
   public var killGrace: Duration
   /// What children inherit of the node's environment: `PATH`, `HOME`, `LANG`, `TZ`.
   public var baseEnvironment: [VariableName: String]
 
+  /// Creates settings, by default without per-caller limits.
   public init(
     node: NodeName, instance: String, maxOutputBytes: Int = 1 << 20, killGrace: Duration = .seconds(5),
     priorityAging: Int = 20, maxWaitingPerCaller: Int? = nil, maxWaitingBytesPerCaller: Int? = nil,
@@ -38,14 +40,15 @@ public struct JobSettings: Sendable {
     self.baseEnvironment = baseEnvironment
   }
 
-  /// What the node and its configuration give to all jobs of an executor.
+  /// Returns the variables common to all jobs of an executor.
   func environment(of executor: ProcessExecutor) -> [VariableName: String] {
     var variables = baseEnvironment
     if let home = executor.home { variables["HOME"] = home }
     return variables.merging(executor.configuration.environment) { $1 }
   }
 
-  /// Later sources win, the node's own names last of all.
+  /// Returns a job's full environment: its variables override the executor's, and those that the node sets override
+  /// both.
   func environment(of job: Job, _ executor: ProcessExecutor, runner: RunnerName) -> [VariableName: String] {
     var variables = environment(of: executor)
     variables.merge(job.environment) { $1 }
@@ -63,19 +66,24 @@ public struct JobSettings: Sendable {
 /// The parts that a runner works with, put together once by the composition root.
 public final class RunnerContext: Sendable {
   public let loop: EventLoop
+  /// The job store, embedded or shared.
   public let store: any JobStore
+  /// The executors available on this node.
   public let executors: Executors
+  /// The node-wide job settings.
   public let settings: JobSettings
+  /// Ensures that the processes of jobs do not outlive the node.
   public let processes: ProcessGuard
   let launcher: Launcher
   let groups: ControlGroups?
   let workspaces: Workspaces
+  /// The logger for runners, queues and jobs.
   public let logger: Logger
-  /// What was said of runners at run time.
+  /// Runner settings changed at run time.
   public let overrides: RunnerDirectory
   /// The schedules of the cluster.
   public let schedules: ScheduleDirectory
-  /// What nodes say of themselves.
+  /// The labels that nodes advertise.
   public let labels: LabelDirectory
   /// The store, if all nodes of a cluster share it.
   let shared: (any SharedJobStore)?
@@ -87,7 +95,8 @@ public final class RunnerContext: Sendable {
   let measurements = JobMeasurements()
   let callers = SharedCallerLoads()
 
-  /// - Parameter groups: for the jobs; `nil` where the node may not make any.
+  /// Creates the context, and with it the state that a node's runners share.
+  /// - Parameter groups: the control groups for jobs; `nil` if the node cannot create any.
   public init(
     loop: EventLoop, store: any JobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
     launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,

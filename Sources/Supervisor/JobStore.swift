@@ -1,6 +1,6 @@
-/// Where jobs live. What a call answers is on disk (fsync) before it returns, and reads answer only what is on disk.
+/// Durable storage for jobs. A write is on disk (fsync) before it returns, and reads return only committed data.
 ///
-/// Steps of one job are applied in the order in which they were asked for. All calls may be made from any actor.
+/// The transitions of one job are applied in request order. All calls may be made from any actor.
 public protocol JobStore: Sendable {
   /// Records a job in its first state, usually `created` or `queued`; a job that an in-process executor already ran
   /// may come finished, with its `output`.
@@ -13,10 +13,11 @@ public protocol JobStore: Sendable {
 
   /// Applies one step (`JobTransition.apply`).
   ///
-  /// While the disk refuses writes, `finish`, `requeue`, `again`, `putBack` and `spawned` are kept in memory and written when it accepts
-  /// them again (the call waits for that); every other step fails with `unavailable` and has no effect.
-  /// - Parameter accepted: called on the store's loop, at most once, when the step has its place in the order of writing:
-  ///   what is asked for from then on is written with it or after it, never before. It may be refused all the same.
+  /// While the disk refuses writes, `finish`, `requeue`, `again`, `putBack` and `spawned` are kept in memory and
+  /// written when it accepts them again (the call waits for that); every other step fails with `unavailable` and has no
+  /// effect.
+  /// - Parameter accepted: called on the store's loop, at most once, when the step's place in the write order is fixed:
+  ///   later requests commit with it or after it. The step may still be rejected.
   /// - Throws: `notFound`, `wrongState`, `unavailable`.
   func transition(
     _ id: JobID, _ step: JobTransition, accepted: (@Sendable () -> Void)?
@@ -26,30 +27,30 @@ public protocol JobStore: Sendable {
   /// - Throws: `notFound`, `unavailable`.
   func record(_ id: JobID) async throws(JobStoreError) -> JobRecord
 
-  /// Waits, without polling, until the job has its final result, and answers the record.
+  /// Waits, without polling, until the job has its final result, and returns the record.
   /// - Throws: `notFound` (also when it is deleted while waiting), `unavailable`; `cancelled` when the calling task is
   ///   cancelled, which leaves no waiter behind.
   func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord
 
-  /// A job that has the key of another one, and keeps it from being made (`UniqueKey`).
-  /// - Parameter id: of a job that does not count.
+  /// Returns a job that holds this unique key and so prevents the creation of a duplicate (`UniqueKey`).
+  /// - Parameter id: a job to ignore.
   /// - Throws: `unavailable`.
   func holder(
     of key: UniqueKey, runner: RunnerName, besides id: JobID
   ) async throws(JobStoreError) -> JobID?
 
-  /// What the jobs of a caller that are created or queued are together.
+  /// Returns the number and payload size of a caller's created and queued jobs.
   /// - Parameter most: at how many jobs to stop counting.
   /// - Throws: `unavailable`.
   func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad
 
-  /// What a job wrote in an attempt that is over; of one that goes on, or was lost, the pieces that were kept.
+  /// Returns the output of a finished attempt, or the pieces stored so far of a running or lost one.
   /// - Parameter attempt: `nil` for the last.
   /// - Throws: `notFound`, `unavailable`.
   func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput
 
-  /// Keeps what a running attempt has written, so that it is there when its node is lost. The end of the job replaces the
-  /// pieces; another attempt leaves them.
+  /// Stores a running attempt's output so that it survives a node loss. The job's final output replaces the pieces; a
+  /// retry leaves them in place.
   /// - Throws: `unavailable`.
   func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError)
 
@@ -57,20 +58,20 @@ public protocol JobStore: Sendable {
   /// - Throws: `notFound`, `unavailable`.
   func history(_ id: JobID) async throws(JobStoreError) -> [JobEvent]
 
-  /// What a node has logged of its jobs.
+  /// Reads a page of a node's event log.
   /// - Parameters:
-  ///   - node: whose log; a store of one node's own has that one only.
-  ///   - limit: steps that are answered at most; one step may be several events.
-  ///   - filter: steps of which no event matches are passed over; of the others all events come.
+  ///   - node: whose log to read; an embedded store has only its own node's.
+  ///   - limit: the maximum number of steps to return; one step may have several events.
+  ///   - filter: skips steps without a matching event; the other steps are returned with all their events.
   /// - Throws: `unavailable`.
   func log(
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage
 
-  /// The time by which it dates jobs.
+  /// The clock from which job timestamps are taken.
   nonisolated var time: StoreTime { get }
 
-  /// Given whenever this node has logged something.
+  /// Signalled whenever this node logs an event.
   nonisolated var logSignal: ChangeSignal { get }
 
   /// Forgets a job that is not running.
@@ -90,9 +91,9 @@ public protocol JobStore: Sendable {
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage
 
-  /// How many jobs of these runners have ended, as far as they are still there; a runner without any may be missing.
+  /// Counts the finished jobs still stored for each runner; a runner without any may be omitted.
   ///
-  /// Costs a job nothing, and may be some seconds old where there are very many.
+  /// Counting adds no per-job overhead. With very many jobs, the counts may be a few seconds stale.
   /// - Throws: `unavailable`.
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs]
 
@@ -102,12 +103,12 @@ public protocol JobStore: Sendable {
   func save(_ runner: RegisteredRunner) async throws(JobStoreError)
   func forget(_ runner: RunnerName) async throws(JobStoreError)
 
-  /// Whether writes are accepted at present; `nil`, or the reason in words.
+  /// Returns why the store currently rejects writes; `nil` if it accepts them.
   func unavailability() async -> String?
 }
 
 extension JobStore {
-  /// What a node has logged of its jobs, all of it.
+  /// Reads a page of a node's event log without a filter.
   public func log(of node: NodeName, from place: LogPlace, limit: Int) async throws(JobStoreError) -> LogPage {
     try await log(of: node, from: place, limit: limit, matching: EventFilter())
   }
@@ -126,40 +127,46 @@ public enum JobCreation: Hashable, Sendable {
   case created(JobRecord)
   case existed(JobRecord)
 
+  /// Whether the call created the job rather than finding it.
   public var isNew: Bool { if case .created = self { true } else { false } }
 }
 
 /// Which jobs to list. A `nil` field matches all.
 public struct JobQuery: Hashable, Sendable {
+  /// Matches the jobs of this runner.
   public var runner: RunnerName?
-  /// Of one of these, at least one; looked at only without a `runner`.
+  /// Matches the jobs of any of these runners. Must not be empty; ignored if `runner` is set.
   public var runners: Set<RunnerName>?
+  /// Matches jobs that currently have this status.
   public var status: JobStatus?
+  /// Matches jobs with exactly this caller ID.
   public var callerID: String?
+  /// Matches jobs with exactly this context ID.
   public var contextID: String?
-  /// Started at least so often.
+  /// Matches jobs with at least this many attempts.
   public var minimumAttempts: Int?
   /// Created at or after this instant.
   public var createdFrom: Timestamp?
   /// Created before this instant.
   public var createdBefore: Timestamp?
-  /// What the page before answered as `next`.
+  /// The `next` of the previous page; `nil` for the first page.
   public var cursor: String?
   /// Jobs in a page, at least 1.
   public var limit: Int
   /// Stop a page early once what is read of its jobs exceeds this many bytes (a page holds at least one job).
   public var maximumBytes: Int
-  /// What is read of each job beside its names, state and times; the rest of its record is empty.
+  /// The large fields to load in addition to names, state and times; the others are left empty.
   public var parts: JobParts
 
+  /// Creates a query for the first page of all jobs.
   public init(limit: Int = 100, maximumBytes: Int = 4 << 20, parts: JobParts = .all) {
     self.limit = limit
     self.maximumBytes = maximumBytes
     self.parts = parts
   }
 
-  /// The runners whose jobs match, by name, if there are few: a store lists the jobs of each from its index, and merges the
-  /// lists. `nil` for more, and for all.
+  /// The selected runners, sorted, if they are few enough for a store to scan its index for each and merge the results;
+  /// `nil` if there are more or the query matches all runners.
   public var fewRunners: [RunnerName]? {
     if let runner { return [runner] }
     guard let runners, runners.count <= 16 else { return nil }
@@ -167,26 +174,32 @@ public struct JobQuery: Hashable, Sendable {
   }
 }
 
-/// What may be large in a job, and is read for a list only when it is asked for.
+/// The potentially large fields of a job, which a list loads only on request.
 public struct JobParts: OptionSet, Hashable, Sendable {
   public let rawValue: UInt8
 
   public init(rawValue: UInt8) { self.rawValue = rawValue }
 
+  /// Loads `Job.payload`.
   public static let payload = JobParts(rawValue: 1)
+  /// Loads `Job.environment`.
   public static let environment = JobParts(rawValue: 2)
+  /// Loads `JobRecord.result`.
   public static let result = JobParts(rawValue: 4)
+  /// Loads the complete record.
   public static let all: JobParts = [.payload, .environment, .result]
 }
 
 /// One page of jobs.
 public struct JobPage: Hashable, Sendable {
+  /// The matching jobs, newest first.
   public let jobs: [JobRecord]
-  /// For each job the cursor of what comes after it.
+  /// For each job, the cursor that continues after it.
   public let positions: [String]
-  /// Whether nothing comes after it.
+  /// Whether no further page follows.
   public let isLast: Bool
 
+  /// Creates a page; `positions` has one cursor per job.
   public init(jobs: [JobRecord], positions: [String], isLast: Bool) {
     self.jobs = jobs
     self.positions = positions
@@ -207,7 +220,7 @@ public enum JobStoreError: Error, Hashable, Sendable {
   case wrongState(JobID, JobStatus)
   /// The store cannot be written or read now; the reason in words. Worth another try after `retryAfterMilliseconds`.
   case unavailable(String, retryAfterMilliseconds: Int = 1000)
-  /// A cursor that no page answered.
+  /// The cursor is not one that this store issues.
   case invalidCursor(String)
   /// The calling task was cancelled while it waited.
   case cancelled

@@ -1,5 +1,5 @@
-// The transfer of jobs from the node that has lost a runner, the giver, to the owner, the receiver, where each node keeps
-// its jobs in a store of its own. Two values hold the two parts; neither knows a clock, a disk or a socket.
+// With per-node stores, jobs are transferred from a runner's previous owner, the giver, to its new owner, the receiver.
+// Each side is a value without clock, disk or socket.
 //
 //   receiver                                   giver
 //   release ------------------------------->   offers waiting jobs, each under an id that is used once
@@ -8,10 +8,10 @@
 //   makes them runnable, on disk       <----   or "not moved", which withdraws the offer for good
 //   settled ------------------------------->   forgets that it moved them
 //
-// Until the decision the job is the giver's alone, from then on the receiver's alone, so that it is runnable at one place
-// at most. Offers that were not decided are kept in the giver's memory only: a crash withdraws them. Whoever lost an
-// answer asks again: the receiver claims what it keeps, the giver confirms what it moved. Both may be repeated, since an
-// offer is kept only from the answer to a question that the receiver has just asked.
+// A job belongs only to the giver before the decision and only to the receiver after it, so it is runnable on at most
+// one node. The giver keeps undecided offers in memory only, so a crash withdraws them. After a lost response either
+// side retries: the receiver claims what it has staged, and the giver confirms what it has moved. Both are safe to
+// repeat, since the receiver stages offers only from the response to a request that it has just made.
 
 /// Names one offer of one job to one node.
 public struct TransferID: Hashable, Sendable {
@@ -27,16 +27,22 @@ public struct TransferID: Hashable, Sendable {
     return TransferID(trusted: digits)
   }
 
+  /// Wraps an existing ID without validating it.
   public init(trusted text: String) { rawValue = text }
 }
 
-/// A job that a giver has moved, as long as the receiver may have to be told.
+/// The giver's record of a moved job, kept until the receiver acknowledges the move.
 public struct MovedJob: Hashable, Sendable {
+  /// The offer under which the job moved.
   public let transfer: TransferID
+  /// The job, which the giver no longer stores.
   public let job: JobID
+  /// The runner that changed owner.
   public let runner: RunnerName
+  /// The node to which the job now belongs.
   public let receiver: NodeName
 
+  /// Creates the record of a decision to move a job.
   public init(transfer: TransferID, job: JobID, runner: RunnerName, receiver: NodeName) {
     self.transfer = transfer
     self.job = job
@@ -45,17 +51,20 @@ public struct MovedJob: Hashable, Sendable {
   }
 }
 
-/// A job that a receiver keeps while it does not know the giver's decision.
+/// A job that the receiver has staged until it learns the giver's decision.
 public struct IncomingJob: Hashable, Sendable {
+  /// The offer under which to claim the job.
   public let transfer: TransferID
-  /// As it was when it was offered, with its position.
+  /// The record at the time of the offer, including its position.
   public let record: JobRecord
+  /// The node that offered the job and decides whether it moves.
   public let giver: NodeName
-  /// What had happened to it, as lines of `JobEvent`.
+  /// The job's history, as `JobEvent` lines.
   public let history: String
-  /// What its attempts wrote. It is in the store only, once it is there.
+  /// The output of earlier attempts; dropped from memory once it is stored.
   public internal(set) var pieces: [AttemptPiece]
 
+  /// Creates a job to stage from the contents of an offer.
   public init(
     transfer: TransferID, record: JobRecord, giver: NodeName, history: String = "", pieces: [AttemptPiece] = []
   ) {
@@ -69,9 +78,12 @@ public struct IncomingJob: Hashable, Sendable {
 
 /// A piece of the output of one of a job's attempts.
 public struct AttemptPiece: Hashable, Sendable {
+  /// The number of the attempt that wrote it, from 1.
   public let attempt: Int
+  /// The output and its sequence number within the attempt.
   public let piece: OutputPiece
 
+  /// Tags a piece with its attempt.
   public init(attempt: Int, piece: OutputPiece) {
     self.attempt = attempt
     self.piece = piece
@@ -80,7 +92,7 @@ public struct AttemptPiece: Hashable, Sendable {
 
 // MARK: The giver
 
-/// What a node has offered and moved.
+/// The giver's state: its open offers and unacknowledged moves.
 struct OutgoingTransfers: Sendable {
   /// A job as it was when it was offered. If it has changed since, this offer cannot move it.
   struct Offer: Hashable, Sendable {
@@ -95,10 +107,10 @@ struct OutgoingTransfers: Sendable {
   enum Claim: Hashable, Sendable {
     /// Write the decision if the job is still as it was offered, then call `decided`.
     case decide(Offer)
-    /// It is being written.
+    /// The decision is being committed.
     case wait
     case moved
-    /// It was not, and never will be under this offer.
+    /// The job was not moved, and never will be under this offer.
     case notMoved
   }
 
@@ -109,16 +121,16 @@ struct OutgoingTransfers: Sendable {
   }
 
   private var states: [TransferID: State] = [:]
-  /// The last offer of each job that is open.
+  /// The open offer of each job.
   private var open: [JobID: TransferID] = [:]
   private var receivers: [JobID: (receiver: NodeName, transfers: Int)] = [:]
 
-  /// - Parameter moved: what the store says at the start.
+  /// - Parameter moved: the unacknowledged moves found in the store at startup.
   init(moved: [MovedJob] = []) {
     for job in moved { note(job) }
   }
 
-  /// A job is offered, instead of any offer of it before.
+  /// Offers a job, replacing any open offer of it.
   mutating func offer(_ record: JobRecord, to receiver: NodeName, as id: TransferID) {
     precondition(states[id] == nil, "the id of an offer is used once")
     let job = record.job
@@ -127,7 +139,7 @@ struct OutgoingTransfers: Sendable {
       Offer(job: job.id, runner: job.runner, receiver: receiver, status: record.status, attempt: record.attempt))
   }
 
-  /// The receiver has it on disk, and asks whether it was moved.
+  /// Handles the claim of a receiver that has staged the job on disk.
   mutating func claim(_ id: TransferID) -> Claim {
     switch states[id] {
     case .open(let offer):
@@ -151,7 +163,7 @@ struct OutgoingTransfers: Sendable {
     receivers[job.job] = (job.receiver, (receivers[job.job]?.transfers ?? 0) + 1)
   }
 
-  /// The runner is this node's again, or another's: what was offered and not claimed stays here.
+  /// Withdraws a runner's unclaimed offers after its owner has changed again.
   mutating func withdraw(_ runner: RunnerName) {
     for (id, state) in states {
       guard case .open(let offer) = state, offer.runner == runner else { continue }
@@ -169,13 +181,13 @@ struct OutgoingTransfers: Sendable {
     }
   }
 
-  /// The receiver has made them its own, on disk.
-  /// - Returns: those that can be forgotten on disk.
+  /// Looks up transfers that the receiver has committed and acknowledged.
+  /// - Returns: those whose move records can be deleted from the store.
   func settled(_ ids: [TransferID]) -> [TransferID] {
     ids.filter { if case .moved = states[$0] { true } else { false } }
   }
 
-  /// They are forgotten on disk.
+  /// Forgets moves whose records were deleted from the store.
   mutating func forget(_ ids: [TransferID]) {
     for id in ids {
       guard case .moved(let job) = states.removeValue(forKey: id), let known = receivers[job.job] else { continue }
@@ -183,15 +195,15 @@ struct OutgoingTransfers: Sendable {
     }
   }
 
-  /// To whom a job was moved, as long as that is not settled.
+  /// Returns the node to which a job was moved, until the move is acknowledged.
   func receiver(of job: JobID) -> NodeName? { receivers[job]?.receiver }
 
-  /// What the receivers have to be told of.
+  /// The moves that receivers have not acknowledged yet.
   var moved: [MovedJob] {
     states.values.compactMap { if case .moved(let job) = $0 { job } else { nil } }
   }
 
-  /// Whether a decision about a job of this runner is being written or not settled.
+  /// Whether a move of one of this runner's jobs is being committed or is unacknowledged.
   func isUnderWay(_ runner: RunnerName) -> Bool {
     states.values.contains {
       switch $0 {
@@ -205,16 +217,16 @@ struct OutgoingTransfers: Sendable {
 
 // MARK: The receiver
 
-/// What a node keeps for givers that have not said whether they moved it.
+/// The receiver's state: the staged jobs that await their giver's decision.
 struct IncomingTransfers: Sendable {
   private var kept: [TransferID: IncomingJob] = [:]
-  /// Those whose end is being written.
+  /// The transfers whose outcome is being committed.
   private var ending: Set<TransferID> = []
 
-  /// - Parameter jobs: what the store says at the start.
+  /// - Parameter jobs: the staged jobs found in the store at startup.
   init(_ jobs: [IncomingJob] = []) { keep(jobs) }
 
-  /// They are on disk.
+  /// Tracks jobs that have been staged on disk.
   mutating func keep(_ jobs: [IncomingJob]) {
     for var job in jobs {
       job.pieces = []
@@ -224,29 +236,29 @@ struct IncomingTransfers: Sendable {
 
   subscript(id: TransferID) -> IncomingJob? { kept[id] }
 
-  /// The giver's decision is known.
-  /// - Returns: whether it is to be written now; not if it is being written, or was.
+  /// Begins to resolve a transfer whose decision is known.
+  /// - Returns: whether the caller must commit the outcome; `false` if that is in progress or done.
   mutating func beginEnd(_ id: TransferID) -> Bool { kept[id] != nil && ending.insert(id).inserted }
 
   func isEnding(_ id: TransferID) -> Bool { ending.contains(id) }
 
-  /// - Parameter isWritten: whether it is the node's own job now, or gone.
+  /// - Parameter isWritten: whether the outcome was committed, so that the job is admitted or discarded.
   mutating func end(_ id: TransferID, isWritten: Bool) {
     ending.remove(id)
     if isWritten { kept[id] = nil }
   }
 
-  /// What has to be claimed of a giver.
+  /// Returns the transfers still to be claimed from a giver.
   func unknown(from giver: NodeName) -> [TransferID] { kept.filter { $0.value.giver == giver }.map(\.key) }
 
-  /// Who has not said yet what it decided.
+  /// The nodes whose decisions are outstanding.
   var givers: Set<NodeName> { Set(kept.values.map(\.giver)) }
 
   var count: Int { kept.count }
 
-  /// Whether a job of this runner is kept.
+  /// Whether a job of this runner is staged.
   func contains(_ runner: RunnerName) -> Bool { kept.values.contains { $0.record.job.runner == runner } }
 
-  /// Who may have moved a job here.
+  /// Returns the node that offered a staged job.
   func giver(of job: JobID) -> NodeName? { kept.values.first { $0.record.job.id == job }?.giver }
 }

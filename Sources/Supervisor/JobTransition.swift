@@ -1,7 +1,6 @@
 /// A step in a job's life. `apply(to:)` is the only place that says which steps are legal; every store follows it.
 public enum JobTransition: Hashable, Sendable {
-  /// `created → queued`, at the end of what was queued in this generation of the queue's owners
-  /// (`QueuePosition`).
+  /// `created → queued`, after all jobs enqueued in this ownership generation of the queue (`QueuePosition`).
   case enqueue(at: Timestamp, generation: UInt64 = 0)
   /// `queued → running`, one attempt more; by a remote worker if there is a lease.
   case start(at: Timestamp, lease: JobLease? = nil)
@@ -9,18 +8,18 @@ public enum JobTransition: Hashable, Sendable {
   case spawned(ProcessIdentity, at: Timestamp)
   /// `running → queued`: its node died or gave it back, or its worker was lost.
   case requeue(at: Timestamp, reason: String = "its node stopped while it ran")
-  /// `running → queued`: nothing of it has run, so that the start is no attempt.
+  /// `running → queued`: nothing has run, so the start does not count as an attempt.
   case putBack(at: Timestamp)
   /// `running → queued`: the attempt ended with this reason, and another one follows, not before an instant.
   case again(String, notBefore: Timestamp, at: Timestamp)
-  /// Still `queued`, and it waits for no time any more.
+  /// Still `queued`, with its delay cancelled.
   case hurry(at: Timestamp)
   /// A final state `→ queued`, at the end of the queue as by `enqueue`: somebody wants another attempt.
   case retry(at: Timestamp, generation: UInt64 = 0)
   /// Any unfinished state `→ completed | failed | timeout`. `status` is a final one.
   case finish(JobStatus, JobResult, JobOutput?, at: Timestamp)
 
-  /// Whether the job has ended by it.
+  /// Whether this step finishes the job.
   var isEnd: Bool { if case .finish = self { true } else { false } }
 
   /// The record after this step.

@@ -2,7 +2,7 @@ import Glibc
 
 /// Small files and directories that the kernel makes: proc(5), and control groups.
 enum KernelFiles {
-  /// What a file says; `nil` when it cannot be read, as when its process has gone.
+  /// Returns a file's contents; `nil` if it cannot be read, as when its process has exited.
   static func read(_ path: String, limit: Int) -> [UInt8]? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return nil }

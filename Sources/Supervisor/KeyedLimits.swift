@@ -1,11 +1,11 @@
 import ExactText
 import HeapModule
 
-/// How many jobs of each key, and of each caller, run and have started lately, and which stand aside because of it: a value.
+/// Enforces per-key and per-caller limits: counts running jobs and recent starts, and sets aside jobs over a limit.
 struct KeyedLimits: Sendable {
-  /// What several jobs have in common that do not all run at a time.
+  /// Identifies a group of jobs that share a limit.
   enum Key: Hashable, Sendable {
-    /// What their clients say (`ConcurrencyLimit`).
+    /// A key chosen by the client (`ConcurrencyLimit`).
     case named(ExactText)
     case caller(ExactText)
   }
@@ -16,7 +16,7 @@ struct KeyedLimits: Sendable {
     var rate: StartRate?
   }
 
-  /// When a rate lets another job of a key start for which some stand aside.
+  /// The time at which a key's rate limit allows one of its held-back jobs to start.
   private struct Opening: Comparable, Sendable {
     let at: ContinuousClock.Instant
     let key: Key
@@ -25,11 +25,11 @@ struct KeyedLimits: Sendable {
     static func < (a: Opening, b: Opening) -> Bool { a.at < b.at }
   }
 
-  /// How many jobs of one caller may run at a time; `nil` for all.
+  /// How many jobs of one caller may run at a time; `nil` for no limit.
   let perCaller: Int?
   private var running: [JobID: [Key]] = [:]
   private var counts: [Key: Int] = [:]
-  /// In the lines from which they came.
+  /// The held-back tickets, by key and original line.
   private var aside: [Key: [Backlog.Line: TicketLine]] = [:]
   private var latest: [Key: LatestStarts] = [:]
   private var openings = Heap<Opening>()
@@ -47,16 +47,16 @@ struct KeyedLimits: Sendable {
     return bounds
   }
 
-  /// Whether as many of a key run as may.
+  /// Whether a key is at its concurrency limit.
   private func isFull(_ bound: Bound) -> Bool { counts[bound.key] ?? 0 >= bound.concurrency }
 
-  /// When a key's rate lets another job start; `nil` for at once.
+  /// Returns when a key's rate limit allows the next start; `nil` if it does now.
   private func opening(of bound: Bound, at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     bound.rate.flatMap { latest[bound.key]?.opening(by: $0, at: now) }
   }
 
-  /// Takes note of a job whose turn has come, if as many of one of its keys run, or have started lately, as may.
-  /// - Returns: whether it stands aside.
+  /// Sets aside a job whose turn has come if one of its keys is at its concurrency or rate limit.
+  /// - Returns: whether the job was set aside.
   mutating func holdsBack(_ ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> Bool {
     for bound in bounds(of: ticket) {
       if !isFull(bound) {
@@ -69,7 +69,7 @@ struct KeyedLimits: Sendable {
     return false
   }
 
-  /// The keys of a job that does not take its turn, of which another one may start now.
+  /// Returns those keys of a skipped job that have both held-back jobs and the capacity to start one now.
   func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
     bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
   }
@@ -89,22 +89,22 @@ struct KeyedLimits: Sendable {
     }
   }
 
-  /// A job could not start.
+  /// Refunds the rate limit for a job that could not start.
   mutating func takeBack(_ ticket: Backlog.Ticket) {
     guard running[ticket.id] != nil else { return }
     for bound in bounds(of: ticket) where bound.rate != nil { latest[bound.key]?.takeBack() }
   }
 
-  /// A job runs no more.
-  /// - Returns: its keys, of each of which another one may have a turn.
+  /// Releases the capacity of a job that no longer runs.
+  /// - Returns: its keys, each of which may now admit another job.
   mutating func end(_ id: JobID) -> [Key] {
     guard let keys = running.removeValue(forKey: id) else { return [] }
     for key in keys { counts[key] = counts[key].flatMap { $0 > 1 ? $0 - 1 : nil } }
     return keys
   }
 
-  /// Takes out the first job of each line that stands aside for a key.
-  /// - Parameter isWaiting: others are forgotten.
+  /// Removes and returns the first job of each line that a key holds back.
+  /// - Parameter isWaiting: whether a ticket is still valid; stale ones are discarded.
   mutating func takeAside(_ key: Key, where isWaiting: (Backlog.Ticket) -> Bool) -> [Backlog.Ticket] {
     guard var lines = aside.removeValue(forKey: key) else { return [] }
     var tickets: [Backlog.Ticket] = []
@@ -122,7 +122,7 @@ struct KeyedLimits: Sendable {
     return tickets
   }
 
-  /// For which key a job stands aside; `nil` if it does not.
+  /// Returns the key that holds a job back, if any.
   func key(holding id: JobID, at position: Int64) -> Key? {
     aside.first { $0.value.values.contains { $0.has(id, at: position) } }?.key
   }
@@ -132,7 +132,7 @@ struct KeyedLimits: Sendable {
   /// When `takeOpening` has something next; `nil` for never.
   var nextOpening: ContinuousClock.Instant? { openings.min?.at }
 
-  /// A key of which a rate lets another job start by now.
+  /// Removes and returns a key whose rate limit now allows another start.
   mutating func takeOpening(at now: ContinuousClock.Instant) -> Key? {
     guard let first = openings.min, first.at <= now else { return nil }
     opening.remove(first.key)
@@ -145,7 +145,7 @@ struct KeyedLimits: Sendable {
 
   private static let keysAtOnce = 1000
 
-  /// Keys come and go. Most of them are looked at once for each that is forgotten.
+  /// Evicts keys with expired rate windows. It scans only when the dictionary is full, to amortize the cost.
   private mutating func forgetOld(at now: ContinuousClock.Instant) {
     guard latest.count >= Self.keysAtOnce, latest.count == latest.capacity else { return }
     latest = latest.filter { $0.value.end! > now }

@@ -9,13 +9,13 @@ struct LaunchOrder: Sendable {
   /// bounding set of capabilities is empty too.
   var forbidsNewPrivileges = false
   var limits = ResourceLimits()
-  /// The walls around the job; `nil` for none.
+  /// The job's sandbox; `nil` for none.
   var sandbox: Sandbox?
   /// Whether the job starts in a control group, whose directory is the launcher's descriptor 6.
   var hasGroup = false
   /// Whether the node waits for the beginning of the job (`JobBeginning`).
   var tellsBeginning = false
-  /// Words before the inner launcher, and their environment; empty for none.
+  /// The wrapper's command line, which runs the inner launcher, and its environment; empty for none.
   var wrapper: [String] = []
   var wrapperEnvironment: [String] = []
   /// Program and arguments. A name without a slash is looked up in the `PATH` of `environment`, with the job's rights.
@@ -25,7 +25,7 @@ struct LaunchOrder: Sendable {
 
   static let version: UInt64 = 3
   static let headSize = 25 * 8
-  /// Where `LaunchReport` begins in it.
+  /// The byte offset of the `LaunchReport` in the header.
   static let reportOffset = 18 * 8
   private static let unset = UInt64.max
   /// How much less urgent a job is than its node: added to the node's nice value.
@@ -35,14 +35,14 @@ struct LaunchOrder: Sendable {
 
   /// What the launcher builds around a job.
   struct Sandbox: Sendable {
-    /// A letter, as in launcher.h, and an absolute path each; without the job's directory.
+    /// Each entry is a type letter (see launcher.h) and an absolute path. Excludes the job's directory.
     var mounts: [String]
     /// `struct sock_filter`, 8 bytes each.
     var filter: [UInt8]
     var hasNetwork: Bool
     /// Whether the node is not root and so needs a user namespace for all that.
     var hasUserNamespace: Bool
-    /// Of all files in memory.
+    /// The size limit for all in-memory files together.
     var memoryBytes: Int
   }
 
@@ -55,7 +55,7 @@ struct LaunchOrder: Sendable {
 
   /// The bytes of the memory file, with room for the report.
   /// - Parameter directory: where the job starts, which its sandbox contains.
-  /// - Throws: `UVError.invalid` for a string with a zero byte in it, which would be two.
+  /// - Throws: `UVError.invalid` if a string contains a NUL byte, which would split it in two.
   func encoded(in directory: String) throws(UVError) -> [UInt8] {
     let mounts = sandbox.map { $0.mounts + ["w\(directory)"] } ?? []
     let filter = sandbox?.filter ?? []

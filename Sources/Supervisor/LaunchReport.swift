@@ -7,7 +7,7 @@ enum LaunchReport: Hashable, Sendable {
   case ended(ExitStatus, hasSurvivors: Bool)
   /// The command could not be started.
   case failed(UVError)
-  /// The launcher itself was ended before it could say anything.
+  /// The launcher was killed before it could write a report.
   case missing
 
   private static let size = 5 * 8

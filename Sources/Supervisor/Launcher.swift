@@ -1,19 +1,19 @@
 import EventLoop
 import Glibc
 
-/// The program that stands between a node and each of its jobs (`Sources/CLauncher`): it gives up the node's rights, sets
-/// limits, starts the job's command with the job's environment, and ends when nothing of the job is left.
+/// The program that stands between a node and each of its jobs (`Sources/CLauncher`): it gives up the node's rights,
+/// sets limits, starts the job's command with the job's environment, and ends when nothing of the job is left.
 ///
 /// It is opened once, and executed by its descriptor, so that a node goes on with its own launcher when another version
 /// is installed in its place.
 public final class Launcher: Sendable {
-  /// Its name beside the node's own program.
+  /// The name of the executable, which is installed beside the node's binary.
   public static let fileName = "hero-launcher"
 
-  /// Absolute; what stands behind an executor's wrapper.
+  /// The absolute path, which is appended to an executor's wrapper command.
   let path: String
   private let program: Int32
-  /// A pipe that no process but the node has the writing end of: each launcher sees the node's end on it.
+  /// A pipe whose write end only the node holds, so that every launcher sees EOF when the node exits.
   private let life: (read: Int32, write: Int32)
 
   /// Opens the launcher.
@@ -32,7 +32,7 @@ public final class Launcher: Sendable {
     guard status.st_uid == 0 || status.st_uid == geteuid() else {
       throw UnusableLauncher(path: path, reason: "belongs to another user (uid \(status.st_uid))")
     }
-    // Whoever builds for herself may have a group of her own that may write; root does not rely on one.
+    // A developer's build may be writable by their private group; a root node does not accept that.
     guard status.st_mode & (geteuid() == 0 ? 0o022 : 0o002) == 0 else {
       throw UnusableLauncher(path: path, reason: "may be changed by others")
     }
@@ -49,7 +49,7 @@ public final class Launcher: Sendable {
     }
   }
 
-  /// The launcher beside the program that runs.
+  /// Opens the launcher in the directory of the running binary.
   public convenience init() throws(UnusableLauncher) {
     var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
     let count = bytes.withUnsafeMutableBytes { readlink("/proc/self/exe", $0.baseAddress!, $0.count) }
@@ -62,13 +62,13 @@ public final class Launcher: Sendable {
 
   private static func duplicate(_ descriptor: Int32) -> Int32 { fcntl(descriptor, F_DUPFD_CLOEXEC, 16) }
 
-  /// What starts a job.
+  /// Returns the options that spawn the launcher for a job.
   /// - Parameters:
   ///   - order: a memory file with a `LaunchOrder`, which `LaunchReport` is read from after the end.
   ///   - id: shown in the list of processes.
   ///   - directory: where the job starts.
   ///   - group: the control group that it starts in.
-  ///   - beginning: ends when the job's command runs, or cannot.
+  ///   - beginning: the pipe that closes when the job's command starts or fails to start.
   func options(
     order: MemoryFile, id: JobID, directory: String, stdin: ChildProcess.Stream, group: ControlGroups.Group?,
     beginning: JobBeginning?
@@ -86,7 +86,7 @@ public final class Launcher: Sendable {
 
 extension Launcher {
   /// Builds the sandbox of an executor once, with `/bin/true` in it.
-  /// - Parameter directory: which is the job's there.
+  /// - Parameter directory: the working directory of the trial job.
   /// - Throws: which step failed, and why.
   public func trySandbox(of executor: ProcessExecutor, in directory: String, on loop: EventLoop) async throws(UVError) {
     let trial = Job(
@@ -111,7 +111,9 @@ extension Launcher {
 
 /// Why a launcher cannot be used.
 public struct UnusableLauncher: Error, CustomStringConvertible, Sendable {
+  /// Where the launcher was expected.
   public let path: String
+  /// The check or system call that failed, worded for the operator.
   public let reason: String
 
   public var description: String { "the launcher \(path): \(reason)" }

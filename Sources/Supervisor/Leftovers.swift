@@ -1,11 +1,12 @@
 import Glibc
 
-// Kills what a node left behind that was itself killed. Launchers end their jobs by themselves then; this is for what a
-// launcher left that was killed too, and to wait until all is gone. A job's process carries the identity of its node's
-// data directory in its environment (`HERO_INSTANCE`), which tells it from those of other nodes on the same machine.
-
+/// Kills the orphaned processes of a node that was killed.
+///
+/// Launchers normally end their own jobs when the node dies; this covers launchers that were killed too, and waits for
+/// all processes to exit. `HERO_INSTANCE` in a process's environment identifies its node's data directory, which
+/// distinguishes it from the jobs of other nodes on the machine.
 public enum Leftovers {
-  /// The variable by which a node knows its children again.
+  /// The environment variable by which a node recognizes its descendants.
   public static let instanceVariable: VariableName = "HERO_INSTANCE"
 
   /// Kills what the recorded launchers hold, then every process of this instance, until none is left.
@@ -22,11 +23,11 @@ public enum Leftovers {
     return kill(instance: instance, launchers: Set(living.map(\.pid)))
   }
 
-  /// - Parameter launchers: processes that are known to be launchers of this instance, or were when it was last heard of.
+  /// - Parameter launchers: the last known launcher PIDs of this instance.
   @discardableResult
   static func kill(instance: String, launchers: Set<Int32>) -> Int {
     var living = launchers.filter { ProcessTable.name(of: $0) == Launcher.fileName }.compactMap(ProcessTable.entry)
-    // A launcher finds what does not carry the instance's identity any more, so it is not killed itself but told to kill.
+    // Tell launchers to kill their jobs rather than killing them: they also find processes that dropped the variable.
     for launcher in living {
       Glibc.kill(launcher.pid, SIGQUIT)
       Glibc.kill(launcher.pid, SIGCONT)
@@ -34,7 +35,7 @@ public enum Leftovers {
     var killed: Set<Int32> = []
     for attempt in 0..<100 {
       let found = processes(of: instance)
-      // One that has ended waits for its new parent to reap it, which is nobody's business here.
+      // A zombie counts as gone; its new parent reaps it.
       living = living.filter { launcher in
         ProcessTable.entry(launcher.pid).map { !$0.isZombie && $0.startTicks == launcher.startTicks } ?? false
       }
@@ -47,7 +48,7 @@ public enum Leftovers {
       }
       usleep(found.isEmpty && living.isEmpty ? 2_000 : 10_000)
     }
-    // One that was stopped again and again.
+    // Kill the launchers that remain, such as one that its job keeps suspending.
     for launcher in living where Glibc.kill(launcher.pid, SIGKILL) == 0 { killed.insert(launcher.pid) }
     return killed.count
   }

@@ -2,14 +2,15 @@ import Cluster
 import EventLoop
 import Logging
 
-// Jobs of a runner that another node had before come to this one: the receiver's part of `JobTransfer.swift`. Until all
-// that waits there has come, nothing starts here that is behind it; what still runs there takes slots here.
+// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes one
+// that still waits there, and jobs that still run there occupy slots here.
 
 extension LocalNode {
-  /// How long a giver that is there and cannot be asked keeps the jobs of this node from starting.
+  /// How long a live but unreachable giver may block local jobs from starting.
   private static var patience: Duration { .seconds(30) }
 
-  /// A node that had this runner before has jobs of it. Returns when they are here, and none runs there any more.
+  /// Pulls a runner's jobs at its previous owner's request. Returns when they have arrived and none runs there any
+  /// more.
   func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws(SupervisorError) {
     guard !isDraining else { throw SupervisorError.draining }
     let runner = try runner(name)
@@ -19,11 +20,11 @@ extension LocalNode {
     await departures.waitUnlessCancelled(while: { pulls[transfer] != nil })
   }
 
-  /// Begins to ask a giver for what it has of a runner.
+  /// Starts pulling a runner's jobs from a giver, unless that is already in progress.
   func beginPull(_ runner: Runner, from giver: NodeName) async {
     let transfer = Backlog.Transfer(runner: runner.name, giver: giver)
     if let pull = pulls[transfer], pull.runner !== runner {
-      // Of an earlier life of the runner here.
+      // The pull belongs to an earlier instance of the runner on this node.
       pull.task.cancel()
       await pull.task.value
     }
@@ -65,7 +66,7 @@ extension LocalNode {
         if !release.activity.waits { await queue.end(transfer) }
         if !release.offers.isEmpty {
           try await take(release, from: transfer, runner, &request)
-          // A giver that can decide nothing at present is not asked without a pause.
+          // Back off while the giver cannot commit any move.
           if request.settled.isEmpty {
             guard (try? await context.loop.sleep(for: pause)) != nil else { return }
             pause = min(pause * 2, .seconds(2))
@@ -78,7 +79,7 @@ extension LocalNode {
           request.known = release.activity
         }
       } catch {
-        // It asks this node again when it is back.
+        // An absent giver calls `receive` again when it returns.
         guard view.isPresent(giver.member) else { return }
         let now = ContinuousClock.now
         if let deadline, deadline < now {
@@ -94,7 +95,7 @@ extension LocalNode {
     }
   }
 
-  /// Keeps jobs that are offered, asks for the giver's decision, and makes what was moved this node's own.
+  /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
   private func take(
     _ release: Release, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
   ) async throws(SupervisorError) {
@@ -120,7 +121,7 @@ extension LocalNode {
     let verdicts = try await peers.ask(transfer.giver, "jobs of runner \(runner.name)") { try await $0.claim(ids) }
     try await resolve(ids, verdicts)
     request.settled = zip(ids, verdicts).filter(\.1).map(\.0)
-    // Up to the first that was not moved nothing is missing.
+    // The backlog is complete up to the first job that was not moved.
     let arrived = zip(kept, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
     if let arrived, request.refused.isEmpty { await runner.queue.advance(transfer, to: arrived) }
   }
@@ -133,13 +134,13 @@ extension LocalNode {
     }
   }
 
-  /// The giver moved them here.
+  /// Admits staged jobs that the giver confirms as moved.
   func confirm(_ ids: [TransferID]) async throws(SupervisorError) {
     guard hasOpened else { throw SupervisorError.joining }
     try await resolve(ids, ids.map { _ in true })
   }
 
-  /// The decision about a job that is kept is known; returns when that is on disk.
+  /// Admits or discards a staged job as the giver decided; returns once that is committed.
   private func end(_ id: TransferID, isMoved: Bool) async throws(SupervisorError) {
     guard let job = incoming[id], let store = context.embedded else { return }
     guard incoming.beginEnd(id) else {
@@ -178,7 +179,7 @@ extension LocalNode {
     case .created(let created): record = created
     case .existed(var present):
       if present.status == .created, job.record.status == .queued {
-        // Created here again, and started there: that was acknowledged.
+        // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
         let generation = await runners[name]?.queue.generation ?? 0
         present = try await storing { () async throws(JobStoreError) in
           try await store.transition(present.job.id, .enqueue(at: .now, generation: generation))
@@ -194,7 +195,7 @@ extension LocalNode {
     }
   }
 
-  /// A job of a runner that is not here goes on to its owner: this is on disk before the job is.
+  /// Records the owner of a runner that is not hosted here, so that its job is forwarded. Must commit before the job.
   /// - Returns: whether the runner was removed.
   private func expectOwner(of name: RunnerName) async throws(SupervisorError) -> Bool {
     guard runners[name] == nil, departed[name] == nil else { return false }
@@ -212,10 +213,10 @@ extension LocalNode {
     return false
   }
 
-  // MARK: Answers that were lost
+  // MARK: Lost responses
 
-  /// Asks again, as long as needed: givers for their decision about what is kept here, receivers whether they have what was
-  /// moved to them. Usually all is answered before this begins.
+  /// Starts a task that retries unresolved transfers until none is left: it claims staged jobs from givers and confirms
+  /// moved jobs to receivers. Usually all are resolved before its first round.
   func planResolving() {
     guard resolving == nil, !isClosing, incoming.count > 0 || !outgoing.moved.isEmpty else { return }
     resolving = Task(executorPreference: context.loop) { await self.resolveAll() }

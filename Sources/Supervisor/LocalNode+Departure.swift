@@ -2,18 +2,17 @@ import Cluster
 import EventLoop
 import Logging
 
-// A runner has another owner now. What is running here ends here; what waits goes to the new owner, who asks for it
-// (`JobTransfer.swift`): this is the giver's part. Before the first job goes, this node has written down that the runner
-// is no longer its own.
+// The giver's side of `JobTransfer.swift`. When a runner changes owner, its running jobs finish here and the new owner
+// pulls the waiting ones. This node commits the change of owner before the first job moves.
 
-/// A runner on its way out.
+/// A released runner that may still have jobs on this node.
 struct Departure: Sendable {
   var entry: RegisteredRunner
   /// Present unless the runner was lost while this node was down.
   let runner: Runner?
-  /// Whether the store knows.
+  /// Whether `entry` has been committed to the store.
   var isRecorded: Bool
-  /// Whether nothing waits here any more.
+  /// Whether none of its jobs waits here any more.
   var isIdle = false
   var task: Task<Void, Never>?
 
@@ -21,13 +20,13 @@ struct Departure: Sendable {
 }
 
 extension LocalNode {
-  /// Jobs that travel together, and the bytes of their payloads.
+  /// The limits of one transfer batch, in jobs and in bytes.
   private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
 
-  // MARK: Giving up
+  // MARK: Releasing runners
 
-  /// Another node owns this runner.
+  /// Releases a runner to its new owner.
   func giveUp(_ name: RunnerName, to node: NodeName, epoch: UInt64) async {
     guard let runner = runners.removeValue(forKey: name) else { return retarget(name, to: node, epoch: epoch) }
     let entry = RegisteredRunner(
@@ -42,14 +41,14 @@ extension LocalNode {
     depart(entry, runner: runner, isRecorded: false)
   }
 
-  /// Begins to hand over what there is; also after a restart.
+  /// Starts transferring a runner's jobs, or resumes doing so after a restart.
   func depart(_ entry: RegisteredRunner, runner: Runner?, isRecorded: Bool) {
     departed[entry.name] = Departure(
       entry: entry, runner: runner, isRecorded: isRecorded,
       task: Task(executorPreference: context.loop) { await self.handOver(entry.name) })
   }
 
-  /// The new owner has a new owner.
+  /// Redirects a departure after the runner has changed owner again.
   private func retarget(_ name: RunnerName, to node: NodeName, epoch: UInt64) {
     guard let departure = departed[name], departure.entry.epoch <= epoch,
       departure.entry.epoch < epoch || departure.newOwner != node
@@ -67,23 +66,23 @@ extension LocalNode {
     transferChanged()
   }
 
-  /// The runner comes back to this node.
-  /// - Returns: what was on its way out, of which jobs may be here; `nil` when nothing was.
+  /// Cancels a runner's departure, as when it returns to this node.
+  /// - Returns: the departure, whose jobs may still be here; `nil` if there was none.
   @discardableResult
   func endDeparture(_ name: RunnerName) async -> Departure? {
     guard let departure = departed.removeValue(forKey: name) else { return nil }
     outgoing.withdraw(name)
     departure.task?.cancel()
     transferChanged()
-    // With a shared store it ends with the runner's last job, which nobody waits for.
+    // With a shared store, the task lasts until the runner's last job ends, so do not await it.
     if context.shared == nil { await departure.task?.value }
     return departure
   }
 
-  /// A runner has come back: what waits here waits for it again, and what its former life still runs takes slots until it
-  /// has ended. Nothing of the queue starts before what waits is known.
+  /// Reloads the backlog of a runner that has returned; the queue starts no job until then. Jobs that its earlier
+  /// instances still run occupy slots until they end.
   func takeBack(_ runner: Runner, from departure: Departure) async {
-    // It may have had several lives here.
+    // Several earlier instances of the runner may still hold jobs.
     var lives = await context.held.runners.filter { $0.name == runner.name && $0 !== runner }
     if let former = departure.runner, !lives.contains(where: { $0 === former }) { lives.append(former) }
     var running: [(life: Runner, jobs: [JobID])] = []
@@ -98,14 +97,14 @@ extension LocalNode {
     let former = running
     returning[runner.name] = Task(executorPreference: context.loop) {
       await runner.queue.read(runner.name)
-      // It may have left again, and be back as another.
+      // The runner may have left again and returned as a new instance.
       guard await self.runners[runner.name] === runner else { return }
       await runner.queue.setRead(runner.name)
       await withDiscardingTaskGroup { group in
         for (life, jobs) in former {
           group.addTask {
             await life.idle()
-            // What it queued again meanwhile goes first.
+            // Jobs that the old instance requeued meanwhile go first.
             await runner.queue.read(runner.name)
             await self.vacate(jobs, of: runner)
           }
@@ -123,7 +122,7 @@ extension LocalNode {
     await departures.waitUnlessCancelled(while: { names.contains { departed[$0]?.isIdle == false } })
   }
 
-  /// A runner that this node has lost was removed by its new owner.
+  /// Fails the queued jobs of a departed runner that its new owner has removed, and forgets the runner.
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await endDeparture(name) != nil, let store = context.embedded else { return }
     let ids = try await storing { () async throws(JobStoreError) in try await store.waiting(of: name, limit: .max) }
@@ -131,20 +130,20 @@ extension LocalNode {
     try await storing { () async throws(JobStoreError) in try await store.forgetDeparted(name) }
   }
 
-  /// Nothing is handed over any more.
+  /// Stops all transfers at shutdown.
   func close() async {
     isClosing = true
     resolving?.cancel()
     let tasks = Array(elsewhere.values) + Array(returning.values) + pulls.values.map(\.task)
     for task in tasks { task.cancel() }
-    // One may sleep before it looks again, and nothing sleeps on the loop beyond the end of the node.
+    // These tasks may be sleeping before a retry, and no task may outlive the node on the loop.
     for task in Array(returning.values) + pulls.values.map(\.task) { await task.value }
     await resolving?.value
     for name in Array(departed.keys) { await endDeparture(name) }
     transferChanged()
   }
 
-  /// Something has happened that a transfer may wait for; on the loop.
+  /// Wakes the tasks that wait for transfer progress. Call on the loop.
   func transferChanged() {
     transferChange += 1
     departures.resumeAll()
@@ -152,7 +151,7 @@ extension LocalNode {
 
   // MARK: The giver
 
-  /// Asks the new owner to receive what there is, until there is nothing.
+  /// Asks the new owner to pull the runner's jobs until none is left.
   private func handOver(_ name: RunnerName) async {
     var pause = Duration.milliseconds(50)
     while !Task.isCancelled, let departure = departed[name] {
@@ -185,7 +184,7 @@ extension LocalNode {
         try await peers.ask(owner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: epoch, from: node)
         }
-        // Usually nothing is left; what is, may be so for long.
+        // Usually no job is left; any that is may stay for long, so back off.
         try await context.loop.sleep(for: pause)
         pause = min(pause * 2, .seconds(2))
       } catch {
@@ -199,7 +198,7 @@ extension LocalNode {
     }
   }
 
-  /// The first jobs of a runner that wait here, in order; without any, some that nobody started yet.
+  /// Returns a runner's first queued jobs in order or, if there are none, some of its `created` jobs.
   private func waiting(of name: RunnerName, limit: Int) async throws(SupervisorError) -> [JobID] {
     guard let store = context.embedded else { return [] }
     return try await storing { () async throws(JobStoreError) in
@@ -212,8 +211,8 @@ extension LocalNode {
     }
   }
 
-  /// Offers the first jobs that wait to the new owner of their runner, and tells what runs here. Waits while there is
-  /// nothing to offer, and nothing that the receiver does not know.
+  /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
+  /// while there is neither an offer nor a change to report.
   func release(_ request: ReleaseRequest) async throws(SupervisorError) -> Release {
     try await forgetMoved(request.settled)
     try await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
@@ -230,7 +229,7 @@ extension LocalNode {
       else { throw notReleased(request.runner) }
       let isWriting = await departure.runner?.activity.isWriting == true
       let running = await context.held.jobs(of: request.runner)
-      // In order, so that it can be compared.
+      // Sorted, for the comparison with `request.known`.
       let activity = GiverActivity(running: running.sorted(), waits: !ids.isEmpty || isWriting)
       if !activity.waits {
         departed[request.runner]!.isIdle = true
@@ -253,7 +252,7 @@ extension LocalNode {
     }
   }
 
-  /// What former attempts of jobs that move wrote.
+  /// Returns the output of each offered job's earlier attempts.
   private func pieces(of records: [JobRecord]) async -> [[AttemptPiece]] {
     guard records.contains(where: { $0.attempt > 0 }) else { return [] }
     var pieces: [[AttemptPiece]] = []
@@ -266,7 +265,7 @@ extension LocalNode {
     return pieces
   }
 
-  /// What a job takes along of what its attempts wrote, beside the last of them.
+  /// The limit on the output that moves with a job, not counting its last attempt.
   private static var movedOutputBytes: Int { 1 << 20 }
 
   private func notReleased(_ name: RunnerName) -> SupervisorError {
@@ -288,7 +287,7 @@ extension LocalNode {
     return records
   }
 
-  /// The receiver has these on its disk. Writes the decision for each that is still as it was offered.
+  /// Commits the move of each job that the receiver has staged, provided it is unchanged since the offer.
   /// - Returns: for each whether it was moved; if not, it never will be under this id.
   func claim(_ ids: [TransferID]) async -> [Bool] {
     let decisions = ids.compactMap { id in
@@ -317,7 +316,7 @@ extension LocalNode {
     departures.resumeAll()
   }
 
-  /// The receiver has them for good.
+  /// Deletes the records of moves that the receiver has acknowledged.
   func forgetMoved(_ ids: [TransferID]) async throws(SupervisorError) {
     let known = outgoing.settled(ids)
     guard !known.isEmpty, let store = context.embedded else { return }
@@ -341,7 +340,7 @@ extension LocalNode {
 }
 
 extension Job {
-  /// About what it takes on its way, beside a few numbers and names.
+  /// The approximate size on the wire, ignoring a few numbers and names.
   fileprivate var bytes: Int {
     environment.reduce(payload.utf8.count + callerID.utf8.count + contextID.utf8.count) {
       $0 + $1.key.rawValue.utf8.count + $1.value.utf8.count

@@ -3,11 +3,13 @@ import EventLoop
 import ExactText
 import Gossip
 
-// What people and programs ask about the past of jobs, and why one waits.
+// Queries about the history of jobs and about why a job is waiting.
 
 /// A job with all that is known of it.
 public struct JobDetails: Hashable, Sendable {
+  /// The job and its current state.
   public let record: JobRecord
+  /// Its events, oldest first.
   public let history: [JobEvent]
   /// The node that has it.
   public let node: NodeName
@@ -15,27 +17,35 @@ public struct JobDetails: Hashable, Sendable {
   public let waiting: String?
 }
 
-/// What is asked of a node's log.
+/// A request for a page of a node's event log.
 public struct LogRequest: Hashable, Sendable {
-  /// Whose log; of a shared store any node reads those of nodes that are gone.
+  /// Whose log to read. With a shared store, any node can read the logs of nodes that are gone.
   public var node: NodeName
+  /// Where to start reading.
   public var place: LogPlace
+  /// Selects the events to return.
   public var filter: EventFilter
-  /// Steps that are read at most.
+  /// The maximum number of steps to read; one step may have several events.
   public var limit: Int
   /// For how long to wait for an event that matches, in milliseconds.
   public var patience: Int
 }
 
-/// Which events are meant. An empty one means all.
+/// Selects job events. A `nil` field matches all.
 public struct EventFilter: Hashable, Sendable {
+  /// Matches events of any of these kinds.
   public var kinds: Set<JobEvent.Kind>?
+  /// Matches the events of this job.
   public var job: JobID?
+  /// Matches the jobs of any of these runners.
   public var runners: Set<RunnerName>?
+  /// Matches the jobs of this caller, compared by bytes.
   public var callerID: String?
 
+  /// Creates a filter that matches every event.
   public init() {}
 
+  /// Returns whether an event satisfies every field that is set.
   public func matches(_ event: LoggedEvent) -> Bool {
     kinds?.contains(event.event.kind) ?? true && job.map { $0 == event.job } ?? true
       && runners?.contains(event.runner) ?? true && callerID.map { $0.isExactly(event.callerID) } ?? true
@@ -43,7 +53,7 @@ public struct EventFilter: Hashable, Sendable {
 }
 
 extension LogPage {
-  /// The events that match: a step with one of them may have others.
+  /// Keeps only the matching events; a store returns all events of a step if any of them matches.
   func only(_ filter: EventFilter) -> LogPage {
     LogPage(events: events.filter(filter.matches), last: last, isFull: isFull, oldest: oldest)
   }
@@ -103,7 +113,7 @@ extension LocalNode {
     return "next in queue \(runner.queue.name), \(limit)"
   }
 
-  /// Queues an ended job again: here, or on its way to the owner of its runner.
+  /// Requeues a finished job, and transfers it if another node owns its runner.
   func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     guard !isDraining else { throw .draining }
     let job = try await record(id).job
@@ -113,7 +123,7 @@ extension LocalNode {
     let entry = RegisteredRunner(
       name: job.runner, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch,
       newOwner: claim.ownerName)
-    // First the runner: a node that dies in between would find a waiting job whose runner it does not know, and fail it.
+    // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
     if departed[job.runner] == nil {
       try await storing { () async throws(JobStoreError) in try await context.store.save(entry) }
     }

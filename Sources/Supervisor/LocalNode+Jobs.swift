@@ -7,8 +7,8 @@ extension LocalNode {
     try await runner(job.runner).create(job)
   }
 
-  /// Creates jobs, and queues them in this order, if they are to start; all in a few transactions.
-  /// - Returns: for each why it was refused.
+  /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
+  /// - Returns: each job's error, or `nil` if it was accepted.
   func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     await failures(of: jobs, on: context.loop) { (job) async throws(SupervisorError) in
       try await self.submit(job, starts: starts)
@@ -16,7 +16,7 @@ extension LocalNode {
   }
 
   /// Queues jobs that were created, in this order.
-  /// - Returns: for each why it was refused.
+  /// - Returns: each job's error, or `nil` if it was accepted.
   func start(_ jobs: [Job]) async -> [SupervisorError?] {
     await failures(of: jobs, on: context.loop) { (job) async throws(SupervisorError) in
       try await self.start(job)
@@ -28,7 +28,7 @@ extension LocalNode {
     do throws(SupervisorError) { try await runner(job.runner).start(job.id) } catch .store(.wrongState(_, let status))
       where status.isFinal
     {
-      // By a call whose answer was lost.
+      // An earlier call, whose response was lost, already started the job.
     }
   }
 
@@ -39,7 +39,7 @@ extension LocalNode {
     try await runner(job.runner).submit(job)
   }
 
-  /// Creates, starts, and answers the result when the job has ended.
+  /// Creates and starts a job, then waits for its result.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     guard !isDraining else { throw .draining }
     try refuseIfMoving(job.id)
@@ -61,7 +61,7 @@ extension LocalNode {
     try await runner(ofJob: id, scope).stop(id)
   }
 
-  /// Forgets a job that is not running; it needs no runner any more.
+  /// Deletes a job that is not running, even if its runner is gone.
   func delete(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     let record = try await record(id)
     try scope.check(record.job)
@@ -72,7 +72,7 @@ extension LocalNode {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
-  /// Why the queue of a runner starts nothing at present, in words; `nil` if it may.
+  /// Returns why a runner's queue is on hold; `nil` if it is not.
   func holdReason(_ runner: RunnerName) async -> String? {
     guard let queue = runners[runner]?.queue else { return nil }
     return await context.gate.reason(of: queue.name)
@@ -90,7 +90,7 @@ extension LocalNode {
     }
   }
 
-  /// Waits for the end.
+  /// Waits for a job to end and returns its result.
   func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
@@ -107,7 +107,7 @@ extension LocalNode {
     try await storing { () async throws(JobStoreError) in try await context.store.query(query) }
   }
 
-  /// What a job has written so far. Waits for more, if there is nothing yet and it may write on.
+  /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.
   func output(
     _ id: JobID, of scope: JobScope, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
@@ -118,7 +118,7 @@ extension LocalNode {
       try scope.check(record.job)
       let wanted = request.wanted ?? record.attempt
       let (output, signal, seen) = try await output(of: record, attempt: wanted)
-      // One that was asked for by its number is over while its job waits for the next.
+      // An attempt requested by number is over even if its job awaits another attempt.
       let isOver = wanted < record.attempt || request.wanted == record.attempt && record.status != .running
       let part = request.part(
         of: output, attempt: min(wanted, record.attempt), isFinal: record.status.isFinal || isOver)
@@ -133,14 +133,14 @@ extension LocalNode {
     }
   }
 
-  /// What an attempt has written, and the signal of more with how often it was given; none for one that does not run here, of
-  /// which the next step of its job can tell more.
+  /// Returns an attempt's output, the signal for more output and that signal's count. The signal is `nil` if the
+  /// attempt does not run here; the caller then waits for the job's next transition.
   private func output(
     of record: JobRecord, attempt: Int
   ) async throws(SupervisorError) -> (output: JobOutput, signal: ChangeSignal?, seen: UInt64) {
     let id = record.job.id
     guard record.status == .running, attempt == record.attempt, let runner = await context.held.holder(of: id) else {
-      // There is none before the first, and none behind the last.
+      // An attempt that does not exist has no output.
       guard attempt > 0, attempt <= record.attempt else { return (JobOutput(), nil, 0) }
       let output = try await storing { () async throws(JobStoreError) in
         try await context.store.output(id, attempt: attempt)
@@ -165,13 +165,13 @@ extension LocalNode {
     }
   }
 
-  /// A job between two stores cannot be asked for.
+  /// Throws `moving` for a job that is in transit between two stores.
   private func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
     if incoming.count > 0, incoming.giver(of: id) != nil { throw .moving(id, to: context.settings.node) }
     if let receiver = outgoing.receiver(of: id) { throw .moving(id, to: receiver) }
   }
 
-  /// The runner that a job here is for. A job that has ended needs none any more.
+  /// Returns the runner responsible for a local job; throws `wrongState` for a finished job whose runner is gone.
   private func runner(ofJob id: JobID, _ scope: JobScope) async throws(SupervisorError) -> Runner {
     let record = try await record(id)
     try scope.check(record.job)
@@ -183,7 +183,8 @@ extension LocalNode {
     throw .runnerNotFound(record.job.runner)
   }
 
-  /// A job that waits is the new owner's to start, stop and forget: it may have it already.
+  /// Throws `moving` for an unfinished job of a departed runner. Only the new owner, which may already have the job,
+  /// may start, stop or delete it.
   private func refuseIfMoving(_ record: JobRecord) throws(SupervisorError) {
     guard !record.status.isFinal, let departure = departed[record.job.runner] else { return }
     throw .moving(record.job.id, to: departure.newOwner)
@@ -191,6 +192,6 @@ extension LocalNode {
 }
 
 extension JobRecord {
-  /// Of a job that has ended.
+  /// The result of a finished job; an error that names the status for any other job.
   var outcome: JobResult { result ?? .error("the job is \(status.rawValue)") }
 }

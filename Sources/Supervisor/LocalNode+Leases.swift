@@ -8,7 +8,7 @@ extension LocalNode {
     do throws(SupervisorError) {
       return try await runner(request.runner).fetch(request)
     } catch .runnerNotFound(let name) {
-      // It waited while the node began to stop.
+      // The node may have begun to stop while the fetch was waiting.
       throw isDraining ? .draining : .runnerNotFound(name)
     }
   }
@@ -46,7 +46,8 @@ extension LocalNode {
     return await holder.close(lease, by: ending)
   }
 
-  /// The store has the lease, and no runner of this node does: its next owner is about to continue it.
+  /// Throws a retryable error if the store has a lease that no local runner holds: the next owner is about to resume
+  /// it.
   private func refuseIfContinued(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
     guard record.status == .running, record.lease?.number == lease.number else { return }
     throw .store(.unavailable("job \(lease.job) waits for the next owner of its runner", retryAfterMilliseconds: 500))

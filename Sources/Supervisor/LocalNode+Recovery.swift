@@ -1,12 +1,12 @@
 import EventLoop
 import Logging
 
-// The return of a node: nothing of its former life may still run, then every acknowledged job gets a legal state again
-// before the first new one is taken.
+// Recovery after a restart: kills the processes of the previous run, then restores every acknowledged job to a legal
+// state before the node accepts new ones.
 
 extension LocalNode {
-  /// Kills what a former process of this data directory left, brings back its runners, and puts its unfinished jobs
-  /// where they belong. Once, before the API listens. Nothing starts before `open`.
+  /// Kills the orphans of this data directory, restores its runners and recovers its unfinished jobs. Call it once,
+  /// before the API listens. No job starts before `open`.
   /// - Parameter hostsConfigured: the configuration's runners live here; in a cluster, that is decided later.
   func recover(hostsConfigured: Bool) async throws(SupervisorError) {
     if let shared = context.shared { return try await recover(shared) }
@@ -22,7 +22,7 @@ extension LocalNode {
     var orphans: [JobID] = []
     for name in Set(running.map(\.job.runner)).union(waiting.keys) where runners[name] == nil && leaving[name] == nil {
       if let settings = configured[name] {
-        // It lived here before the node joined a cluster, or the cluster has it elsewhere: then its jobs go there.
+        // The runner lived here before the node joined a cluster. If another node owns it, its jobs move there later.
         await add(settings, isStopped: false, epoch: 1, isOpen: false)
       } else {
         orphans += running.filter { $0.job.runner == name }.map(\.job.id)
@@ -48,7 +48,7 @@ extension LocalNode {
       }
     }
     try await fail(orphans, "its runner is no longer registered")
-    // With what was just queued again.
+    // The backlogs include the jobs that were just requeued.
     try await takeBacklogs(of: Set(running.map(\.job.runner)).union(waiting.keys), from: store)
     for entry in leaving.values { depart(entry, runner: formers[entry.name], isRecorded: true) }
     planResolving()
@@ -74,7 +74,7 @@ extension LocalNode {
     }
   }
 
-  /// Puts the first part of what waits for these runners in line, all in one reading.
+  /// Loads the first backlog page of each of these runners in one store read.
   private func takeBacklogs(
     of names: Set<RunnerName>, from store: any EmbeddedJobStore
   ) async throws(SupervisorError) {
@@ -85,7 +85,7 @@ extension LocalNode {
     for (name, page) in pages { await runners[name]?.queue.take(page, of: name) }
   }
 
-  /// A runner that has another owner, for its jobs that remote workers have had from this node.
+  /// Recreates a runner that has another owner, to serve the leases that this node granted to remote workers.
   private func former(_ entry: RegisteredRunner) async -> Runner {
     let settings = context.overrides[entry.name].applied(
       to: settings(for: entry.name, queue: entry.queue), withheld: context.executors.withheld)
@@ -105,8 +105,8 @@ extension LocalNode {
     await context.workspaces.removeRemains()
   }
 
-  /// The configuration's runners first, then those that were registered; none takes a job yet.
-  /// - Returns: those that this node lost in its former life, of which jobs may be here.
+  /// Restores the configured runners, then the registered ones; none takes jobs yet.
+  /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
   private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
     let registered = try await storing { () async throws(JobStoreError) in
       try await context.store.registeredRunners()
@@ -136,7 +136,7 @@ extension LocalNode {
     return leaving
   }
 
-  /// A job that was running waits again or fails, as its runner says.
+  /// Requeues or fails an interrupted job, according to its runner's `onNodeLoss` and the attempt limit.
   private func queueAgain(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
     let id = started.job.id
     let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts

@@ -2,30 +2,30 @@ import Cluster
 import EventLoop
 import Logging
 
-// What is different for a node whose store all nodes share: the store says what it owns, jobs need no way from one node
-// to another, and without a lease nothing may run.
+// Behavior with a shared store: the store decides ownership, jobs need no transfer between nodes, and a node may run
+// jobs only while it holds a lease.
 
 extension LocalNode {
-  /// Waiting jobs that are read together.
+  /// The number of waiting jobs per store read.
   private static var page: Int { 2000 }
 
-  /// What a lease of this node is worth, as a peer wants to know that would take over its runners.
+  /// Reports the state of this node's lease to a peer that wants to take over its runners.
   func leaseState(_ session: Int64) async -> LeaseState {
     guard let shared = context.shared, session == shared.session else { return .unknown }
-    // In this order: a renewal that is sent after the first has another beat than the peer has read.
+    // Order matters: a renewal sent after this first check carries a different heartbeat than the peer has read.
     guard await shared.sayLeaseOver() else { return .inForce }
     for runner in await context.held.runners where await !runner.isStillNow { return .inForce }
     return .over
   }
 
-  /// Nothing of a former life runs any more before the lease of that life ends. What this node owns is found later.
+  /// Kills the previous run's processes before ending that run's lease. Ownership is determined later.
   func recover(_ shared: any SharedJobStore) async throws(SupervisorError) {
     await clearRemains([])
     try await storing { () async throws(JobStoreError) in try await shared.begin() }
   }
 
-  /// Takes runners over with their jobs: what ran on nodes that are gone is queued again or fails, and what waits is in the
-  /// backlog before anything starts.
+  /// Takes over runners with their jobs. Requeues or fails jobs that ran on lost nodes, and loads the backlog before
+  /// any job starts.
   func host(
     _ entries: [RegisteredRunner], consented: Bool, in shared: any SharedJobStore
   ) async throws(SupervisorError) -> [RegisteredRunner] {
@@ -34,7 +34,7 @@ extension LocalNode {
     }
     var fresh: [RegisteredRunner] = []
     for entry in owned where leaseLoss == nil && runners[entry.name]?.epoch != entry.epoch {
-      // It was another node's meanwhile, and this one has not heard of it.
+      // Another node owned the runner in the meantime without this node noticing.
       if runners[entry.name] != nil { await giveUp(entry.name, to: context.settings.node, epoch: entry.epoch) }
       fresh.append(entry)
       await endDeparture(entry.name)
@@ -45,8 +45,8 @@ extension LocalNode {
     return owned
   }
 
-  /// Reads the unfinished jobs of runners: recovers what ran on nodes that are gone, inserts what waits, and takes account
-  /// of what runs elsewhere.
+  /// Reads the unfinished jobs of runners: recovers what ran on nodes that are gone, inserts what waits, and takes
+  /// account of what runs elsewhere.
   private func takeJobs(of runners: [Runner], in shared: any SharedJobStore) async throws(SupervisorError) {
     let names = runners.map(\.name)
     var readings: [(queue: JobQueue, runners: [RunnerName], number: Int)] = []
@@ -60,7 +60,7 @@ extension LocalNode {
     do throws(SupervisorError) {
       found = try await recovered(runners.map(\.settings), in: shared)
       waiting = found.waiting
-      // A runner whose jobs are here needs only those that were queued again, which stand at the beginning.
+      // A runner whose backlog is loaded needs only the requeued jobs, which are at the front.
       let areNew = await areUnread(readings.map(\.queue))
       var page = found.waiting.count
       while page == Self.page, let last = waiting.last {
@@ -96,7 +96,7 @@ extension LocalNode {
     return false
   }
 
-  /// What the store says of runners, once nothing of it was left behind by processes that are gone, or by this one.
+  /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
   private func recovered(
     _ settings: [RunnerSettings], in shared: any SharedJobStore
   ) async throws(SupervisorError) -> SharedBacklog {
@@ -119,7 +119,7 @@ extension LocalNode {
     }
   }
 
-  /// Goes on with jobs that remote workers have, whoever gave them.
+  /// Adopts jobs leased to remote workers, whichever node granted the lease.
   private func takeLeased(_ jobs: [RunningJob], in shared: any SharedJobStore) async {
     guard !jobs.isEmpty else { return }
     do throws(JobStoreError) {
@@ -132,7 +132,7 @@ extension LocalNode {
     }
   }
 
-  /// Frees the slot of each job that runs elsewhere when it has ended there. That one was queued again is told by the store.
+  /// Frees the slot of each job that runs elsewhere when it ends. The store reports requeued jobs separately.
   private func awaitEnds(of jobs: [RunnerName: Set<JobID>], in shared: any SharedJobStore) {
     for (runner, ids) in jobs {
       for id in ids where elsewhere[id] == nil { awaitEnd(of: id, runner, in: shared) }
@@ -148,7 +148,7 @@ extension LocalNode {
         _ = try await shared.finished(id)
         isOver = true
       } catch {
-        // What a failure of the store hides is found by `takeMissedJobs`.
+        // `takeMissedJobs` catches any end that a store failure hides.
         isOver = error == .notFound(id)
       }
       await self.endedElsewhere(id, of: runner, isOver: isOver)
@@ -160,19 +160,19 @@ extension LocalNode {
     if isOver { await runners[runner]?.queue.vacate(id, of: runner) }
   }
 
-  /// Looks at the jobs of these runners again, as far as they live here; of all when there is no name.
+  /// Reloads the jobs of those named runners that this node hosts; of all hosted runners if `names` is `nil`.
   func takeJobsAgain(of names: [RunnerName]?) async {
     guard let shared = context.shared, leaseLoss == nil else { return }
     let found = names.map { $0.compactMap { runners[$0] } } ?? Array(runners.values)
     guard !found.isEmpty else { return }
     do throws(SupervisorError) { try await takeJobs(of: found, in: shared) } catch {
-      // The store has just gone. Until their jobs were read, runners that are new here take none.
+      // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
       context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
   }
 
-  /// Finds what no news told of: waiting jobs that this node does not know, jobs of nodes that are gone, runners whose jobs
-  /// could not be read, and jobs that do not run elsewhere any more.
+  /// Reconciles with the store to catch missed notifications: unknown waiting jobs, jobs of lost nodes, runners whose
+  /// jobs could not be read, and jobs that no longer run elsewhere.
   func takeMissedJobs() async {
     guard let shared = context.shared, leaseLoss == nil, !runners.isEmpty else { return }
     guard let check = try? await shared.check() else { return }
@@ -197,7 +197,7 @@ extension LocalNode {
     if !names.isEmpty { await takeJobsAgain(of: Array(names)) }
   }
 
-  /// A runner has a new owner, who has its jobs already; what runs here ends here.
+  /// Tracks a released runner until its running jobs finish here; the new owner already has the waiting ones.
   func depart(_ entry: RegisteredRunner, _ runner: Runner) {
     departed[entry.name] = Departure(entry: entry, runner: runner, isRecorded: true, isIdle: true)
     departed[entry.name]!.task = Task(executorPreference: context.loop) { await self.leave(entry.name, runner) }
@@ -212,7 +212,7 @@ extension LocalNode {
   /// The node has a lease again.
   func leaseRegained() { leaseLoss = nil }
 
-  /// This node may not run jobs any more, at once: it gives up all its runners, and kills what runs.
+  /// Releases all runners and kills their jobs immediately, because this node has lost its lease.
   func stopAtOnce(_ reason: String) async {
     leaseLoss = reason
     let stopped = Array(runners.values)

@@ -1,17 +1,17 @@
 import EventLoop
 import Logging
 
-/// What one node does itself: its runners and the jobs in its store. It decides nothing about owners: `RunnerRegistry`
-/// tells it what to host and to give up, and says to the cluster what came of it.
+/// The runners that this node hosts and the jobs in its store. It makes no ownership decisions: `RunnerRegistry` tells
+/// it what to host and release, and publishes the outcome to the cluster.
 ///
-/// Calls about jobs are in `LocalNode+Jobs.swift`, the return after a crash in `LocalNode+Recovery.swift`, the way of jobs
-/// to a new owner in `LocalNode+Departure.swift` and `LocalNode+Arrival.swift`.
+/// Job calls are in `LocalNode+Jobs.swift`, crash recovery in `LocalNode+Recovery.swift`, and job transfer in
+/// `LocalNode+Departure.swift` and `LocalNode+Arrival.swift`.
 actor LocalNode {
   nonisolated let context: RunnerContext
   nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
-  /// Who owns a runner now, and who takes part.
+  /// The current runner ownership and cluster membership.
   nonisolated let view: ClusterView
-  /// Nodes that had a runner before this one, or have it after.
+  /// Calls the previous and next owners of runners.
   nonisolated let peers: Peers
   /// Settings of the runners that the configuration names.
   let configured: [RunnerName: RunnerSettings]
@@ -19,22 +19,22 @@ actor LocalNode {
   var queues: [QueueName: JobQueue] = [:]
   /// Runners that have another owner now, and of which jobs remain here.
   var departed: [RunnerName: Departure] = [:]
-  /// What goes to other nodes, and what comes from them (`JobTransfer.swift`).
+  /// The state of job transfers to and from other nodes (`JobTransfer.swift`).
   var outgoing = OutgoingTransfers()
   var incoming = IncomingTransfers()
   /// Asks former owners of runners for their jobs.
   var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
-  /// Asks for answers that were lost.
+  /// Retries transfers whose responses were lost.
   var resolving: Task<Void, Never>?
   /// Grows whenever something has happened that a transfer may wait for.
   var transferChange: UInt64 = 0
-  /// Who waits for progress of departures and transfers.
+  /// The tasks that wait for departures and transfers to progress.
   let departures: Waiters
   var isClosing = false
   private(set) var isDraining = false
   /// Why this node must not run jobs at present, if so.
   var leaseLoss: String?
-  /// Reads what waits for a runner that has come back (`LocalNode+Departure.swift`).
+  /// The tasks that reload the backlogs of returned runners (`LocalNode+Departure.swift`).
   var returning: [RunnerName: Task<Void, Never>] = [:]
   /// Waits for the end of jobs that run elsewhere and take slots here (`LocalNode+Shared.swift`).
   var elsewhere: [JobID: Task<Void, Never>] = [:]
@@ -58,7 +58,7 @@ actor LocalNode {
 
   // MARK: Calls about runners
 
-  /// - Returns: the runner, of which others are to be told.
+  /// - Returns: the runner, whose new state the caller must publish.
   func startRunner(_ name: RunnerName) async throws(SupervisorError) -> Runner {
     let runner = try runner(name)
     guard !isDraining else { throw .draining }
@@ -68,10 +68,10 @@ actor LocalNode {
   }
 
   /// Returns when its running jobs have ended; with `force` it stops them.
-  /// - Returns: the runner, of which others are to be told.
+  /// - Returns: the runner, whose new state the caller must publish.
   func stopRunner(_ name: RunnerName, force: Bool) async throws(SupervisorError) -> Runner {
     let runner = try runner(name)
-    // Stopping works even while the disk refuses writes; only then is the caller told that it will not last.
+    // Stop first, so that it works even if the disk refuses writes; the caller then learns that it was not persisted.
     try await runner.stopRunner(force: force)
     try await record(runner, isStopped: true)
     return runner
@@ -84,9 +84,9 @@ actor LocalNode {
 
   func statuses() async -> [RunnerStatus] { await counted(await ownStatuses()) }
 
-  /// With what ended since the runners came here.
+  /// Returns the runners' statuses, counting only jobs that ended since each runner came to this node.
   func ownStatuses() async -> [RunnerStatus] {
-    // Those of one queue all count its jobs.
+    // Runners that share a queue all report its full length.
     var queued: [QueueName: Int] = [:]
     for queue in queues.values { queued[queue.name] = await queue.count }
     var statuses: [RunnerStatus] = []
@@ -101,7 +101,7 @@ actor LocalNode {
     (runners.mapValues(\.epoch), departed.mapValues(\.entry))
   }
 
-  /// What holds for a runner here.
+  /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func settingsHere(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
     settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.settings.node])
@@ -113,19 +113,19 @@ actor LocalNode {
     return settings
   }
 
-  /// What a runner is told: the configuration's entry of that name, or the defaults.
+  /// Returns a runner's configured settings if name and queue match, otherwise the defaults.
   func settings(for name: RunnerName, queue: QueueName) -> RunnerSettings {
     if let settings = configured[name], settings.queue == queue { return settings }
     return RunnerSettings(name: name, queue: queue)
   }
 
-  /// This node owns these runners from now on: on disk, then in fact.
+  /// Takes ownership of runners: commits it to the store, then hosts them.
   /// - Returns: those that it really owns; where the nodes share a store, the store decides.
   /// - Parameter giver: their present owner, which agrees.
   func host(_ entries: [RegisteredRunner], from giver: NodeName?) async throws(SupervisorError) -> [RegisteredRunner] {
     if let shared = context.shared { return try await host(entries, consented: giver != nil, in: shared) }
     let store = context.store
-    // Before the runner is written as this node's own, so that the end of a departure cannot come after it.
+    // End departures before saving ownership, so that a departure's last write cannot come after it.
     var formers: [RunnerName: Departure] = [:]
     for entry in entries { formers[entry.name] = await endDeparture(entry.name) }
     do throws(SupervisorError) {
@@ -165,7 +165,7 @@ actor LocalNode {
     return runner
   }
 
-  /// Something was said of a runner.
+  /// Reapplies a runner's effective settings after a change.
   func adjust(_ name: RunnerName) async {
     guard let runner = runners[name] else { return }
     let settings = settingsHere(settings(for: name, queue: runner.queue.name))
@@ -178,7 +178,7 @@ actor LocalNode {
       ])
   }
 
-  /// All that holds for a runner of this node.
+  /// Returns all effective settings of a hosted runner.
   func present(_ name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
     RunnerOverrides(try runner(name).settings, isPaused: context.overrides[name].isPaused)
   }
@@ -198,7 +198,7 @@ actor LocalNode {
     context.logger.info("runner removed", metadata: ["runner": "\(name)"])
   }
 
-  /// Forgets a queue without runners; nothing of it sleeps on the loop afterwards.
+  /// Forgets a queue that has no runners and cancels its timers.
   func dropIfUnused(_ queue: JobQueue) async {
     guard await queue.runnerNames.isEmpty else { return }
     await queue.drain()
@@ -211,7 +211,7 @@ actor LocalNode {
     for runner in runners.values where await runner.state == .running { await runner.startRunner() }
   }
 
-  /// Whether these runners take jobs; those that are stopped stay so.
+  /// Sets whether these runners take jobs; stopped runners stay stopped.
   func setOpen(_ names: [RunnerName], _ isOpen: Bool) async {
     for name in names {
       guard let runner = runners[name], await runner.state == .running else { continue }
@@ -225,7 +225,7 @@ actor LocalNode {
     for queue in queues.values { await queue.drain() }
   }
 
-  /// Running jobs have this long to end.
+  /// Stops starting jobs and gives the running ones `time` to finish.
   func drain(for time: Duration) async {
     await stopStarting()
     await withDiscardingTaskGroup { group in
@@ -280,16 +280,17 @@ actor LocalNode {
   }
 }
 
-/// Does the same for all, at the same time, so that they share what it costs; throws the first failure in their order.
+/// Runs `body` for all elements concurrently, so that they share costs such as a commit; throws the first failure in
+/// element order.
 func withEach<Element: Sendable, Failure: Error>(
   _ elements: [Element], _ body: @escaping @Sendable (Element) async throws(Failure) -> Void
 ) async throws(Failure) {
   for failure in await failures(of: elements, body) { if let failure { throw failure } }
 }
 
-/// Does the same for all, so many at a time.
-/// - Parameter executor: on which they begin in their order; `nil` for any.
-/// - Returns: for each why it failed.
+/// Runs `body` for all elements, at most `maximum` at a time.
+/// - Parameter executor: the executor on which the tasks start in element order; `nil` for any.
+/// - Returns: each element's error, or `nil` on success.
 func failures<Element: Sendable, Failure: Error>(
   of elements: [Element], atOnce maximum: Int = .max, on executor: (any TaskExecutor)? = nil,
   _ body: @escaping @Sendable (Element) async throws(Failure) -> Void

@@ -1,5 +1,5 @@
-/// On which node a job of another one was found. Bounded: two generations, of which the older is dropped when the younger
-/// is full, so that what is asked for stays.
+/// Caches the node on which each remote job was found. Two generations approximate LRU eviction: a hit moves an entry
+/// to the young one, and the old one is dropped when the young one is full.
 struct LocationCache: Sendable {
   private static let generation = 32_768
   private var young: [JobID: NodeName] = [:]

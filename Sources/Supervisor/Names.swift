@@ -5,6 +5,7 @@ import ExactText
 
 /// Why a string is not a name. `reason` completes the sentence "<field> …", e.g. "must not be empty".
 public struct InvalidName: Error, Equatable, Sendable {
+  /// The rule that the string violates.
   public let reason: String
 }
 
@@ -12,14 +13,16 @@ public struct InvalidName: Error, Equatable, Sendable {
 public protocol Name: ComparedExactly, Sendable, CustomStringConvertible {
   /// The longest name, in bytes of UTF-8.
   static var maximumBytes: Int { get }
-  /// Takes the value as it is; only for values that were validated before (the store, another node).
+  /// Skips validation. Use it only for values that were validated before (from the store or another node).
   init(trusted: String)
 }
 
 extension Name {
+  /// The default limit: 128 bytes of UTF-8.
   public static var maximumBytes: Int { 128 }
 
-  /// Parses what a user wrote.
+  /// Validates user input.
+  /// - Throws: `InvalidName` if the string is empty, is too long or contains control characters.
   public init(_ string: String) throws(InvalidName) {
     guard !string.isEmpty else { throw InvalidName(reason: "must not be empty") }
     guard string.utf8.count <= Self.maximumBytes else {

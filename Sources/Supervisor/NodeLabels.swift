@@ -2,11 +2,11 @@ import ExactText
 import Gossip
 import Synchronization
 
-/// What a node says of itself, by which runners choose where they live: `gpu`, `arch=arm64`.
+/// The labels that a node advertises for runner placement: `gpu`, `arch=arm64`.
 public struct NodeLabels: Hashable, Sendable {
   private let values: [ExactText: ExactText]
 
-  /// - Parameter labels: each a key, or a key, `=` and a value.
+  /// Parses labels of the form `key` or `key=value`. If a key repeats, the last value wins.
   public init(_ labels: [String] = []) {
     let pairs = labels.map { label in
       let parts = label.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -16,30 +16,30 @@ public struct NodeLabels: Hashable, Sendable {
     values = Dictionary(pairs, uniquingKeysWith: { $1 })
   }
 
-  /// The value of a key; empty where only the key was said.
+  /// The value for a key; empty for a label that is only a key.
   subscript(key: ExactText) -> ExactText? { values[key] }
 
-  /// In the form in which they were said, in order.
+  /// The labels as sorted `key` or `key=value` strings.
   public var list: [String] {
     values.map { $0.value.rawValue.isEmpty ? $0.key.rawValue : "\($0.key)=\($0.value)" }.sorted()
   }
 
-  /// Whether a text is one label.
+  /// Returns whether `text` is a single valid label.
   public static func isLabel(_ text: String) -> Bool {
     NodeTerm(text).map { !$0.isNegated } ?? false
   }
 }
 
-/// What a runner wants of one label: `gpu`, `!gpu`, `arch=arm64`, `zone!=east`.
+/// A runner's condition on one node label: `gpu`, `!gpu`, `arch=arm64`, `zone!=east`.
 public struct NodeTerm: Hashable, Sendable {
   let key: ExactText
-  /// `nil` for any.
+  /// The value to match; `nil` matches any value.
   let value: ExactText?
   let isNegated: Bool
 
   private static let bytes = 1...64
 
-  /// - Returns: `nil` for what is none.
+  /// Parses a term; returns `nil` if it is malformed. Key and value have 1 to 64 bytes each.
   public init?(_ text: String) {
     var rest = Array(text.utf8)[...]
     var isNegated = rest.first == UInt8(ascii: "!")
@@ -70,6 +70,7 @@ public struct NodeTerm: Hashable, Sendable {
     self.isNegated = isNegated
   }
 
+  /// The term in the syntax that `init(_:)` parses.
   public var text: String {
     guard let value else { return isNegated ? "!\(key)" : "\(key)" }
     return "\(key)\(isNegated ? "!=" : "=")\(value)"
@@ -81,17 +82,18 @@ public struct NodeTerm: Hashable, Sendable {
   }
 }
 
-/// What a runner wants of the node on which it lives.
+/// A runner's placement constraints on node labels.
 public struct NodeDemand: Hashable, Sendable {
-  /// All of them; without one it starts no jobs.
+  /// Terms that the node must all satisfy; otherwise the runner starts no jobs.
   public var required: [NodeTerm] = []
-  /// As many of them as there are.
+  /// Optional terms. Placement picks among the nodes that satisfy the most.
   public var preferred: [NodeTerm] = []
 
+  /// Creates a demand that every node satisfies.
   public init() {}
 
   var isEmpty: Bool { required.isEmpty && preferred.isEmpty }
-  /// What is required, in words.
+  /// The required terms, comma-separated for messages.
   var text: String { required.map(\.text).joined(separator: ", ") }
 
   func isMet(by labels: NodeLabels) -> Bool { required.allSatisfy { $0.isMet(by: labels) } }
@@ -102,10 +104,11 @@ public struct NodeDemand: Hashable, Sendable {
   }
 }
 
-/// The labels of all nodes, as the records have them: a copy that may be read anywhere.
+/// A thread-safe cache of all nodes' labels, fed by replicated records.
 public final class LabelDirectory: Sendable {
-  /// The kind of its records, one a node.
+  /// The kind of the label records; there is one record per node.
   public static let kind = RecordKind(rawValue: 7)
+  /// Keeps tombstones for 30 days.
   public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private struct State {
@@ -115,14 +118,16 @@ public final class LabelDirectory: Sendable {
   // A lock, because records are first read outside of the loop.
   private let state = Mutex(State())
 
+  /// Creates an empty directory.
   public init() {}
 
+  /// The labels of a node; empty if none are known.
   public subscript(node: NodeName) -> NodeLabels { state.withLock { $0.labels[node.member] } ?? NodeLabels() }
 
-  /// As a record has them.
+  /// Encodes labels as a record body, one per line.
   public static func body(_ labels: NodeLabels) -> [UInt8] { Array(labels.list.joined(separator: "\n").utf8) }
 
-  /// Learns a record, of whatever kind.
+  /// Applies a label record and notifies the observer. Ignores records of other kinds.
   public func learn(_ record: Record) {
     guard record.kind == Self.kind else { return }
     let text = record.isRemoved ? "" : String(decoding: record.body, as: UTF8.self)
@@ -135,7 +140,7 @@ public final class LabelDirectory: Sendable {
     observer?(name, labels)
   }
 
-  /// - Parameter observer: called for what is known, and after each change.
+  /// Calls `observer` now for every known node, and again after each change.
   func observe(_ observer: @escaping @Sendable (MemberName, NodeLabels) -> Void) {
     let known = state.withLock { state in
       state.observer = observer

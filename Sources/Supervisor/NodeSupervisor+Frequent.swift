@@ -2,7 +2,7 @@ import Cluster
 import Distributed
 
 extension NodeSupervisor {
-  /// What clients' calls through other nodes come down to.
+  /// Direct dispatch for the distributed functions that forwarded client requests use most.
   public static let frequentFunctions = FrequentFunctions([
     "Supervisor.NodeSupervisor.summary(_:)": function { try await $0.summary($1) },
     "Supervisor.NodeSupervisor.run(_:)": function { try await $0.run($1) },

@@ -1,21 +1,21 @@
-/// What is kept of one output stream: its beginning, its end, and the number of bytes between them that were dropped. The end
-/// is kept since it is what explains a failure.
+/// A bounded capture of one output stream: its head, its tail and the number of bytes dropped in between. The tail is
+/// kept because it usually explains a failure.
 struct OutputCapture {
   /// The first bytes.
   private(set) var head: [UInt8] = []
-  /// The last of what came behind the head: more than `endLimit`, so that it is moved seldom.
+  /// The latest bytes after the head. The buffer may exceed `endLimit`, so that it rarely needs compacting.
   private var rest: [UInt8] = []
-  /// All that was written.
+  /// The total number of bytes written, including dropped ones.
   private(set) var count = 0
   private let limit: Int
   private let endLimit: Int
 
-  /// How much of the end is at hand for an explanation, however little is kept.
+  /// How much of the tail is available for error messages, regardless of the limit.
   private static let explanationBytes = 4096
 
   init(limit: Int) {
     self.limit = limit
-    // Of less than a page the beginning alone.
+    // With a limit below one page, keep only the head.
     endLimit = limit < 4096 ? 0 : min(limit / 4, 65_536)
   }
 
@@ -31,11 +31,11 @@ struct OutputCapture {
 
   /// How many bytes are not kept.
   var dropped: Int { max(0, count - limit) }
-  /// What is kept behind the head.
+  /// The retained tail.
   var end: ArraySlice<UInt8> { rest.suffix(min(endLimit, count - head.count)) }
   var bytes: [UInt8] { end.isEmpty ? head : head + end }
 
-  /// The whole as text, invalid UTF-8 repaired; says so where something was dropped, with whole characters around it.
+  /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.
   var text: String {
     guard dropped > 0 else { return String(decoding: bytes, as: UTF8.self) }
     let first = String(decoding: head.dropLast(Self.incompleteEnd(of: head)), as: UTF8.self)
@@ -43,9 +43,9 @@ struct OutputCapture {
     return "\(first)\n[output cut: \(dropped) bytes beyond max_output_bytes (\(limit)) were dropped]\n\(last)"
   }
 
-  /// The last part as text, without surrounding white space, at most `maximum` bytes, from the beginning of a character on.
+  /// Returns at most the last `maximum` bytes as text, trimmed of white space and starting at a character boundary.
   func end(maximum: Int = OutputCapture.explanationBytes) -> String {
-    // The rest follows on the head, as long as all of it is there.
+    // `rest` is contiguous with the head as long as nothing was discarded from it.
     let isWhole = count == head.count + rest.count
     let last = isWhole ? head.suffix(maximum) + rest : rest[...]
     let isCut = last.count > maximum || dropped > 0 || head.count > maximum
@@ -58,12 +58,12 @@ struct OutputCapture {
 
   private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
 
-  /// Without what ends a character that began before. RFC 3629: a character has at most three bytes after its first.
+  /// Drops leading UTF-8 continuation bytes, of which a character has at most three (RFC 3629).
   private static func fromCharacter(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     bytes.dropFirst(bytes.prefix(3).prefix { $0 & 0xC0 == 0x80 }.count)
   }
 
-  /// How many bytes at the end begin a character that is not whole.
+  /// Returns the length of an incomplete UTF-8 sequence at the end of `bytes`.
   private static func incompleteEnd(of bytes: [UInt8]) -> Int {
     for (index, byte) in bytes.suffix(3).reversed().enumerated() where byte & 0xC0 != 0x80 {
       let size = byte < 0xC0 ? 1 : byte < 0xE0 ? 2 : byte < 0xF0 ? 3 : 4

@@ -1,19 +1,21 @@
-/// Where to read what a job writes, and how long to wait for it.
+/// A request for a range of a job's output, with an optional long-poll timeout.
 public struct OutputRequest: Hashable, Sendable {
-  /// Which attempt the offsets are of; those of an earlier one count as 0. 0 for the present attempt.
+  /// The attempt that the offsets refer to; 0 means the current one. Offsets of an earlier attempt count as 0.
   public var attempt = 0
   /// The attempt whose output is wanted; `nil` for the last.
   public var wanted: Int?
-  /// Bytes of each stream that are known; `nil` for a stream that nobody wants to read.
+  /// The byte offset from which to read standard output; `nil` skips the stream.
   public var stdout: Int?
+  /// The byte offset from which to read standard error; `nil` skips the stream.
   public var stderr: Int?
-  /// Begins with the last lines of each stream, not with the offset.
+  /// If set, reads this many lines from the end of each stream instead of starting at the offset.
   public var tail: Int?
-  /// Bytes of each stream at most.
+  /// The maximum number of bytes to return per stream.
   public var limit: Int
-  /// For how long to wait for more, in milliseconds.
+  /// How long to wait for new output, in milliseconds.
   public var patience = 0
 
+  /// Creates a request for the latest attempt that does not wait. Offsets and `limit` are in bytes.
   public init(stdout: Int? = nil, stderr: Int? = nil, limit: Int) {
     self.stdout = stdout
     self.stderr = stderr
@@ -23,38 +25,42 @@ public struct OutputRequest: Hashable, Sendable {
 
 /// A part of what a job has written so far.
 public struct OutputPart: Hashable, Sendable {
+  /// A contiguous range of one output stream.
   public struct Stream: Hashable, Sendable {
-    /// Where it begins.
+    /// The offset of the first byte in the stream, counting dropped bytes.
     public var offset = 0
+    /// The raw output, which need not be valid UTF-8.
     public var bytes: [UInt8] = []
-    /// Whether the stream has nothing behind it, now.
+    /// Whether the range reaches the current end of the stream.
     public var isAtEnd = true
-    /// Bytes beyond `jobs.max_output_bytes`, which were not kept: the offset leaps there.
+    /// The number of bytes dropped because of `jobs.max_output_bytes`. Offsets skip over them.
     public var dropped = 0
   }
 
-  /// Which attempt wrote it: with a new one the output begins anew.
+  /// The attempt that wrote this output. Each attempt starts at offset 0.
   public var attempt: Int
-  /// Whether the job may not write more.
+  /// Whether the job can write no more output.
   public var isFinal: Bool
+  /// The requested range of standard output; empty if none was requested.
   public var stdout = Stream()
+  /// The requested range of standard error; empty if none was requested.
   public var stderr = Stream()
 
   var isEmpty: Bool { stdout.bytes.isEmpty && stderr.bytes.isEmpty }
 }
 
 extension OutputRequest {
-  /// What of the output is asked for.
+  /// Extracts the requested range from `output`.
   func part(of output: JobOutput, attempt: Int, isFinal: Bool) -> OutputPart {
     let isNew = self.attempt != 0 && self.attempt != attempt
     func stream(_ bytes: [UInt8], _ dropped: Int, end: Int, from known: Int?) -> OutputPart.Stream {
       guard let known else { return OutputPart.Stream() }
-      // Offsets count what the job wrote, so that they leap where bytes were dropped.
+      // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
       let gap = bytes.count - end
       let place = known <= gap ? known : max(gap, min(known - dropped, bytes.count))
       let start = tail.map { max(end > 0 ? gap : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isNew ? 0 : place)
       let stop = min(start + limit, start < gap ? gap : bytes.count)
-      // Where the end was dropped, there is one leap more to come.
+      // If the tail was dropped, one last jump of the offset remains to be reported.
       let leaps = start == gap && (end > 0 || isFinal)
       return OutputPart.Stream(
         offset: start > gap || leaps ? start + dropped : start, bytes: Array(bytes[start..<stop]),
@@ -66,10 +72,10 @@ extension OutputRequest {
       stderr: stream(output.stderr, output.stderrDropped, end: output.stderrEnd, from: stderr))
   }
 
-  /// Where the last so many lines begin.
+  /// Returns the index at which the last `count` lines begin.
   private static func start(ofLast count: Int, in bytes: [UInt8]) -> Int {
     var rest = count
-    // What ends the text ends its last line.
+    // A trailing newline ends the last line; it does not start another.
     var place = bytes.last == UInt8(ascii: "\n") ? bytes.count - 1 : bytes.count
     while place > 0 {
       if bytes[place - 1] == UInt8(ascii: "\n") {

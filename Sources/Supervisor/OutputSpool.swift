@@ -1,14 +1,14 @@
-/// Which pieces of an attempt's output are in the store, and which come next: the beginning piece by piece, each once, and the
-/// end, which is written anew each time.
+/// Tracks how much of an attempt's output is in the store. The head is appended piece by piece, each written once; the
+/// tail is a single piece that is overwritten each time.
 struct OutputSpool {
   private var count = 0
   private var stdout = 0
   private var stderr = 0
 
-  /// The number of the end, behind all others.
+  /// The piece number of the tail, which sorts after all others.
   static let endNumber = Int(Int32.max)
 
-  /// What is to be written now.
+  /// Returns the pieces to write now, and treats them as written.
   mutating func next(_ output: OutputCapture, _ errors: OutputCapture) -> [OutputPiece] {
     var pieces: [OutputPiece] = []
     if output.head.count > stdout || errors.head.count > stderr {

@@ -1,34 +1,33 @@
 import Gossip
 
-// Who owns which runner, as this node knows it, and what follows from it: a value, so that the rules can be read and
-// tested without a cluster.
-
+/// This node's view of who owns which runner, and the placement rules that follow from it. It is a value, so the rules
+/// can be read and tested without a cluster.
 struct Ownership: Sendable {
   let me: MemberName
-  /// Where the configuration wants queues to be.
+  /// The configured placement preferences.
   let wishes: [QueueName: NodeName]
-  /// Those that are registered.
+  /// The claims of all registered runners.
   private(set) var claims: [RunnerName: RunnerClaim] = [:]
-  /// How many runners of each queue each member has: with thousands of queues nobody looks through all claims for each.
+  /// Runner counts by queue and owner. This index avoids scanning all claims for each of thousands of queues.
   private var holders: [QueueName: [MemberName: Int]] = [:]
-  /// The epochs of those that were removed.
+  /// The epochs of removed runners.
   private(set) var removed: [RunnerName: UInt64] = [:]
   /// Every member, this node among them.
   private(set) var members: [MemberName: Member] = [:]
-  /// Whether a member stands in a zone.
+  /// Whether any member has declared a zone.
   private var hasZones = false
-  /// Owners that no member is known by: news of a runner may be faster than news of its node. When they were first
-  /// named.
+  /// Owners that are not known as members yet, and when each was first seen. A claim can arrive before the membership
+  /// update for its node.
   private var strangers: [MemberName: ContinuousClock.Instant] = [:]
-  /// How long a stranger may take to become a member.
+  /// How long an unknown owner has to appear as a member before it counts as gone.
   private static let patience = Duration.seconds(10)
-  /// Members that no other can call, as they say themselves.
+  /// Members that report that no peer can call them.
   var isolated: Set<MemberName> = []
   private var sortedNames: [RunnerName]?
-  /// What nodes say of themselves, and what runners want of the node that they live on.
+  /// Node labels, and the runners' constraints on them.
   private var labels: [MemberName: NodeLabels] = [:]
   private var demands: [RunnerName: NodeDemand] = [:]
-  /// The same by queue, since a queue lives on one node.
+  /// `demands` grouped by queue, because a queue is placed on one node as a whole.
   private var queueDemands: [QueueName: [RunnerName: NodeDemand]] = [:]
 
   init(me: NodeName, wishes: [QueueName: NodeName]) {
@@ -46,7 +45,7 @@ struct Ownership: Sendable {
     }
   }
 
-  /// What the cluster says of a runner. Names that are none are of nobody.
+  /// Applies a claim. Ignores claims with an invalid runner or queue name.
   mutating func learn(_ claim: RunnerClaim, at now: ContinuousClock.Instant) {
     guard let name = try? RunnerName(claim.runner), (try? QueueName(claim.queue)) != nil else { return }
     sortedNames = nil
@@ -91,29 +90,29 @@ struct Ownership: Sendable {
 
   // MARK: Members
 
-  /// Whether a node takes part, as far as is known.
+  /// Whether a node is a live member, as far as this node knows.
   func isPresent(_ node: MemberName) -> Bool { node == me || members[node]?.isPresent == true }
 
-  /// Whether a node takes part, and others may give runners to it.
+  /// Whether a node is live and not draining.
   func takesRunners(_ node: MemberName) -> Bool { isPresent(node) && members[node]?.profile.isDraining != true }
 
-  /// Whether a node is gone, so that others may have what it owned.
+  /// Whether a node is gone, so that others may adopt its runners.
   private func isGone(_ node: MemberName, at now: ContinuousClock.Instant) -> Bool {
     if let since = strangers[node] { return since.duration(to: now) > Self.patience }
     return !isPresent(node)
   }
 
-  /// Nodes whose jobs cannot be asked for.
+  /// Members that failed or left, and whose jobs therefore cannot be queried.
   var absent: [NodeName] {
     members.values.filter { !$0.isPresent && $0.name != me }.map { NodeName(trusted: $0.name.rawValue) }.sorted()
   }
 
-  /// Other nodes that can be asked.
+  /// The live members other than this node.
   var peers: [NodeName] {
     members.values.filter { $0.isPresent && $0.name != me }.map { NodeName(trusted: $0.name.rawValue) }.sorted()
   }
 
-  /// Whether this node takes no runners, on an operator's wish or since it ends.
+  /// Whether this node accepts no runners, because an operator drained it or it is shutting down.
   var isDrained: Bool { !takesRunners(me) }
 
   /// Nodes that may own runners.
@@ -123,25 +122,26 @@ struct Ownership: Sendable {
     return callable(members.keys.filter(takesRunners))
   }
 
-  /// Without those that nobody can call, as long as there are others.
+  /// Filters out isolated members, unless that would leave none.
   private func callable(_ names: [MemberName]) -> [MemberName] {
     if isolated.isEmpty { return names }
     let callable = names.filter { !isolated.contains($0) }
     return callable.isEmpty ? names : callable
   }
 
-  /// Whether this node, which no other can call, should give its runners away: to members that can call each other, and of
-  /// which one takes runners. Where nobody can call anybody, each is as good an owner as the next.
+  /// Whether this node, when isolated, should release its runners: at least two peers are not isolated, and one of them
+  /// accepts runners. If every node is isolated, no owner is better than another.
   var hasCallableHeirs: Bool {
     let others = members.values.filter { $0.isPresent && $0.name != me && !isolated.contains($0.name) }
     return others.count >= 2 && others.contains { !$0.profile.isDraining }
   }
 
-  // MARK: What runners want
+  // MARK: Placement constraints
 
   mutating func learn(_ labels: NodeLabels, of node: MemberName) { self.labels[node] = labels }
 
-  /// - Parameter queue: of the configuration; `nil` for a runner that it does not name.
+  /// Sets a runner's placement constraints.
+  /// - Parameter queue: the configured queue; `nil` for a runner that is not in the configuration.
   mutating func learn(_ demand: NodeDemand, of name: RunnerName, queue: QueueName?) {
     demands[name] = demand.isEmpty ? nil : demand
     guard let queue = claims[name].map({ QueueName(trusted: $0.queue) }) ?? queue else { return }
@@ -154,13 +154,13 @@ struct Ownership: Sendable {
     if queueDemands[queue]!.isEmpty { queueDemands[queue] = nil }
   }
 
-  /// What the runners of a queue want together; `nil` for nothing.
+  /// The combined constraints of a queue's runners; `nil` if there are none.
   private func demand(of queue: QueueName) -> NodeDemand? {
     guard let all = queueDemands[queue] else { return nil }
     return all.values.reduce(into: NodeDemand()) { $0.add($1) }
   }
 
-  /// Of these nodes, those that have what a queue requires, and of these the ones with the most that it prefers.
+  /// Returns the nodes that meet a queue's requirements and, among those, match the most preferences.
   private func fitting(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
     guard let demand = demand(of: queue) else { return nodes }
     let able = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
@@ -169,7 +169,7 @@ struct Ownership: Sendable {
     return able.filter { $0.1 == most }.map(\.0)
   }
 
-  /// Queues of this node that require what it does not have, and another one has.
+  /// Local queues whose requirements this node does not meet, each with a node that does.
   var misfits: [(queue: QueueName, place: NodeName)] {
     queueDemands.keys.compactMap { queue in
       guard holders[queue]?[me] != nil, let demand = demand(of: queue), !demand.isMet(by: labels[me] ?? NodeLabels()),
@@ -181,13 +181,12 @@ struct Ownership: Sendable {
 
   // MARK: Decisions
 
-  /// Where a queue belongs when it has no owner: to the node of the configuration's choice if that is there, else to the
-  /// one that rendezvous hashing picks.
-  /// - Parameter nodes: among these only.
+  /// Picks a node for a queue without an owner: the configured one if it is eligible, otherwise by rendezvous hashing.
+  /// - Parameter nodes: restricts the candidates; `nil` allows all.
   func place(_ queue: QueueName, besides node: NodeName? = nil, among nodes: Set<NodeName>? = nil) -> NodeName? {
     let names = nodes.map { Set($0.map(\.member)) }
     let all = eligible.filter { $0 != node?.member && names?.contains($0) ?? true }
-    // Where no node has what it requires, its jobs wait on any.
+    // If no node meets the requirements, any node may hold the backlog.
     let able = fitting(all, queue)
     let candidates = able.isEmpty ? all : able
     if let wish = wishes[queue]?.member, candidates.contains(wish) { return NodeName(trusted: wish.rawValue) }
@@ -196,16 +195,16 @@ struct Ownership: Sendable {
     }
   }
 
-  /// Those of the zone that rendezvous hashing picks: each zone gets as many queues as any other, however many nodes it has, so
-  /// that none of them takes most of the work along when it fails.
+  /// Narrows the candidates to one zone by rendezvous hashing. Every zone gets an equal share of queues regardless of
+  /// its size, so no single zone failure takes down most of the work.
   private func inOneZone(_ names: [MemberName], _ queue: QueueName) -> [MemberName] {
     guard hasZones else { return names }
     let zones = Dictionary(grouping: names) { MemberName(members[$0]?.profile.zone ?? "") }
     return Rendezvous.winner(of: queue.rawValue, among: Array(zones.keys)).flatMap { zones[$0] } ?? names
   }
 
-  /// The node on which a queue lives, if it lives anywhere: should runners of it be at several, at the one that keeps it.
-  /// Not one that takes no runners: what else there is of the queue would have no owner.
+  /// Returns the node that hosts a queue, if any; for a queue split across nodes, the one that should keep it. Never
+  /// returns a node that accepts no runners, because the rest of the queue would be left without an owner.
   func owner(of queue: QueueName) -> NodeName? {
     let owners = callable(holders[queue]?.keys.filter(takesRunners) ?? [])
     let able = fitting(owners, queue)
@@ -214,11 +213,11 @@ struct Ownership: Sendable {
     }
   }
 
-  /// Runners whose owner is gone and which are this node's now, each as it is from now on.
+  /// Returns the orphaned runners that this node should adopt, each with its next epoch.
   func adoptions(at now: ContinuousClock.Instant) -> [RegisteredRunner] {
     claims.compactMap { name, claim in
       guard isGone(claim.owner, at: now) else { return nil }
-      // A queue stays together: with runners of it that have an owner.
+      // Keep a queue together: prefer the node that owns its other runners.
       let queue = QueueName(trusted: claim.queue)
       guard (owner(of: queue) ?? place(queue))?.member == me else { return nil }
       return RegisteredRunner(next: claim, name)
@@ -228,13 +227,13 @@ struct Ownership: Sendable {
   /// Whether this node owns any runner.
   var hasRunners: Bool { claims.values.contains { $0.owner == me } }
 
-  /// Whether there is this runner, and its owner is not there.
+  /// Whether the runner exists and its owner is not a live member.
   func isOrphan(_ name: RunnerName) -> Bool { claims[name].map { !isPresent($0.owner) } ?? false }
 
-  /// Whether a runner has an owner that is not there, and that nobody has replaced yet.
+  /// Whether any runner is still claimed by a node that is not a live member.
   var hasOrphans: Bool { claims.values.contains { !isPresent($0.owner) } }
 
-  /// Queues of which this node has runners while others are at a node that keeps the queue.
+  /// Split queues whose local runners should move, each with the node that keeps the queue.
   var splits: [(queue: QueueName, keeper: NodeName)] {
     holders.compactMap { queue, owners in
       guard owners.count > 1, owners[me] != nil, let keeper = owner(of: queue), keeper.member != me else { return nil }
@@ -244,6 +243,6 @@ struct Ownership: Sendable {
 }
 
 extension NodeName {
-  /// The same name as the membership knows it.
+  /// This name as the membership layer's type.
   public var member: MemberName { MemberName(rawValue) }
 }

@@ -1,24 +1,27 @@
 import Cluster
 
-// When the lease of another node is over. No clock of a database, and none of another machine, has a say in it: the row of
-// a lease carries a number that is another with each renewal (its beat), and who reads it measures by its own clock for how
-// long that has not changed. A lease is ended by writing that it is, and only if the beat is still the one that was read.
-
-/// A lease of another process that is in force, as this process has seen it.
+/// Another process's active lease on a shared store, as this process has observed it.
+///
+/// Expiry depends on neither the database's clock nor another machine's. The lease's row holds a number, the beat, that
+/// changes with each renewal, and the observer measures on its own clock how long it has been unchanged. Ending a lease
+/// is an explicit write that succeeds only if the beat is still the one that was read.
 public struct PeerLease: Hashable, Sendable {
+  /// The store's id for the process that holds the lease.
   public let session: Int64
+  /// The node name under which that process runs.
   public let node: NodeName
-  /// Of its last renewal.
+  /// The number written by the latest renewal.
   public let beat: Int64
-  /// For how long a renewal is good.
+  /// How long a renewal is valid.
   public let length: Duration
-  /// For how long this process has seen no renewal, by its own clock; from when it first read this beat.
+  /// The time since this process first read this beat, by its own clock.
   public let silence: Duration
   /// For how long this process has been connected to the same server without a break.
   public let watched: Duration
-  /// The number of that connection.
+  /// Identifies the connection that `watched` refers to.
   public let connection: Int
 
+  /// Creates a snapshot of a lease as read from the store.
   public init(
     session: Int64, node: NodeName, beat: Int64, length: Duration, silence: Duration, watched: Duration, connection: Int
   ) {
@@ -31,33 +34,34 @@ public struct PeerLease: Hashable, Sendable {
     self.connection = connection
   }
 
-  /// For how long of its length a lease is worked by: the owner stops a fifth before others may take what it has.
+  /// Returns how long a holder may work after a renewal: 80% of `length`, so it stops before peers may take over.
   public static func workingTime(of length: Duration) -> Duration { length - length / 5 }
 
-  /// What may be done about it.
+  /// What an observer should do about a lease.
   public enum Verdict: Sendable {
     case wait
-    /// Its node is asked whether it works.
+    /// Ask the holder whether it still uses the lease.
     case ask
     case end
   }
 
+  /// Decides whether to wait, ask the holder or end the lease.
   /// - Parameters:
   ///   - isPresent: whether the membership sees a node of this name.
   ///   - hasTold: whether that node has said that this lease is over.
   public func verdict(isPresent: Bool, hasTold: Bool = false) -> Verdict {
     if !isPresent { return isOver ? .end : .wait }
-    // A node is believed to be cut off alone only by who was not cut off itself: after an outage of the database each node
-    // has the time to renew its own.
+    // Only an observer that stayed connected may conclude that the holder alone is cut off. After a database outage,
+    // this gives every node time to renew its lease.
     guard watched >= Self.workingTime(of: length) else { return .wait }
     return hasTold || silence >= length / 2 ? .ask : .wait
   }
 
-  /// What follows from the answer of a node that is there.
+  /// Decides what to do after a live node has reported the state of this lease.
   public func verdict(after answer: LeaseState) -> Verdict {
     switch answer {
     case .over: .end
-    // A former process of a node that is there: nobody can be asked about it.
+    // The lease belongs to an earlier process of that node, so only its expiry can decide.
     case .unknown: isOver ? .end : .wait
     case .inForce: .wait
     }
@@ -66,13 +70,13 @@ public struct PeerLease: Hashable, Sendable {
   private var isOver: Bool { silence >= length }
 }
 
-/// What a node says of a lease.
+/// A node's response when a peer asks about its lease.
 public enum LeaseState: UInt8, Hashable, Sendable {
-  /// It works by this lease, or what runs by it has not ended yet.
+  /// The node still uses the lease, or jobs started under it are still running.
   case inForce = 1
-  /// It is over, nothing runs by it any more, and no renewal that was sent before brings it back.
+  /// The lease has ended, nothing runs under it, and no renewal in flight can revive it.
   case over
-  /// It is no lease of this process.
+  /// The lease does not belong to this process.
   case unknown
 }
 

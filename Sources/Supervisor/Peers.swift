@@ -3,20 +3,20 @@ import Distributed
 import EventLoop
 import Synchronization
 
-/// Calls to other nodes, with what went wrong as an error of the domain.
+/// Calls other nodes and maps transport failures to `SupervisorError`.
 final class Peers: Sendable {
   private let system: ClusterSystem
-  /// How long calls take, without those that wait for a job or an event: these have a longer limit, or none.
+  /// Call latencies. Excludes calls that wait for a job or an event, recognized by a longer timeout or none.
   let times = Histogram(.short)
-  // A lock, because two actors of the same loop use it; it is always free.
+  // Locked because two actors use it. They share one loop, so the lock is never contended.
   private let known = Mutex<[NodeName: NodeSupervisor]>([:])
 
   init(_ system: ClusterSystem) { self.system = system }
 
-  /// Asks another node.
+  /// Runs `body` against another node's supervisor.
   /// - Parameters:
-  ///   - limit: how long the answer may take; `nil` for as long as the node is there.
-  ///   - what: what is asked for, in words.
+  ///   - limit: the timeout; `nil` waits for as long as the node is alive.
+  ///   - what: describes the request in error messages.
   func ask<Value: Sendable>(
     _ node: NodeName, within limit: Duration? = ClusterSystem.defaultLimit, _ what: @autoclosure () -> String,
     _ body: (NodeSupervisor) async throws -> Value

@@ -1,50 +1,50 @@
 import Gossip
 
-// What a node does so that each runner has one owner, and lives there: computed from what the node knows, without cluster,
-// clock or disk. `RunnerRegistry` carries it out, and asks again after each change.
-
-/// One thing that a node does about owners.
+/// A step that a node takes so that each runner has exactly one owner and is hosted there.
+///
+/// Actions are computed from the node's view alone, without network, clock or disk. `RunnerRegistry` executes them and
+/// recomputes them after each change.
 enum PlacementAction: Hashable, Sendable {
-  /// A runner that lives here, or of which jobs are here, has this owner since this epoch.
+  /// Release a local runner, or its remaining jobs, to the node that owns it as of `epoch`.
   case release(RunnerName, to: NodeName, epoch: UInt64)
-  /// A runner that lives here, or of which jobs are here, was removed.
+  /// Clean up a removed runner that is still hosted here or still has jobs here.
   case end(RunnerName)
-  /// This node owns these from now on.
+  /// Take ownership of these runners.
   case host([RegisteredRunner], Cause)
   /// All runners of a queue go to another node.
   case move(QueueName, to: NodeName)
 
   /// Why a node hosts runners.
   enum Cause: Hashable, Sendable {
-    /// They are its own, and do not live here.
+    /// This node owns them but does not host them yet.
     case missing
     /// Their owner is gone.
     case adopted
-    /// The configuration names them, and nobody has them.
+    /// They are configured and have no owner.
     case configured
   }
 }
 
-/// What a node decides by, beside members and claims.
+/// The inputs to placement other than members and claims.
 struct PlacementState: Sendable {
   /// The runners that live here, each with its epoch.
   var hosted: [RunnerName: UInt64] = [:]
-  /// Runners of which jobs are here on their way to another owner, each as this node knows it.
+  /// Released runners whose jobs are still here, awaiting transfer to the new owner.
   var departed: [RunnerName: RegisteredRunner] = [:]
   /// Runners that are being removed here.
   var removing: Set<RunnerName> = []
-  /// Whether a shared store says who owns what; then only what it does not know is decided here.
+  /// Whether a shared store decides ownership. If so, placement decides only what the store does not know.
   var isShared = false
-  /// Of a shared store: the nodes that can work.
+  /// With a shared store, the nodes that hold a lease.
   var leaseholders: Set<NodeName>?
   /// The runners of the configuration.
   var configured: [RunnerName: QueueName] = [:]
-  /// Members that came soon after this node: they share the configuration's runners, whichever was first.
+  /// Members that joined soon after this node. They get their share of the configured runners despite starting later.
   var newcomers: Set<MemberName> = []
 }
 
 extension Ownership {
-  /// What is to be done now, in this order; nothing when all is as it should be.
+  /// Returns the actions to execute now, in order; empty once placement has converged.
   func actions(_ state: PlacementState, at now: ContinuousClock.Instant) -> [PlacementAction] {
     var actions: [PlacementAction] = []
     if !state.isShared {
@@ -70,12 +70,13 @@ extension Ownership {
     return actions
   }
 
-  /// Runners of the configuration that are nowhere, and that nobody has removed.
+  /// Returns the configured runners that have no claim and were not removed.
   func unplaced(_ configured: [RunnerName: QueueName]) -> [RunnerName: QueueName] {
     configured.filter { claims[$0.key] == nil && !isRemoved($0.key) }
   }
 
-  /// What is here and is not this node's. A runner that has just come, with an epoch of which nobody has heard, stays.
+  /// Releases or ends local runners that this node no longer owns. Keeps a newly arrived runner whose epoch has not
+  /// been announced yet.
   private func releases(_ state: PlacementState) -> [PlacementAction] {
     let hosted = state.hosted.compactMap { name, epoch -> PlacementAction? in
       if let removal = removed[name] { return removal >= epoch ? .end(name) : nil }
@@ -92,7 +93,7 @@ extension Ownership {
       }
   }
 
-  /// What is this node's, and does not live here.
+  /// Returns the runners that this node owns but does not host.
   private func missing(_ state: PlacementState) -> [RegisteredRunner] {
     claims.compactMap { name, claim in
       guard claim.owner == me, state.hosted[name] == nil, !state.removing.contains(name) else { return nil }
@@ -102,8 +103,8 @@ extension Ownership {
 }
 
 extension Ownership {
-  /// Of the runners that a shared store knows, those that this node is to claim: its own that do not live here, since its
-  /// lease was lost or it has just started, and those whose owner has no lease, as far as they fall to this node.
+  /// Returns the runners that this node should claim in a shared store: its own that it does not host (after a restart
+  /// or a lost lease), and its share of those whose owner has no lease.
   func due(_ all: [OwnedRunner], _ state: PlacementState) -> [RegisteredRunner] {
     let mine = all.filter {
       $0.isMine && state.hosted[$0.runner.name] == nil && !state.removing.contains($0.runner.name)
@@ -132,7 +133,7 @@ extension RunnerClaim {
 }
 
 extension RegisteredRunner {
-  /// A runner as its next owner has it.
+  /// Creates the registration for the runner's next owner, with the epoch incremented.
   init(next claim: RunnerClaim, _ name: RunnerName) {
     self.init(
       name: name, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch + 1)

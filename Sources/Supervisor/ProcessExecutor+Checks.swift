@@ -1,15 +1,15 @@
-// What no process can be given is refused before the job exists: found when it runs, it would be a failure of the job.
+// Input that cannot be passed to a process is rejected at submission. Found only at launch, it would fail the job.
 
 extension ProcessExecutor {
-  /// Whether a process can be given the fields of a job.
-  /// - Parameter variables: all that the process would get.
+  /// Checks that a job's fields can be passed to a process.
+  /// - Parameter variables: the complete environment that the process would get.
   /// - Throws: `SupervisorError.invalidJob` with the field and what it must be.
   func check(_ job: Job, _ variables: [VariableName: String]) throws(SupervisorError) {
     if configuration.payload == .argument { try Self.check("payload", job.payload, "an argument") }
     try Self.check("caller_id", job.callerID, "an environment variable", named: Job.callerVariable)
     try Self.check("context_id", job.contextID, "an environment variable", named: Job.contextVariable)
     for (name, value) in job.environment {
-      // Another node may still let in what the API of this one refuses.
+      // A peer may still accept names that this node's API rejects.
       let bytes = name.rawValue.utf8
       if bytes.isEmpty || bytes.contains(UInt8(ascii: "=")) || bytes.contains(0) {
         throw .invalidJob(field: "env_vars", reason: "names must not be empty or contain '=' or NUL")

@@ -2,11 +2,11 @@ import EventLoop
 import Glibc
 import Logging
 
-// Nothing of a job outlives it, and nothing outlives the node. Each job's launcher sees to that (Sources/CLauncher). What
-// is here is for launchers that are killed themselves, which a job that has the node's own user id can do: the descendants
-// of such a launcher come to the node (prctl(2), PR_SET_CHILD_SUBREAPER), and are killed and reaped. When the node dies or
-// stands still, the guard process tells the launchers to end their jobs.
-
+/// Ensures that no process of a job outlives the job or the node.
+///
+/// Normally the job's launcher does this (Sources/CLauncher), but a job that runs under the node's user id can kill its
+/// launcher. The descendants are then reparented to the node (prctl(2), PR_SET_CHILD_SUBREAPER), which kills and reaps
+/// them. If the node dies or stalls, the guard process tells the launchers to end their jobs.
 public actor ProcessGuard {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -18,15 +18,16 @@ public actor ProcessGuard {
   private var guardian: ChildProcess?
   private var childSignals: SignalSource?
   private var isSweepDue = false
-  /// The last look at the process table that was planned; it begins when the one before is over.
+  /// The most recently scheduled scan for orphans. It starts after the previous one has finished.
   private var sweep: Task<Void, Never>?
   private var replacement: Task<Void, Never>?
   private var isClosed = false
-  /// Whether orphans come to this process. Until then its other children are no business of the jobs.
+  /// Whether this process is a subreaper yet. Until then, its other children cannot be orphans of jobs.
   private var isAdopting = false
-  /// Until when jobs may run, where a lease says so.
+  /// The deadline for running jobs, if a lease sets one.
   private var lifeEnd: ContinuousClock.Instant?
 
+  /// Creates a guard that is inactive until `start`.
   /// - Parameter command: program and arguments of the guard process (`GuardProcess.run`); `nil` for none.
   public init(loop: EventLoop, command: [String]?, logger: Logger) {
     self.loop = loop
@@ -44,13 +45,13 @@ public actor ProcessGuard {
     try startGuardian()
   }
 
-  /// A job's launcher exists.
+  /// Registers a job's launcher.
   func add(_ pid: Int32) {
     launchers.insert(pid)
     guardian?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
-  /// It has ended.
+  /// Unregisters a launcher that has exited.
   func remove(_ pid: Int32) {
     launchers.remove(pid)
     guardian?.stdin?.write(Array("-\(pid)\n".utf8))
@@ -59,7 +60,7 @@ public actor ProcessGuard {
   /// How long output may stay open after the process and its group are gone.
   private static var timeForOutput: Duration { .milliseconds(50) }
 
-  /// The launcher of a job has ended: ends what it may have left, and lets go of it.
+  /// Cleans up after a launcher has exited: kills surviving processes and closes `process`.
   func clear(after process: JobProcess, of job: JobID) async {
     remove(process.pid)
     if await process.hasSurvivors {
@@ -67,15 +68,15 @@ public actor ProcessGuard {
       logger.warning("the launcher of a job ended before all of the job was gone", metadata: ["job": "\(job)"])
     }
     if await !process.outputEnded(within: Self.timeForOutput) {
-      // What a launcher that was killed left behind has become this process's own.
+      // The descendants of a killed launcher have been reparented to this process.
       await killOrphans()
       _ = await process.outputEnded(within: Self.timeForOutput)
     }
     await process.close()
   }
 
-  /// The guard kills what runs when this instant comes, unless it is told of another: a node that has stopped may not be able
-  /// to.
+  /// Sets the deadline at which the guard process kills all jobs, because a stalled node may be unable to. A later call
+  /// replaces the deadline.
   /// - Parameter end: `nil` while nothing runs.
   func expectLife(until end: ContinuousClock.Instant?) {
     let isNews = end != nil || lifeEnd != nil
@@ -83,7 +84,8 @@ public actor ProcessGuard {
     if isNews { tellLifeEnd() }
   }
 
-  /// Whether jobs may not run any more. A node that stood still may be about to start one before it is told.
+  /// Whether the deadline has passed. After a stall, the node may try to start a job before it learns of the lease
+  /// loss.
   var isLifeOver: Bool { lifeEnd.map { $0 <= .now } ?? false }
 
   private func tellLifeEnd() {
@@ -93,7 +95,7 @@ public actor ProcessGuard {
     guardian?.stdin?.write(Array("=\(milliseconds.map(String.init) ?? "")\n".utf8))
   }
 
-  /// Ends the guard process. No job runs any more, and nothing of this waits on the loop afterwards.
+  /// Stops the guard process. Call it once no job is running; it leaves nothing pending on the loop.
   public func close() async {
     isClosed = true
     childSignals?.close()
@@ -122,7 +124,7 @@ public actor ProcessGuard {
     replacement = Task(executorPreference: loop) { await self.replaceGuardian(after: child) }
   }
 
-  /// The node does not stay without a guard.
+  /// Restarts the guard process if it exits unexpectedly.
   private func replaceGuardian(after child: ChildProcess) async {
     let status = await child.exit()
     guard !isClosed else { return }
@@ -140,7 +142,7 @@ public actor ProcessGuard {
 
   // MARK: Orphans
 
-  /// At most one look at the process table in 100 ms, however many children end.
+  /// Scans the process table at most once per 100 ms, however many children exit.
   private func scheduleSweep() {
     guard !isSweepDue, !isClosed else { return }
     isSweepDue = true
@@ -155,15 +157,15 @@ public actor ProcessGuard {
     if isDue { await killOrphans() }
   }
 
-  /// Kills and reaps the descendants of launchers that were killed. They come one generation after the other, and may
-  /// fork all the while, so it looks again and again until there are none, for a second at most.
+  /// Kills and reaps the descendants of killed launchers. They are reparented one generation at a time and may keep
+  /// forking, so the scan repeats until none remain, for at most a second.
   func killOrphans() async {
     guard isAdopting else { return }
     wakeStopped()
     let deadline = ContinuousClock.now + .seconds(1)
     var killed: Set<Int32> = []
     while ContinuousClock.now < deadline {
-      // On the loop, where children are started: none of its own can be among them.
+      // Scan on the loop, which also spawns the children, so that a new child is never mistaken for an orphan.
       let orphans = ProcessTable.children().filter(loop.isOrphan)
       if orphans.isEmpty { break }
       for pid in orphans {
@@ -178,7 +180,7 @@ public actor ProcessGuard {
     logger.warning("killed processes whose launcher was gone", metadata: ["processes": "\(killed.count)"])
   }
 
-  /// A job that has the node's own user id may have stopped its launcher, which then does not see the job's end.
+  /// Resumes stopped launchers. A job under the node's user id can stop its launcher, which would then miss its exit.
   private func wakeStopped() {
     for pid in launchers {
       var change = siginfo_t()

@@ -1,7 +1,5 @@
 import Glibc
 
-// What proc(5) says of the processes on this machine: the only means to find what outlived the process that started it.
-
 /// A process as `/proc/PID/stat` describes it.
 struct ProcessEntry: Hashable, Sendable {
   let pid: Int32
@@ -9,10 +7,11 @@ struct ProcessEntry: Hashable, Sendable {
   let group: Int32
   /// Whether it has ended and waits to be reaped.
   let isZombie: Bool
-  /// Clock ticks since boot.
+  /// The start time, in clock ticks since boot.
   let startTicks: UInt64
 }
 
+/// Reads this machine's processes from proc(5), the only way to find those that outlived their parent.
 public enum ProcessTable {
   /// All process ids of this pid namespace.
   static func pids() -> [Int32] { KernelFiles.directories(in: "/proc").compactMap { Int32($0) } }
@@ -36,7 +35,7 @@ public enum ProcessTable {
     return bytes.split(separator: 0).contains { $0.elementsEqual(assignment.utf8) }
   }
 
-  /// The children of this process, those that have ended and were not reaped among them.
+  /// The children of this process, including zombies.
   static func children() -> [Int32] {
     KernelFiles.directories(in: "/proc/self/task").flatMap { task in
       (KernelFiles.read("/proc/self/task/\(task)/children", limit: 1 << 20) ?? []).split(separator: 0x20)
@@ -49,7 +48,7 @@ public enum ProcessTable {
     KernelFiles.read("/proc/\(pid)/comm", limit: 64).map { String(decoding: $0.dropLast(), as: UTF8.self) }
   }
 
-  /// Identifies this run of the kernel; pids and start times of another run mean nothing.
+  /// Identifies the current boot. Pids and start times from another boot are meaningless.
   public static func bootID() -> String {
     String(
       decoding: (KernelFiles.read("/proc/sys/kernel/random/boot_id", limit: 64) ?? []).filter { $0 > 0x20 },

@@ -1,18 +1,18 @@
 import EventLoop
 import Logging
 
-// Jobs of a runner that remote workers execute (`WorkLease.swift`): each is a task here that waits for its worker's word, or
-// for the end of its lease.
+// Jobs that remote workers execute (`WorkLease.swift`). Each has a task on the owner that waits until the worker
+// reports an outcome or the lease expires.
 
-/// A job that a remote worker has.
+/// The owner's state for a job that is leased to a remote worker.
 struct LeasedWork {
   var hold: LeaseHold
   let attempt: Int
-  /// Given when its lease has ended, and when the job has left the runner.
+  /// Signalled when the lease ends, and again when the job leaves the runner.
   let signal: ChangeSignal
-  /// Given when its worker has handed over some output.
+  /// Signalled when the worker uploads output.
   let outputSignal: ChangeSignal
-  /// Bytes of each piece of it.
+  /// The size in bytes of each output piece, by piece number.
   var pieces: [Int: Int] = [:]
   var outputBytes = 0
 }
@@ -21,7 +21,7 @@ struct LeasedWork {
 public enum LeaseOutcome: String, CaseIterable, Sendable { case finished, released, expired }
 
 extension Runner {
-  /// Jobs for a worker, recorded as started; none when there was none in time.
+  /// Leases jobs to a worker and records them as started. Returns an empty array on timeout.
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     guard settings.workers.includesRemote else {
       throw .runnerState(name, state, "it executes its jobs itself; its setting \"workers\" lets others do it")
@@ -39,7 +39,7 @@ extension Runner {
       return jobs.sorted { $0.0 < $1.0 }.map(\.1)
     }
     guard !Task.isCancelled else {
-      // Nobody hears of them.
+      // The worker will never receive the response, so release the jobs.
       for job in leased { _ = await close(job.lease, by: .released) }
       throw .store(.cancelled)
     }
@@ -74,8 +74,8 @@ extension Runner {
     }
   }
 
-  /// Goes on with a job that a worker fetched from an earlier life of this runner, or from its former owner. The worker has one
-  /// whole lease to renew.
+  /// Resumes a lease granted by an earlier instance of this runner or by its former owner. The worker gets a full lease
+  /// period to renew it.
   func resume(_ ticket: Backlog.Ticket, _ record: JobRecord) async {
     guard let lease = record.lease, running[ticket.id] == nil else { return }
     take(ticket.id)
@@ -115,7 +115,7 @@ extension Runner {
     if written.status.isFinal {
       var exitStatus: Int64?
       if case .finished(let outcome) = hold.ending { exitStatus = outcome.exitStatus }
-      // Not what the worker says of it, which may have what the job wrote.
+      // Do not log the worker's error text, which may contain job output.
       let reason = hold.stopReason ?? (hold.ending == .expired ? "its worker was lost" : "at worker \(worker)")
       noteEnd(of: written, exitStatus: exitStatus, reason: written.status == .completed ? nil : reason)
     } else {
@@ -131,14 +131,13 @@ extension Runner {
     }
   }
 
-  // MARK: What workers say
+  // MARK: Worker requests
 
-  /// `nil` if this runner does not have the job.
+  /// Extends a lease. Returns `nil` if this runner does not hold the job.
   func renew(_ lease: WorkLease) -> RenewalState? { running[lease.job]?.lease?.hold.renew(lease.number, at: .now) }
 
-  /// Keeps what a leased job writes.
-  /// - Returns: whether it is kept, which it is not where it would be more than this node keeps of an output; `nil` if this
-  ///   runner does not have the job.
+  /// Stores a piece of a leased job's output.
+  /// - Returns: `false` if it would exceed this node's output limit; `nil` if this runner does not hold the lease.
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
     guard let work = running[lease.job]?.lease, work.hold.lease.number == lease.number, work.hold.ending == nil else {
       return nil
@@ -155,10 +154,10 @@ extension Runner {
     return true
   }
 
-  /// A day of one each second.
+  /// Enough for one piece per second for a day.
   private static var maximumPieces: Int { 86_400 }
 
-  /// Ends a lease, and returns when what follows is on disk.
+  /// Ends a lease and waits until the resulting transition is on disk.
   /// - Returns: whether it was this call that ended it.
   func close(_ lease: WorkLease, by ending: LeaseHold.Ending) async -> Bool {
     guard let signal = running[lease.job]?.lease?.signal,
@@ -174,7 +173,7 @@ extension Runner {
     return isFirst
   }
 
-  /// The job is to end: its worker hears of it when it renews the lease. A node that stops lets it go on.
+  /// Stops a leased job; the worker finds out at its next renewal. If the node is shutting down, the job continues.
   func stopLeased(_ id: JobID, reason: String) {
     if handsBack {
       running[id]?.lease?.hold.letGo()
@@ -186,7 +185,7 @@ extension Runner {
 }
 
 extension JobRecord {
-  /// As a worker gets it, which does not know the settings of the runner.
+  /// Returns the record to send to a worker. It has the effective timeout, as workers do not know runner settings.
   fileprivate func leased(timeoutSeconds: Double) -> JobRecord {
     let job = Job(
       id: job.id, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,

@@ -19,7 +19,7 @@ extension Runner {
     do throws(UVError) {
       let made = try await workspace.make(payload: record.job.payload)
       group = made.group
-      // Nothing is awaited from here to the process: what is stopped before it never has one (`isStillNow`).
+      // No suspension between here and the spawn: a job stopped earlier must never get a process (`isStillNow`).
       if isLifeOver {
         running[id]?.handsBack = true
         running[id]?.stopReason = "the lease of its node is over"
@@ -63,7 +63,7 @@ extension Runner {
     await context.gate.roomMade()
   }
 
-  /// What to do when the job's command runs: its queue may be on hold, and waits for that.
+  /// If the job is the trial of a queue on hold, returns a callback that tells the gate when its command has started.
   private func beginning(of id: JobID) -> (@Sendable () -> Void)? {
     let (gate, queue) = (context.gate, queue)
     guard gate.assumeIsolated({ $0.isTrial(id, of: queue) }) else { return nil }
@@ -76,19 +76,19 @@ extension Runner {
     context.settings.environment(of: job, executor, runner: name)
   }
 
-  /// What holds for a job; 0 for no limit.
+  /// Returns a job's effective timeout; 0 means no limit.
   func timeoutSeconds(of job: Job) -> Double {
     job.timeoutSeconds > 0 ? job.timeoutSeconds : settings.defaultTimeoutSeconds
   }
 
-  /// Has the store know what would be lost with this node: which process it is, and what it writes.
+  /// Persists what a node crash would otherwise lose: the identity of the process and its output.
   private func recordLife(of process: JobProcess, _ record: JobRecord) async {
     guard (try? await context.loop.sleep(for: Self.timeUntilRecorded)) != nil else { return }
     await recordProcess(process.pid, of: record.job.id)
     await process.spoolOutput(keeping(record))
   }
 
-  /// Writes pieces of what an attempt has written.
+  /// Returns a callback that stores output pieces for this attempt.
   private func keeping(_ record: JobRecord) -> @Sendable ([OutputPiece]) async throws(JobStoreError) -> Void {
     let store = context.store
     return { (pieces) async throws(JobStoreError) in
@@ -105,7 +105,7 @@ extension Runner {
     _ = try? await context.store.transition(id, .spawned(identity, at: .now))
   }
 
-  /// Records how it ended.
+  /// Records the end of an attempt: finishes, retries or requeues the job.
   func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?) async {
     let id = record.job.id
     gone(id)
@@ -125,7 +125,7 @@ extension Runner {
       let end = signal == 0 ? "ended" : "was killed by signal \(signal) (\(SignalName.of(signal)))"
       await finish(id, .failed, "its launcher \(end)", explanation: explanation, output)
     case .stopped where handsBack && process == nil:
-      // Nothing of it has run.
+      // The job never ran, so the attempt does not count.
       _ = try? await context.store.transition(id, .putBack(at: .now), accepted: releasing(id))
     case .stopped
     where handsBack && settings.onNodeLoss == .requeue
@@ -160,23 +160,23 @@ extension Runner {
     return true
   }
 
-  /// Takes the start of a job back: it waits again, and has had no attempt.
+  /// Undoes a job's start: it returns to the backlog and the attempt does not count.
   private func putBack(_ id: JobID) async throws(NotExecuted) -> JobRecord {
     while true {
       guard !isOvertaken(id) else { throw .gone }
       do {
         return try await context.store.transition(id, .putBack(at: .now))
       } catch .unavailable {
-        // What the machine is short of, the store may be short of as well.
+        // The resource shortage may affect the store too, so retry.
         guard !handsBack, (try? await context.loop.sleep(for: .milliseconds(200))) != nil else { throw .gone }
       } catch {
-        // It has ended already, or is another node's.
+        // The job has already ended, or belongs to another node.
         throw .gone
       }
     }
   }
 
-  /// The child could not be started. When the machine is short of something, the job waits for better times.
+  /// Handles a failed spawn. A resource shortage returns the job to the backlog; any other error fails it.
   private func cannotRun(
     _ record: JobRecord, _ executor: ProcessExecutor, _ error: UVError
   ) async throws(NotExecuted) {
@@ -185,7 +185,7 @@ extension Runner {
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     if let cause = StartHolds.Cause(error, of: executor) {
       let record = try await putBack(id)
-      // Its runner was removed while nobody saw it wait.
+      // The runner was removed while the job was outside the backlog, so the removal missed it.
       if let removal { return await finish(id, .failed, removal) }
       // Stopped meanwhile; a node that stops leaves it queued.
       if let reason = running[id]?.stopReason, !handsBack { return await end(record, .stopped(reason), of: nil) }

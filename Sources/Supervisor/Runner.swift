@@ -5,13 +5,15 @@ import Gossip
 import Logging
 import Synchronization
 
-// A runner executes jobs of its queue, `concurrency` at a time. What it does with one process job is in
-// `Runner+Process.swift`.
-
+/// Executes the jobs of its queue, `concurrency` at a time.
+///
+/// Local processes are handled in `Runner+Process.swift`, remote workers in `Runner+Leases.swift`.
 public actor Runner {
+  /// The cluster-wide name, which the API also calls `actor_id`.
   public nonisolated let name: RunnerName
-  // A lock, since its queue reads them, too; it is never contended on one loop.
+  // Locked because the queue reads the settings too. Both share one loop, so the lock is never contended.
   private nonisolated let currentSettings: Mutex<RunnerSettings>
+  /// The effective settings, including run-time overrides.
   public nonisolated var settings: RunnerSettings { currentSettings.withLock { $0 } }
   public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
   nonisolated let context: RunnerContext
@@ -24,37 +26,38 @@ public actor Runner {
     var process: JobProcess?
     /// Set when it is to be stopped.
     var stopReason: String?
-    /// Who told it to end.
+    /// The origin of the stop request.
     var stoppedBy: String?
     /// Its end is about to be written: too late to stop it.
     var isEnding = false
-    /// No process of it is there any more.
+    /// Whether all of its processes have exited.
     var isGone = false
-    /// It is queued again instead of failing, whatever becomes of the others: the lease was over before it had a process.
+    /// Requeue this job instead of failing it, regardless of `Runner.handsBack`: the lease expired before the spawn.
     var handsBack = false
-    /// After how many seconds it is stopped, as was said when it started.
+    /// The timeout that was in effect when the job started.
     var timeoutSeconds = 0.0
-    /// Another attempt follows: it waits again.
+    /// The ticket for the next attempt, if there is one.
     var next: Backlog.Ticket?
     /// Set while a remote worker has it.
     var lease: LeasedWork?
   }
 
+  /// Whether the runner is taking jobs, stopping or stopped.
   public private(set) var state: RunnerState
   var running: [JobID: RunningJob] = [:]
   /// The node is stopping: what is killed now goes back to the queue instead of failing.
   var handsBack = false
-  /// Set once it was removed: what a call that found it before writes after that has nobody to run it.
+  /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.
   private(set) var removal: String?
-  /// Calls that are writing a job which may wait for this runner then.
+  /// The number of in-flight calls that are writing a job which may end up in the backlog.
   private var writes = 0
-  /// For each unique key of which jobs are being made, the end of the last one in line.
+  /// For each unique key with creations in flight, a promise that resolves when the last one has finished.
   private var turns: [ExactText: Promise<Void>] = [:]
   private var observer: (@Sendable () -> Void)?
-  /// Since it came here.
+  /// Counts the jobs that have ended since this node began to host the runner.
   private var ended = EndedJobs()
   private let changes: Waiters
-  /// Given when a job gets its process.
+  /// Signalled when a job's process is spawned.
   nonisolated let processSignal: ChangeSignal
 
   init(_ settings: RunnerSettings, queue: JobQueue, context: RunnerContext, isStopped: Bool, epoch: UInt64 = 1) {
@@ -76,16 +79,16 @@ public actor Runner {
     settings.workers.includesRemote && settings.executors?.contains(executor) ?? true
   }
 
-  /// `nil` for all that the node knows.
+  /// The executors that this runner may use; `nil` allows all that the node knows.
   nonisolated var allowedExecutors: Set<ExecutorName>? { settings.executors ?? context.executors.unnamed }
 
   /// The executors that its jobs may name.
   nonisolated var executors: [ExecutorName] { context.executors.names.filter(mayUse) }
 
-  /// Something else was said of it: in force for the next job that starts.
+  /// Replaces the settings. They apply from the next job that starts.
   func adjust(_ settings: RunnerSettings) { currentSettings.withLock { $0 = settings } }
 
-  /// What its node says of it to others.
+  /// The claim that this node announces for the runner.
   var claim: RunnerClaim {
     RunnerClaim(
       runner: name.rawValue, queue: settings.queue.rawValue, owner: context.settings.node.member, epoch: epoch,
@@ -110,7 +113,8 @@ public actor Runner {
     await failIfRemoved(job.id)
   }
 
-  /// Queues a created job. A job that is queued or running already stays as it is, so that a client may repeat the call.
+  /// Queues a created job. A job that is queued or running already stays as it is, so that a client may repeat the
+  /// call.
   public func start(_ id: JobID) async throws(SupervisorError) {
     writes += 1
     defer { wrote() }
@@ -118,10 +122,10 @@ public actor Runner {
       let generation = await queue.generation
       await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
     } catch .wrongState(_, .queued) {
-      // Queued by a call whose answer was lost. It counts as started only once it waits here.
+      // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
       await enqueue(try await storing { () async throws(JobStoreError) in try await context.store.record(id) })
     } catch .wrongState(_, .running) {
-      // Started by a call whose answer was lost.
+      // Started by a call whose response was lost.
     } catch .fenced {
       throw .runnerNotFound(name)
     } catch {
@@ -129,7 +133,7 @@ public actor Runner {
     }
   }
 
-  /// Queues a created job, or lets one that is queued wait for no time any more: for a retry, or for its `runAt`.
+  /// Enqueues a created job, and skips any remaining retry backoff or `runAt` delay.
   func startNow(_ id: JobID) async throws(SupervisorError) {
     writes += 1
     defer { wrote() }
@@ -144,12 +148,12 @@ public actor Runner {
     }
   }
 
-  /// It is too late for a job that waited.
+  /// Fails a waiting job that has missed its `start_before` deadline.
   func expire(_ id: JobID) async {
     await ClusterSystem.$origin.withValue(nil) { await fail(id, "it was not started in time (start_before)") }
   }
 
-  /// Ends a job that waited.
+  /// Fails a job that has not started.
   func fail(_ id: JobID, _ reason: String) async {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     if let record = try? await context.store.transition(id, step) { context.logEnd(of: record, reason: reason) }
@@ -171,13 +175,13 @@ public actor Runner {
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
 
-  /// Makes a job, unless another one has its unique key. Jobs of one key are made one after the other, so that the second finds
-  /// the first in the store.
+  /// Runs `body` unless another job holds this job's unique key. Calls for the same key are serialized, so the second
+  /// finds the first one's job in the store.
   private func unlessDuplicate<Value>(
     _ job: Job, isThere: Bool = false, _ body: () async throws(SupervisorError) -> Value
   ) async throws(SupervisorError) -> Value {
     guard let key = job.options?.unique?.key else { return try await body() }
-    // Each waits for the one before it alone, so that many at once cost no more than one after the other.
+    // Each call waits only for its predecessor, so the total cost of concurrent calls stays linear.
     let (former, end) = (turns[key], Promise<Void>(on: context.loop))
     turns[key] = end
     await former?.value()
@@ -189,20 +193,20 @@ public actor Runner {
     return try await body()
   }
 
-  /// What a shared store refuses because another node owns this runner, this node does not have.
+  /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
   private func owning<Value>(
     _ body: () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
     do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
   }
 
-  /// Creates, starts and waits for the end; the same job again waits for the one that is there.
+  /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
   public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
     if let record = try await createAndStart(job) { return record }
     return try await storing { () async throws(JobStoreError) in try await context.store.finished(job.id) }
   }
 
-  /// Creates a job and queues it; the same job again changes nothing.
+  /// Creates and enqueues a job. Idempotent.
   func submit(_ job: Job) async throws(SupervisorError) { _ = try await createAndStart(job) }
 
   /// - Returns: the record if the job has ended already.
@@ -213,7 +217,7 @@ public actor Runner {
     var first = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
     first.position = QueuePosition.first(of: await queue.generation)
     var output: JobOutput?
-    // What the node does itself, and can do at once, has no state between its beginning and its end.
+    // Fast path: an echo job that can run immediately is stored as completed, with no intermediate states.
     if case .echo? = try check(job), job.options == nil, await queue.isFree(for: name) {
       output = JobOutput(stdout: Array(job.payload.utf8))
       first.status = .completed
@@ -242,7 +246,7 @@ public actor Runner {
       return present
     case .existed(let present):
       if present.status == .created { try await start(job.id) }
-      // Queued by a call whose answer was lost.
+      // Queued by a call whose response was lost.
       if present.status == .queued { await enqueue(present) }
     }
     return nil
@@ -257,13 +261,13 @@ public actor Runner {
   /// - Parameter observer: called on the loop whenever a job that may have to be transferred has come or gone.
   func observe(_ observer: @escaping @Sendable () -> Void) { self.observer = observer }
 
-  /// The jobs that run here, and whether others may be about to wait.
+  /// The running jobs, and whether in-flight writes may add to the backlog.
   var activity: (running: Set<JobID>, isWriting: Bool) { (Set(running.keys), writes > 0) }
 
-  /// Whether jobs run, or may be about to wait.
+  /// Whether jobs are running or being written.
   var isBusy: Bool { !running.isEmpty || writes > 0 }
 
-  /// Returns when it is busy no more, or the task is cancelled.
+  /// Waits until `isBusy` is false or the task is cancelled.
   func idle() async {
     await changes.waitUnlessCancelled(while: { isBusy })
   }
@@ -273,15 +277,15 @@ public actor Runner {
     if let ticket = Backlog.Ticket(record) { await queue.enqueue(ticket) }
   }
 
-  /// A job that was written after its runner's jobs were ended shares their end.
+  /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
     guard let removal else { return }
-    // The removal itself may have been faster.
+    // The removal may have failed the job already.
     let step = JobTransition.finish(.failed, .error(removal), nil, at: .now)
     if let record = try? await context.store.transition(id, step) { context.logEnd(of: record, reason: removal) }
   }
 
-  /// The registry knows it no more; before its jobs are ended.
+  /// Marks the runner as removed. Call this before failing its jobs.
   func remove(_ reason: String) { removal = reason }
 
   /// Ends an unfinished job as `failed` with the error `stopped`; returns when that is on disk.
@@ -298,7 +302,7 @@ public actor Runner {
     }
   }
 
-  /// Forgets a job that is not running.
+  /// Deletes a job that is not running from the store and the backlog.
   public func delete(_ id: JobID) async throws(SupervisorError) {
     try await storing { () async throws(JobStoreError) in try await context.store.delete(id) }
     await queue.withdraw(id)
@@ -308,12 +312,12 @@ public actor Runner {
   func process(of id: JobID) -> JobProcess? { running[id]?.process }
 
   /// Tells a running job to end.
-  /// - Returns: whether it will; one whose end is about to be written has ended by itself.
+  /// - Returns: `false` if the job is not running here or has already ended by itself.
   @discardableResult
   func end(_ id: JobID, reason: String) async -> Bool {
     guard let job = running[id], !job.isEnding else { return false }
     if let lease = job.lease {
-      // Its end may be followed by another attempt.
+      // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
       guard lease.hold.ending == nil else { return false }
       stopLeased(id, reason: reason)
       return true
@@ -328,6 +332,7 @@ public actor Runner {
 
   // MARK: State
 
+  /// Resumes taking jobs from the queue. A pending `stopRunner` call throws.
   public func startRunner() async {
     state = .running
     await queue.setOpen(name, true)
@@ -373,17 +378,17 @@ public actor Runner {
     }
   }
 
-  /// Whether nothing of its jobs runs, nor will: what only waits to be written does not.
+  /// Whether no local job process is running or about to start. Pending store writes do not count.
   var isStillNow: Bool {
     running.values.allSatisfy { $0.isGone || $0.lease != nil || $0.process == nil && $0.stopReason != nil }
   }
 
-  /// Returns when nothing of its jobs runs, or the task is cancelled.
+  /// Waits until `isStillNow` is true or the task is cancelled.
   func becomeStill() async {
     await changes.waitUnlessCancelled(while: { !isStillNow })
   }
 
-  /// The processes of a job have ended.
+  /// Notes that all processes of a job have exited.
   func gone(_ id: JobID) {
     running[id]?.isGone = true
     changes.resumeAll()
@@ -407,7 +412,7 @@ public actor Runner {
 
   /// One job, handed over by the queue, from its start to its end on disk.
   func execute(_ ticket: Backlog.Ticket) async {
-    // Whoever made room in the queue, or filled it, does not do what follows.
+    // Clear the origin: the execution is not attributed to the caller that freed a slot or enqueued the job.
     await ClusterSystem.$origin.withValue(nil) {
       await carryOut(ticket) { () async throws(NotExecuted) in
         switch context.executors[ticket.executor] {
@@ -419,7 +424,7 @@ public actor Runner {
     }
   }
 
-  /// What is done with a job that left the queue, and what follows for the queue.
+  /// Runs `body` for a dequeued job, then reports the outcome to the queue and the start gate.
   func carryOut(_ ticket: Backlog.Ticket, _ body: () async throws(NotExecuted) -> Void) async {
     let id = ticket.id
     do throws(NotExecuted) {
@@ -443,7 +448,7 @@ public actor Runner {
   }
 
   private func dropped(_ id: JobID) {
-    // Whoever waits for more output sees the end, which is on disk.
+    // Wake output readers so that they see the final state, which is on disk by now.
     running[id]?.process?.outputSignal.signal()
     running[id]?.lease?.signal.signal()
     running[id]?.lease?.outputSignal.signal()
@@ -461,12 +466,12 @@ public actor Runner {
   }
 
   /// Records the start.
-  /// - Parameter lease: of the remote worker that executes it, if one does.
+  /// - Parameter lease: the remote worker's lease; `nil` for local execution.
   func started(_ ticket: Backlog.Ticket, by lease: JobLease? = nil) async throws(NotExecuted) -> JobRecord {
     do {
       let record = try await context.store.transition(ticket.id, .start(at: .now, lease: lease))
       context.measurements.started(record)
-      // What waits behind it may be transferred now.
+      // The jobs behind this one can be transferred now.
       observer?()
       return record
     } catch .unavailable(let reason, let milliseconds) {
@@ -478,8 +483,8 @@ public actor Runner {
     }
   }
 
-  /// Called when the end of a job has its place in the order of writing: the next job's start is written with it or after
-  /// it.
+  /// Returns a callback that frees the job's slot once the store has accepted its end into the write order. The next
+  /// job's start is therefore committed with that end or after it.
   func releasing(_ id: JobID) -> @Sendable () -> Void {
     let ending = ending(id)
     return { [self] in
@@ -488,13 +493,14 @@ public actor Runner {
     }
   }
 
-  /// The same for a job that waits again: what stands behind it does not start before it is back in line.
+  /// Like `releasing`, for a job that will be retried: keeps the slot, so later jobs do not start before it is
+  /// requeued.
   func ending(_ id: JobID) -> @Sendable () -> Void {
     { [self] in assumeIsolated { $0.running[id]?.isEnding = true } }
   }
 
-  /// Whether a later runner of this node has the job by now: another node recovered it, and the runner came back. Nothing of
-  /// the earlier attempt counts any more; the store could not tell it from the later one.
+  /// Whether a newer runner instance on this node holds the job: a peer recovered it and the runner then moved back.
+  /// The earlier attempt must write nothing more, because the store could not tell it from the later one.
   func isOvertaken(_ id: JobID) -> Bool {
     let isOvertaken = context.held.assumeIsolated { $0.holder(of: id) } !== self
     if isOvertaken { context.logger.warning("a later attempt of a job runs already", metadata: ["job": "\(id)"]) }
@@ -502,7 +508,7 @@ public actor Runner {
   }
 
   /// Records the end of a job that did not complete.
-  /// - Parameter explanation: what the job wrote last, to stand behind the reason in its error, and in no log.
+  /// - Parameter explanation: the job's last output. It is appended to the reason in the job's error, but never logged.
   func finish(
     _ id: JobID, _ status: JobStatus, _ reason: String, explanation: String = "", exitStatus: Int64? = nil,
     _ output: JobOutput? = nil
@@ -528,14 +534,13 @@ public actor Runner {
     noteEnd(of: record, exitStatus: exitStatus, reason: reason)
   }
 
-  /// Counts and tells an end that is on disk.
+  /// Counts and logs a job's end after it is committed.
   func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
     ended.add(record.status)
     context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
   }
 
-  /// The executor of a job that a client hands over, if this runner may and can run it; `nil` for one that only remote
-  /// workers have, perhaps.
+  /// Validates a submitted job and returns its executor, or `nil` if only a remote worker could run it.
   func check(_ job: Job) throws(SupervisorError) -> Executor? {
     if mayLease(job.executor), !mayUse(job.executor) || context.executors[job.executor] == nil { return nil }
     guard mayUse(job.executor), let executor = context.executors[job.executor] else {
@@ -550,8 +555,8 @@ public actor Runner {
 enum NotExecuted: Error {
   /// It was stopped or deleted while it waited, or its runner has another owner now.
   case gone
-  /// The store or the machine cannot have it run now: it waits where it was, and its queue is on hold (`StartGate`).
+  /// The store or the machine cannot start it now. It keeps its position, and its queue is on hold (`StartGate`).
   case waits(StartHolds.Cause, reason: String, pause: Duration? = nil)
-  /// The store calls it running: an earlier life of this runner started it, and is about to end it or to queue it again.
+  /// The store has it as running: an earlier instance of this runner started it and is about to finish or requeue it.
   case runsElsewhere
 }

@@ -2,25 +2,36 @@ import ExactText
 import Gossip
 import Synchronization
 
-/// What was said of a runner at run time. Where it says nothing, the configuration and the defaults hold. A record, so that
-/// every node knows it, and it outlives each of them.
+/// Runner settings changed at run time. A `nil` field falls back to the configuration and the defaults. Overrides are a
+/// replicated record, so every node knows them and they survive the loss of any node.
 public struct RunnerOverrides: Hashable, Sendable {
+  /// How many jobs may run at a time.
   public var concurrency: Int?
+  /// The executors that jobs may use.
   public var executors: Set<ExecutorName>?
+  /// What happens to a running job when its node dies.
   public var onNodeLoss: NodeLossPolicy?
+  /// The attempt limit, retry conditions and backoff; each falls back separately.
   public var retry = RetryPolicy()
+  /// The timeout for jobs that set none; 0 means no limit.
   public var defaultTimeoutSeconds: Double?
+  /// Whether the owner, remote workers or both execute the jobs.
   public var workers: RunnerWorkers?
+  /// How long a remote worker's lease lasts without renewal.
   public var leaseSeconds: Int?
+  /// The rate limit on job starts.
   public var rate: StartRate?
+  /// Label terms that the owner must satisfy.
   public var required: [NodeTerm]?
+  /// Label terms that placement tries to satisfy.
   public var preferred: [NodeTerm]?
-  /// It takes jobs, and starts none.
+  /// Whether the runner accepts jobs but starts none.
   public var isPaused = false
 
+  /// Creates a value that overrides nothing.
   public init() {}
 
-  /// All that holds for a runner.
+  /// Captures a runner's effective settings.
   public init(_ settings: RunnerSettings, isPaused: Bool) {
     concurrency = settings.concurrency
     executors = settings.executors
@@ -58,9 +69,8 @@ public struct RunnerOverrides: Hashable, Sendable {
   }
 }
 
-// As text: a line for each thing that is said, names of executors with tabs between, since no name has either.
-
 extension RunnerOverrides {
+  /// The encoded form: one `key=value` line per override. Lists are tab-separated; no name contains tabs or newlines.
   public var text: String {
     var lines: [String] = []
     if let concurrency { lines.append("concurrency=\(concurrency)") }
@@ -81,7 +91,7 @@ extension RunnerOverrides {
     text.utf8.split(separator: UInt8(ascii: "\t")).compactMap { NodeTerm(String(Substring($0))) }
   }
 
-  /// Reads `text`. What only a newer node knows is left out.
+  /// Parses `text`, ignoring keys that only newer nodes know.
   public init(text: String) {
     for line in text.utf8.split(separator: UInt8(ascii: "\n")) {
       let parts = line.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -108,11 +118,11 @@ extension RunnerOverrides {
   }
 }
 
-/// What was said of runners, as the records have it: a copy that may be read anywhere.
+/// A thread-safe cache of all runners' overrides, fed by replicated records.
 public final class RunnerDirectory: Sendable {
-  /// The kind of its records.
+  /// The kind of the override records; there is at most one record per runner.
   public static let kind = RecordKind(rawValue: 4)
-  /// That nothing is said any more is kept for a month.
+  /// Keeps tombstones for 30 days.
   public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private struct State {
@@ -122,13 +132,15 @@ public final class RunnerDirectory: Sendable {
   // A lock, because records are first read outside of the loop.
   private let state = Mutex(State())
 
+  /// Creates an empty directory.
   public init() {}
 
+  /// The overrides of a runner; empty if it has none.
   public subscript(name: RunnerName) -> RunnerOverrides {
     state.withLock { $0.overrides[name] } ?? RunnerOverrides()
   }
 
-  /// The runners of which something was said.
+  /// The runners that have overrides.
   var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
 
   /// The settings of every runner that has some.

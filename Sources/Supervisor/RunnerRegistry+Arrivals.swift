@@ -1,11 +1,12 @@
 import Distributed
 
-// Jobs for a runner whose owner cannot be reached from here, though both nodes reach the store that they share. Whoever is
-// asked has the store keep the job, and waits for its end there; the owner hears of it from the store.
+// The fallback for when a runner's owner is unreachable but both nodes reach the shared store. The node that received
+// the request writes the job to the store and waits for its result there; the store notifies the owner.
 
 extension RunnerRegistry {
-  /// Does something at the owner of a runner, or else by the store.
-  /// - Parameter byStore: when the owner was not reached, or lost while it was asked. What it has done by then is found done.
+  /// Runs an operation on a runner's owner, falling back to the shared store.
+  /// - Parameter byStore: runs if the owner is unreachable or the call is lost. It sees whatever the owner has
+  ///   committed.
   func reaching<Value: Sendable>(
     _ owner: () async throws(SupervisorError) -> Value, else byStore: () async throws(SupervisorError) -> Value
   ) async throws(SupervisorError) -> Value {
@@ -17,7 +18,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// Records a job for its owner.
+  /// Writes a job to the shared store on behalf of its runner's owner.
   /// - Parameter status: `created` or `queued`.
   func keep(_ job: Job, _ status: JobStatus, in shared: any SharedJobStore) async throws(SupervisorError) {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
@@ -51,14 +52,14 @@ extension RunnerRegistry {
 }
 
 extension LocalNode {
-  /// Refuses what a runner of this name could not execute, by this node's configuration.
+  /// Validates a job against this node's configuration for its runner.
   func check(_ job: Job, queue: QueueName) async throws(SupervisorError) {
     let settings = settings(for: job.runner, queue: queue)
     let runner = Runner(settings, queue: JobQueue(name: queue, context: context), context: context, isStopped: true)
     _ = try await runner.check(job)
   }
 
-  /// What the store tells of jobs that others have queued.
+  /// Handles store events about jobs that other nodes have enqueued.
   func happened(_ event: SharedStoreEvent) {
     // No node transfers jobs to itself: its own name stands for the store.
     func arrival(of runner: RunnerName) -> Backlog.Transfer {

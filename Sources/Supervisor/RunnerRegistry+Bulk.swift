@@ -1,18 +1,18 @@
-// Many jobs with one call: each owner is asked once for all of its own. What it could not do since it is not the owner any
-// more, or not there, is asked for one by one, as by single calls.
+// Bulk operations. Jobs are batched by owner. If an owner has lost the runner or is unreachable, its jobs are retried
+// individually, as single calls.
 
 extension RunnerRegistry {
-  /// Jobs that travel together, and the bytes of their payloads.
+  /// The limits of one batch: the number of jobs and their payload bytes.
   private static var jobsAtOnce: Int { 1000 }
   private static var bytesAtOnce: Int { 4 << 20 }
-  /// Calls that are made side by side.
+  /// The maximum number of concurrent single calls.
   private static var callsAtOnce: Int { 256 }
 
-  /// What is done with many jobs.
+  /// The operation to apply to each job.
   private enum Step { case create, createAndStart, start }
 
-  /// Creates jobs, and queues them in this order, if they are to start.
-  /// - Returns: for each why it was refused.
+  /// Creates jobs and, if `starts` is set, enqueues them in order.
+  /// - Returns: one entry per job: its error, or `nil` on success.
   public func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     await carryOut(starts ? .createAndStart : .create, with: jobs)
   }
@@ -64,8 +64,8 @@ extension RunnerRegistry {
     return errors
   }
 
-  /// As `submit`, all of them or none: they are queued once all are there. If one is refused, those that were made by this call
-  /// are forgotten again.
+  /// Like `submit`, but all or nothing: enqueues the jobs only after all are created. If one is rejected, deletes those
+  /// that this call created.
   public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     let lookups = await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
       _ = try await self.askStore(of: job) { try await $0.summary(job.id) }
@@ -105,7 +105,7 @@ extension RunnerRegistry {
     .invalidJob(field: "id", reason: "another job of the call was refused, and all were to be made or none")
   }
 
-  /// One after the other, so that they stand in their order in the queue.
+  /// Sends one owner's batches sequentially, to preserve the queue order.
   private func carryOut(
     _ step: Step, with jobs: [Job], _ places: [Int], at owner: NodeName
   ) async -> [(Int, SupervisorError?)] {
@@ -132,13 +132,13 @@ extension RunnerRegistry {
   }
 
   /// Queues created jobs.
-  /// - Returns: for each why it was refused.
+  /// - Returns: one entry per job: its error, or `nil` on success.
   public func start(_ ids: [JobID], of scope: JobScope) async -> [SupervisorError?] {
     await each(ids) { (id) async throws(SupervisorError) in try await self.start(id, of: scope) }
   }
 
-  /// Does something to many jobs, some at a time.
-  /// - Returns: for each why it was refused.
+  /// Runs `body` for each job, with bounded concurrency.
+  /// - Returns: one entry per job: its error, or `nil` on success.
   public func each(
     _ ids: [JobID], _ body: @escaping @Sendable (JobID) async throws(SupervisorError) -> Void
   ) async -> [SupervisorError?] {

@@ -3,14 +3,14 @@ import Distributed
 import Gossip
 import Logging
 
-// A job may be at two nodes: it was created at one, which was then taken for dead, and again at the next owner of its runner.
-// One that ran at the first leaves a copy at the other that nobody will ever start, and whoever asks there would wait for its
-// end. The job that was started is the one that counts: the copy goes, and who waits for it looks for the job again.
+// A job can exist on two nodes: it was created on one that was then declared dead, and again on the runner's next
+// owner. If it ran on the first, the copy on the second never starts, and callers there would wait forever. The started
+// job wins: the copy is deleted, and its waiters look the job up again.
 //
-// Jobs that wait find each other when they are transferred (`LocalNode+Arrival.swift`).
+// Copies that are both still waiting are reconciled during transfer (`LocalNode+Arrival.swift`).
 
 extension RunnerRegistry {
-  /// A member is gone, or is there again.
+  /// Tracks when a member goes away, and checks for duplicate jobs when it returns.
   func noticeReturn(of member: Member) {
     guard context.embedded != nil, member.name != node.member else { return }
     if !member.isPresent {
@@ -21,7 +21,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// Looks through the jobs that were created here while a peer was away, and that nobody has started.
+  /// Deletes unstarted jobs that were created here during a peer's absence, if that peer has started them.
   private func dropCopies(ofJobsAt peer: NodeName, createdFrom since: Timestamp) async {
     var query = JobQuery(limit: 64)
     query.status = .created
@@ -36,13 +36,13 @@ extension RunnerRegistry {
         guard let next = page.next else { return }
         query.cursor = next
       } catch {
-        // Its link may take a moment.
+        // The peer link may not be up yet.
         guard await view.change(within: .seconds(1)) else { return }
       }
     }
   }
 
-  /// Before a wait for the end of a job: if nobody has started it here, it may run elsewhere.
+  /// Checks in the background whether a job that is unstarted here was started elsewhere. Called before waiting for it.
   func lookForCopy(of id: JobID) async {
     guard context.embedded != nil, isClustered, let record = try? await context.store.record(id),
       record.status == .created
@@ -50,7 +50,7 @@ extension RunnerRegistry {
     chore { await self.dropCopyIfStarted(record.job) }
   }
 
-  /// Somebody waits for the end of a job that nobody has started here.
+  /// Deletes the local, unstarted copy of a job if any peer has started it.
   func dropCopyIfStarted(_ job: Job) async {
     await withDiscardingTaskGroup { group in
       for peer in ownership.peers {
@@ -61,7 +61,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// Whether this very job runs at a peer, or has ended there. The job itself is sent only to who knows one of that id.
+  /// Whether an identical job is running or has ended on a peer. Sends the full job only if the peer knows its id.
   private func hasStarted(_ job: Job, at peer: NodeName) async throws(SupervisorError) -> Bool {
     do throws(SupervisorError) {
       let summary = try await ask(peer, "job \(job.id)") { try await $0.summary(job.id) }
@@ -86,7 +86,7 @@ extension RunnerRegistry {
 }
 
 extension LocalNode {
-  /// Whether this very job runs here, or has ended.
+  /// Whether an identical job is running or has ended on this node.
   func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
     let record = try await storing { () async throws(JobStoreError) in try await context.store.record(job.id) }
     return (record.status.isFinal || record.status == .running) && record.job == job

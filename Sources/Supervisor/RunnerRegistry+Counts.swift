@@ -1,20 +1,20 @@
 import Distributed
 
-// How many jobs of a runner have ended is what the stores say, so that neither a restart nor a new owner begins at 0. With
-// embedded stores an ended job stays where it ended: the owner counts its own, and the others are asked for theirs.
+// Counts of ended jobs come from the stores, so they survive restarts and changes of owner. With embedded stores a job
+// stays on the node where it ended, so the owner's count is added to those of the other nodes.
 
 extension RunnerRegistry {
-  /// How long the others may take: a runner's state is not kept back for a node that says nothing.
+  /// The timeout for peers' counts, so that an unresponsive node does not hold up a status request.
   private static var countingTime: Duration { .seconds(1) }
 
-  /// Adds what ended elsewhere to what the owners of runners say.
+  /// Adds the jobs that ended on other nodes to the owners' counts.
   func withEndsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
-    // Of a runner that never had another owner nothing ended anywhere else.
+    // A runner that never changed owner has no ended jobs elsewhere.
     let names = statuses.filter { $0.epoch > 1 || $0.state == .unavailable }.map(\.name)
     guard isClustered, !names.isEmpty else { return statuses }
     var sums = Array(repeating: EndedJobs(), count: names.count)
     if let shared = context.shared {
-      // Its owner has counted them, if it could be asked.
+      // A reachable owner has already counted them.
       let unavailable = Set(statuses.filter { $0.state == .unavailable }.map(\.name))
       if !unavailable.isEmpty, let found = try? await shared.endedJobs(of: Array(unavailable)) {
         sums = names.map { unavailable.contains($0) ? found[$0] ?? EndedJobs() : EndedJobs() }
@@ -33,8 +33,7 @@ extension RunnerRegistry {
 }
 
 extension LocalNode {
-  /// What the store has of ended jobs, instead of what ended since the runners came here; that stands when the store does
-  /// not answer.
+  /// Replaces the in-memory counts of ended jobs with the store's. Keeps the in-memory counts if the store fails.
   func counted(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
     guard !statuses.isEmpty, let ended = try? await context.store.endedJobs(of: statuses.map(\.name)) else {
       return statuses
@@ -42,8 +41,8 @@ extension LocalNode {
     return statuses.map { $0.with(ended[$0.name] ?? EndedJobs()) }
   }
 
-  /// Ended jobs in this node's store of runners that live elsewhere, in the order of the names; none of those that live
-  /// here, whose state has them.
+  /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
+  /// their status already includes these jobs.
   func endedJobs(of names: [RunnerName]) async throws(SupervisorError) -> [EndedJobs] {
     let ended = try await storing { () async throws(JobStoreError) in try await context.store.endedJobs(of: names) }
     return names.map { runners[$0] == nil ? ended[$0] ?? EndedJobs() : EndedJobs() }

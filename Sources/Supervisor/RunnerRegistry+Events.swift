@@ -1,23 +1,24 @@
 import Cluster
 import Distributed
 
-// The events of the whole cluster. Each node has a log; a cursor holds a position in each, so that any node goes on where
-// another ended, and nothing is lost or told twice.
+// Cluster-wide events. Each node has a log, and a cursor holds a position in each, so a client can resume on any node
+// without gaps or duplicates.
 
 extension RunnerRegistry {
-  /// Some events, and where the next ones begin.
+  /// A page of events and the cursor for the next page.
   public struct EventPage: Sendable {
-    /// In the order of their times, those of one node in the order in which they happened.
+    /// The events by timestamp; those of one node are in the order in which they happened.
     public let events: [LoggedEvent]
     let positions: ClusterCursor
-    /// Nodes whose events are missing; they come when the nodes are back.
+    /// Nodes whose logs could not be read. Their events are delivered when they return.
     public let missing: [NodeName]
-    /// Where to go on, if a node does not have all events behind the cursor any more.
+    /// The cursor to resume from if a node has already discarded events after the requested one; otherwise `nil`.
     public let oldest: String?
 
+    /// The opaque cursor to pass to the next `events` call.
     public var cursor: String { positions.text }
 
-    /// What came behind it, without what it had read.
+    /// Returns the next page, built from `news` without the events that were already read.
     fileprivate func followed(by news: EventWatches.News) -> EventPage {
       let known = positions.position(in: news.node)
       var next = positions
@@ -27,10 +28,10 @@ extension RunnerRegistry {
     }
   }
 
-  /// Events behind a cursor.
+  /// Returns the matching events after a cursor, long-polling if there are none yet.
   /// - Parameters:
-  ///   - cursor: of an earlier page; `nil` for the last events.
-  ///   - limit: of each node, steps that are read at most.
+  ///   - cursor: from an earlier page; `nil` for the latest events.
+  ///   - limit: the maximum number of log entries to read per node.
   ///   - time: how long to wait for an event, if there is none yet.
   /// - Throws: `invalidCursor`.
   public func events(
@@ -39,7 +40,7 @@ extension RunnerRegistry {
     let deadline = ContinuousClock.now + time
     var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, patience: 0)
     var page = await read(request, try ClusterCursor(cursor), isNew: cursor == nil)
-    // A log that could not be read is followed from this cursor's own beginning, as nobody else's.
+    // A log that could not be read is followed from this cursor's start time, which other watchers do not share.
     if let start = page.positions.start, !([node] + ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
       request.place = .since(start)
     }
@@ -57,7 +58,7 @@ extension RunnerRegistry {
   /// Where to read the log of a node.
   private func place(of node: NodeName, _ positions: ClusterCursor, isNew: Bool) -> LogPlace {
     if let text = positions[node], let position = Int64(text) { return .after(position) }
-    // A node that could not be asked when the cursor was made: what it has logged since then is missing.
+    // The node was unreachable when the cursor was created, so read everything it has logged since then.
     if !isNew, let start = positions.start { return .since(start) }
     return .end
   }
@@ -101,7 +102,7 @@ extension RunnerRegistry {
           if let page = try? await self.ask(reader, within: .seconds(5), "events", { try await $0.log(request) }) {
             return (request.node, page)
           }
-          // A shared store has it as well.
+          // Fall back to reading that node's log from the shared store.
           guard self.context.shared != nil, reader != self.node else { return (request.node, nil) }
           let page = try? await self.local.log(request)
           return (request.node, page)
@@ -113,11 +114,11 @@ extension RunnerRegistry {
     }
   }
 
-  /// How long a node is asked to wait for an event before it is asked again.
+  /// The timeout of one long poll for a node's events.
   private static let patience = Duration.seconds(30)
 
-  /// Waits a while until a node has an event behind some positions.
-  /// - Returns: `nil` when the members have changed, or events are gone: then all logs are to be read again.
+  /// Long-polls all nodes for events after `start`, and returns the first response.
+  /// - Returns: `nil` if membership changed or a log was truncated; the caller must then read all logs again.
   private func search(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.News? {
     let peers = ownership.peers
     return await withTaskGroup(of: EventWatches.News?.self) { group in
@@ -133,7 +134,7 @@ extension RunnerRegistry {
         group.addTask {
           let limit = Self.patience + ClusterSystem.defaultLimit
           guard let page = try? await self.ask(node, within: limit, "events", { try await $0.log(asked) }) else {
-            // It may be back soon; the others go on.
+            // The node may be back soon. Meanwhile, let the polls of the other nodes continue.
             try? await self.context.loop.sleep(for: Self.patience)
             return EventWatches.News(node: node, events: [], positions: start)
           }
@@ -149,7 +150,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// Returns as well when the node ends, or the task is cancelled.
+  /// Waits until the set of peers changes, the node shuts down or the task is cancelled.
   private func membersChange(from peers: [NodeName]) async {
     while ownership.peers == peers, await view.change(within: .seconds(60)) {}
   }
@@ -160,7 +161,7 @@ extension RunnerRegistry {
   public func details(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobDetails {
     if let shared = context.shared {
       let place = try await storing { () async throws(JobStoreError) in try await shared.place(id) }
-      // Its owner knows why it waits; if nobody answers, the store knows the rest.
+      // Only the owner knows why the job waits. If it does not respond, the store has everything else.
       if let details = try? await askOwner(
         of: place.runner, within: .seconds(2), waits: false, { try await $0.details(id, of: scope) })
       {
@@ -171,8 +172,8 @@ extension RunnerRegistry {
     return try await askHolder(of: id) { try await $0.details(id, of: scope) }
   }
 
-  /// The jobs that wait for one, at all nodes that answer in time, by id.
-  /// - Parameter limit: how many at most.
+  /// Returns the jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
+  /// - Parameter limit: the maximum number of jobs to return.
   public func dependents(of id: JobID, limit: Int) async -> [JobDependent] {
     let nodes = ownership.peers + [node]
     let answers = await askAll(nodes, within: .milliseconds(500)) { try await $0.dependents(id, limit) }

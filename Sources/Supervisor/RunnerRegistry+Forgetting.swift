@@ -1,8 +1,8 @@
 import Cluster
 
 extension RunnerRegistry {
-  /// Has the whole cluster forget a node that failed or left, which it would do by itself after 72 hours. Jobs that only that
-  /// node has are unknown from then on, unless it comes back.
+  /// Makes the cluster forget a node that failed or left, which otherwise happens after 72 hours. Jobs stored only on
+  /// that node are unknown from then on, unless it returns.
   public func forgetNode(_ target: NodeName) async throws(SupervisorError) {
     guard let cluster else { throw .nodeUnavailable(target, "this node is in no cluster") }
     do throws(ForgetRefusal) { try await cluster.forget(target.member) } catch {

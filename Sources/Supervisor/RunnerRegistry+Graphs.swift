@@ -1,7 +1,7 @@
-// Jobs that wait for each other: none may wait for itself, by whatever way.
+// Cycle detection for job dependencies: no job may depend on itself, directly or transitively.
 
 extension RunnerRegistry {
-  /// Jobs outside of a call that are looked at for it, and for how long: a node that is silent holds nobody up.
+  /// Bounds on looking up jobs outside the request, so that an unresponsive node does not block a submission.
   private static var maximumNeighbours: Int { 1000 }
   private static var timeForNeighbours: Duration { .seconds(2) }
 
@@ -15,12 +15,12 @@ extension RunnerRegistry {
     .invalidJob(field: "after", reason: "the job would wait for itself, by way of those that it names")
   }
 
-  /// Which of these jobs would never run, since they wait for each other, or for such jobs.
+  /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one.
   func waitingForEver(_ jobs: [Job]) async -> Set<JobID> {
     var after: [JobID: [JobID]] = [:]
     for job in jobs { if let ids = job.options?.after, !ids.isEmpty { after[job.id] = ids } }
     if after.isEmpty { return [] }
-    // What they name may be there already, and wait for one of them.
+    // A dependency may already exist and itself depend on one of the new jobs.
     var open = Array(Set(after.values.joined()).subtracting(jobs.map(\.id)).prefix(Self.maximumNeighbours))
     var seen = Set(open)
     let deadline = ContinuousClock.now + Self.timeForNeighbours
@@ -35,7 +35,7 @@ extension RunnerRegistry {
     return Self.waitingForEver(after)
   }
 
-  /// For which others unfinished jobs wait, as far as they are known in time.
+  /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
   private func predecessors(of ids: [JobID], until deadline: ContinuousClock.Instant) async -> [JobID: [JobID]] {
     enum Answer: Sendable {
       case job(JobID, [JobID])
@@ -62,7 +62,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// - Parameter after: for each job that waits for others, for which.
+  /// - Parameter after: the dependencies of each job that has any.
   static func waitingForEver(_ after: [JobID: [JobID]]) -> Set<JobID> {
     var dependents: [JobID: [JobID]] = [:]
     var counts: [JobID: Int] = [:]
@@ -71,7 +71,7 @@ extension RunnerRegistry {
       counts[id] = waiting.count
       for other in waiting { dependents[other, default: []].append(id) }
     }
-    // What waits for none of them goes, and with it what waited for it alone; what is left waits in a circle.
+    // Kahn's algorithm: repeatedly remove jobs without pending dependencies. The rest are blocked by a cycle.
     var free = counts.filter { $0.value == 0 }.map(\.key)
     while let id = free.popLast() {
       counts[id] = nil

@@ -2,11 +2,11 @@ import Cluster
 import Gossip
 import Logging
 
-// An owner that is alive and that no other member can call is of no use to whoever calls the others: a firewall that drops
-// TCP and lets packets through. Where nodes share a store, others can have its runners without a word from node to node.
+// A live owner that no peer can call, for example behind a firewall that drops TCP but passes UDP, is useless to the
+// clients of other nodes. With a shared store, peers can take over its runners without contacting it.
 
 extension RunnerRegistry {
-  /// For how long no member has been able to call this node, if that is long enough for others to do its work.
+  /// How long this node has been isolated; `nil` unless that has reached the limit and peers can take over.
   private var lastingIsolation: Duration? {
     get async {
       guard let cluster, let time = await cluster.isolation, time >= cluster.configuration.isolationLimit,
@@ -16,13 +16,13 @@ extension RunnerRegistry {
     }
   }
 
-  /// Gives the runners of this node to members that can be called; what runs ends here.
+  /// After lasting isolation, releases this node's runners to reachable members. Running jobs finish here.
   func giveAwayIfIsolated(_ shared: any SharedJobStore) async {
     guard let time = await lastingIsolation else { return }
     let hosted = await Array(local.runners.values)
     guard !hosted.isEmpty else { return }
     let names = hosted.map(\.name).sorted()
-    // Nothing starts here once it may start elsewhere.
+    // Stop starting jobs here before another node can start them.
     await local.setOpen(names, false)
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
@@ -30,7 +30,7 @@ extension RunnerRegistry {
         "no member can call this node, and its runners cannot be given away yet", metadata: ["reason": "\(error)"])
     }
     for runner in hosted {
-      // Who it will be is seen when it has claimed the runner.
+      // This is a prediction: the actual owner is known only once it claims the runner.
       let heir = ownership.place(runner.settings.queue, besides: node) ?? node
       await local.giveUp(runner.name, to: heir, epoch: runner.epoch)
     }
@@ -41,7 +41,7 @@ extension RunnerRegistry {
       ])
   }
 
-  /// Jobs of an embedded store are where their owner is: nobody else can have them without a connection.
+  /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
   func warnOfIsolation() async {
     guard context.shared == nil, let time = await lastingIsolation, ownership.hasRunners else { return }
     context.logger.warning(
@@ -49,7 +49,7 @@ extension RunnerRegistry {
       metadata: ["seconds": "\(time.components.seconds)"])
   }
 
-  /// What an operator should know of it, in words; `nil` when a member can call this node.
+  /// Describes the isolation for operators; `nil` if a member can call this node.
   var isolationRemark: String? {
     get async {
       guard let time = await cluster?.isolation, time >= PathFaults.patience else { return nil }

@@ -1,6 +1,7 @@
-// Calls about jobs: a new one goes to the owner of its runner; one that exists is looked for, and its node is asked.
+// Routes job calls: a new job goes to its runner's owner; a call about an existing job goes to the node that holds it.
 
 extension RunnerRegistry {
+  /// Stores a job without enqueuing it. Repeating the call with an identical job has no effect.
   public func create(_ job: Job) async throws(SupervisorError) {
     try requireOpen()
     try await refuseCycle(job)
@@ -15,7 +16,7 @@ extension RunnerRegistry {
     remember(job)
   }
 
-  /// Creates, starts, and answers the result when the job has ended.
+  /// Creates and enqueues a job, then waits for its result.
   public func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     try requireOpen()
     try await refuseCycle(job)
@@ -25,18 +26,18 @@ extension RunnerRegistry {
       remember(job)
       return result
     } catch .store(.notFound) where isClustered {
-      // It went on to another owner while it was waited for.
+      // The job moved to another owner during the wait.
       return try await result(job.id, of: JobScope(runners: [job.runner]))
     }
   }
 
-  /// No job of a shared store dies with its node, and its id makes it harmless to hand it over again.
+  /// Runs a job with a shared store. The job survives its node, and its id makes resubmission idempotent.
   private func run(_ job: Job, _ shared: any SharedJobStore) async throws(SupervisorError) -> JobResult {
     try await reaching { () async throws(SupervisorError) in
       try await askOwner(of: job.runner, within: nil, waits: false) { try await $0.run(job) }
     } else: { () async throws(SupervisorError) in
       try await keep(job, .queued, in: shared)
-      // The next owner begins with the runners that are waited for.
+      // Have the next owner adopt this runner first.
       want(job.runner)
       defer { wanted[job.runner] = nil }
       return try await result(job.id, of: JobScope(runners: [job.runner]))
@@ -49,6 +50,7 @@ extension RunnerRegistry {
     }
   }
 
+  /// Enqueues a created job. Has no effect if it is already queued or running.
   public func start(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try requireOpen()
     guard let shared = context.shared else { return try await askHolder(of: id) { try await $0.start(id, of: scope) } }
@@ -60,43 +62,45 @@ extension RunnerRegistry {
     }
   }
 
-  /// As `start`; a job that waits for its time, or for its next attempt, waits for it no more.
+  /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
   public func startNow(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try requireOpen()
     try await askHolder(of: id) { try await $0.startNow(id, of: scope) }
   }
 
+  /// Ends an unfinished job as `failed`, and returns once that is on disk.
   public func stop(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
-    // Ending a job may take as long as its runner's grace.
+    // No timeout: stopping a job may take the whole kill grace period.
     try await askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) }
   }
 
-  /// Forgets a job that is not running; it needs no runner any more.
+  /// Deletes a job that is not running, even if its runner no longer exists.
   public func delete(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try await askHolder(of: id) { try await $0.delete(id, of: scope) }
     locations[id] = nil
   }
 
+  /// Returns a job's status and timestamps, from whichever store holds it.
   public func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     if context.shared != nil { return try await ask(node, "") { try await $0.summary(id) } }
     return try await askHolder(of: id) { try await $0.summary(id) }
   }
 
-  /// Why the queue of a runner starts no jobs at present, in words; `nil` if it may, and if its owner does not say.
+  /// Returns why a runner's queue is on hold; `nil` if it is not, or if its owner does not respond.
   public func holdReason(of name: RunnerName) async -> String? {
     guard let owner = try? owner(of: name) else { return nil }
     let answer = try? await ask(owner, within: .seconds(1), "runner \(name)") { try await $0.holdReason(name) }
     return answer ?? nil
   }
 
-  /// Waits for the end.
+  /// Waits for a job to end and returns its result.
   public func result(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobResult {
     if context.shared != nil { return try await ask(node, within: nil, "") { try await $0.result(id, of: scope) } }
     return try await askHolder(of: id, within: nil, waits: true) { try await $0.result(id, of: scope) }
   }
 
-  /// Waits for the end, but not for ever.
-  /// - Returns: `nil` when the time is over.
+  /// Waits at most `time` for a job's result.
+  /// - Returns: `nil` on timeout.
   public func result(
     _ id: JobID, of scope: JobScope, within time: Duration
   ) async throws(SupervisorError) -> JobResult? {
@@ -117,7 +121,7 @@ extension RunnerRegistry {
     return try found?.get()
   }
 
-  /// What a job has written so far. Waits for more, if there is nothing yet and it may write on.
+  /// Reads a job's output. Long-polls if there is nothing new and the job may still write.
   public func output(
     _ id: JobID, of scope: JobScope = .all, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
@@ -128,7 +132,7 @@ extension RunnerRegistry {
 
   // MARK: Looking for a job
 
-  /// Asks the node that has a job. A job may move while it is looked for.
+  /// Calls the node that holds a job, following the job if it moves meanwhile.
   /// - Parameter waits: whether to wait for as long as the job is on its way to another node; otherwise 3 s at most.
   func askHolder<Value: Sendable>(
     of id: JobID, within limit: Duration? = .seconds(10), waits: Bool = false,
@@ -146,10 +150,10 @@ extension RunnerRegistry {
         holder = try await find(id, besides: holder)
         if holder != node { locations[id] = holder }
       } catch .nodeNotReached(let gone, let reason) {
-        // Before it went it may have handed the job over to another node. If not, the error names it.
+        // The node may have transferred the job before it went away. If not, the error names that node.
         locations[id] = nil
         do throws(SupervisorError) { holder = try await find(id, besides: gone) } catch {
-          // Of a node that was forgotten nothing is expected any more.
+          // A forgotten node is not expected to return, so do not report it as unreachable.
           guard ownership.members[gone.member] != nil else { throw error }
           throw .ownerUnreachable([gone], reason)
         }
@@ -164,8 +168,8 @@ extension RunnerRegistry {
     }
   }
 
-  /// Asks the node on which a job of a shared store runs, or the owner of its runner; this one when it has ended, or
-  /// nobody has its runner.
+  /// With a shared store, calls the node that runs a job, or else its runner's owner. Calls this node if the job has
+  /// ended or the runner has no owner.
   /// - Parameter waits: whether to wait for the runner's next owner when the present one cannot be reached.
   private func askPlace<Value: Sendable>(
     of id: JobID, within limit: Duration?, waits: Bool = true, _ shared: any SharedJobStore,
@@ -194,11 +198,11 @@ extension RunnerRegistry {
     }
   }
 
-  /// The node that has a job: all others are asked at once, the first that has it will do.
+  /// Locates a job by querying all other nodes concurrently. The first that has it wins.
   /// - Throws: `ownerUnreachable` when it may be on a node that cannot be asked.
   private func find(_ id: JobID, besides asked: NodeName) async throws(SupervisorError) -> NodeName {
     if asked != node, try await ask(node, "", { try await $0.has(id) }) { return node }
-    // Both lists are of the same instant: a node that came back in between would be in neither, and may have the job.
+    // Take both lists at the same instant: a node that returned in between would be in neither, yet may have the job.
     let (peers, absent) = (ownership.peers.filter { $0 != asked }, ownership.absent)
     let found = await withTaskGroup(of: (NodeName, Bool?).self) { group in
       for peer in peers {

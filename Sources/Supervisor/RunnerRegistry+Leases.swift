@@ -1,7 +1,7 @@
-// Calls of remote workers: jobs are fetched from the owner of their runner; a lease is renewed and ended where its job is.
+// Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
 
 extension RunnerRegistry {
-  /// Jobs of a runner for a worker, recorded as started; none if there is none in time.
+  /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
   public func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     try requireOpen()
     let deadline = ContinuousClock.now + .milliseconds(request.patience)
@@ -13,13 +13,14 @@ extension RunnerRegistry {
       do throws(SupervisorError) {
         return try await askOwner(of: request.runner, within: rest + .seconds(10)) { try await $0.fetch(request) }
       } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {
-        // It got another owner while the worker waited.
+        // The runner changed owner while the worker waited.
         guard await view.change(within: .milliseconds(100)) else { throw .runnerNotFound(request.runner) }
       }
     }
   }
 
-  /// - Throws: when the node that has the job cannot be asked: the lease may be in force.
+  /// Extends a worker's lease and returns whether the job should continue.
+  /// - Throws: if the node that holds the job is unreachable. The lease may still be valid.
   public func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
     do throws(SupervisorError) {
       return try await askHolder(of: lease.job) { try await $0.renew(lease) }
@@ -28,9 +29,9 @@ extension RunnerRegistry {
     }
   }
 
-  /// A worker hands over what a job writes, while it runs. Returns when that is on disk; the same again changes nothing.
-  /// - Returns: `false` where it is more than the node keeps of an output.
-  /// - Throws: `leaseOver` when the job is not its own any more.
+  /// Stores output that a worker uploads for a running job, and returns once it is on disk. Idempotent.
+  /// - Returns: `false` if the piece would exceed the node's output limit.
+  /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     do throws(SupervisorError) {
       return try await askHolder(of: lease.job) { try await $0.keep(piece, of: lease) }
@@ -39,8 +40,8 @@ extension RunnerRegistry {
     }
   }
 
-  /// A worker says how a job has ended. Returns when that is on disk; the same again changes nothing.
-  /// - Throws: `leaseOver` when it does not count.
+  /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
+  /// - Throws: `leaseOver` if the worker no longer holds the job; the outcome is discarded.
   public func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
     do throws(SupervisorError) {
       try await askHolder(of: lease.job) { try await $0.finish(lease, outcome) }
@@ -49,8 +50,8 @@ extension RunnerRegistry {
     }
   }
 
-  /// A worker gives a job back: it waits where it was, and no attempt is counted.
-  /// - Throws: `leaseOver` when it does not have it.
+  /// Returns a leased job to its position in the backlog without counting the attempt.
+  /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
     do throws(SupervisorError) {
       try await askHolder(of: lease.job) { try await $0.giveBack(lease) }

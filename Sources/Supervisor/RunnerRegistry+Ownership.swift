@@ -4,16 +4,16 @@ import EventLoop
 import Gossip
 import Logging
 
-// Who shall own what, and how that comes about. The rules are in `Ownership`; here they meet the cluster: what it says is
-// learned, what follows is done, and said.
+// Connects the rules in `Ownership` to the cluster: applies cluster events, executes the resulting placement actions
+// and announces this node's claims.
 
 extension RunnerRegistry {
-  /// A time that only grows, also from one run of the node to the next: what an owner says later wins.
+  /// The revision for a new claim. It is wall-clock time, so an owner's later claim wins even across restarts.
   static var revision: UInt64 { UInt64(Timestamp.now.milliseconds) }
 
   // MARK: Joining
 
-  /// Takes part in a cluster. Returns when it is known what this node owns, and its runners take jobs.
+  /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   public func join(_ cluster: ClusterNode) async {
     self.cluster = cluster
     await cluster.join()
@@ -25,7 +25,7 @@ extension RunnerRegistry {
     guard state == .joining else { return }
     state = .open
     if let shared = context.shared {
-      // Known at a live port from now on; tried again by the store's next owner if it fails.
+      // Record that this node's port is open. The store remembers the address even if this write fails.
       let address = await cluster.member(node.member)?.profile.address.rawValue ?? ""
       do { try await shared.noteJoined(at: address) } catch {
         context.logger.warning("cannot note in the store that this node has joined", metadata: ["reason": "\(error)"])
@@ -36,7 +36,7 @@ extension RunnerRegistry {
     planReview()
   }
 
-  /// What this node owned when it went, and others do not own by now, it owns again; the rest it gives up.
+  /// Reclaims the runners that this node owned before its restart, and releases those that peers have taken since.
   private func settle() async {
     var claims: [RunnerClaim] = []
     for mine in await hosted() {
@@ -50,16 +50,16 @@ extension RunnerRegistry {
     await publish(claims)
   }
 
-  /// What this node would claim of the runners that live here.
+  /// Returns the claims for the runners that this node hosts.
   func hosted() async -> [RunnerClaim] {
     var claims: [RunnerClaim] = []
     for runner in await local.runners.values { claims.append(await runner.claim) }
     return claims
   }
 
-  // MARK: News
+  // MARK: Cluster events
 
-  /// The cluster said something; on the loop.
+  /// Applies a cluster event. Must be called on the loop.
   public nonisolated func happened(_ event: ClusterNode.Event) {
     assumeIsolated { me in
       switch event {
@@ -91,33 +91,33 @@ extension RunnerRegistry {
     }
   }
 
-  /// Gives up a runner that somebody else owns or has removed, if it lives here.
+  /// Releases a local runner that another node now owns or has removed.
   private func yield(_ claim: RunnerClaim) async {
     guard let name = try? RunnerName(claim.runner) else { return }
     await carryOut(claim.state == .removed ? .end(name) : .release(name, to: claim.ownerName, epoch: claim.epoch))
   }
 
-  /// Nobody is served any more: calls that wait for news end, and nothing of them waits on the loop afterwards.
+  /// Stops serving: ends calls that wait for updates, and leaves nothing pending on the loop.
   public func end() async {
     view.end()
     await context.workspaces.close()
   }
 
-  // MARK: Saying
+  // MARK: Announcing
 
-  /// A runner that lives here was started or stopped.
+  /// Announces that a local runner was started or stopped.
   func publish(_ runner: Runner, isStopped: Bool) async {
     var claim = await runner.claim
     claim.state = isStopped ? .stopped : .running
     await publish([claim])
   }
 
-  /// Tells the cluster, and returns when the peers know.
+  /// Announces claims, and returns once the peers know them.
   func publish(_ claims: [RunnerClaim]) async {
     guard !claims.isEmpty else { return }
     let claims = claims.map { claim in
       var claim = claim
-      // Also after the clock was set back, what is said later wins.
+      // The later claim must win even if the clock was set back.
       if let known = (try? RunnerName(claim.runner)).flatMap({ view.claim(of: $0) }), known.owner == claim.owner {
         claim.revision = max(claim.revision, known.revision + 1)
       }
@@ -130,17 +130,17 @@ extension RunnerRegistry {
 
   // MARK: Owning
 
-  /// Another node gives these runners to this one.
+  /// Accepts runners that another node transfers, unless this node is drained.
   func takeOver(_ entries: [RegisteredRunner], from giver: NodeName) async throws(SupervisorError) {
     if ownership.isDrained { throw .nodeUnavailable(node, "it is drained and takes no runners") }
     try await host(entries, from: giver)
   }
 
-  /// This node owns these runners from now on, and says so.
-  /// - Parameter giver: their present owner, which agrees.
+  /// Takes ownership of runners and announces the claims.
+  /// - Parameter giver: the current owner, if it consents to the transfer.
   func host(_ entries: [RegisteredRunner], from giver: NodeName? = nil) async throws(SupervisorError) {
     try requireOpen()
-    // Someone else may have been faster; a shared store knows.
+    // Skip runners that another node claimed first. A shared store checks this itself.
     let wanted = context.shared != nil ? entries : entries.filter { $0.epoch >= ownership.nextEpoch($0.name) }
     guard !wanted.isEmpty else { return }
     let owned = try await local.host(wanted, from: giver)
@@ -157,8 +157,8 @@ extension RunnerRegistry {
     }
   }
 
-  /// Looks, soon, at what this node should own and does not, or the other way round.
-  /// - Parameter isUrgent: not for the news of a single runner, of which there may be thousands.
+  /// Schedules a reconciliation of what this node owns with what it should own.
+  /// - Parameter isUrgent: bypasses throttling. Pass `false` for single-runner updates, which may come in thousands.
   func planReview(isUrgent: Bool = true) {
     isReviewDue = true
     if isUrgent, !isReviewUrgent {
@@ -169,7 +169,7 @@ extension RunnerRegistry {
     review = Task(executorPreference: context.loop) { await self.reviewAll() }
   }
 
-  /// Forgets members that the cluster has forgotten, and what they said.
+  /// Drops the members that the cluster has forgotten, along with their fault reports.
   func keep(_ members: [Member]) {
     view.keep(members)
     faultReports = faultReports.filter { $0.key == node || ownership.members[$0.key.member] != nil }
@@ -190,8 +190,8 @@ extension RunnerRegistry {
       await placeRunners()
       limitPlacing()
       nextReview = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
-      // An adopter may have died before it could; a member that is unknown may be known soon, and one that is joining may take
-      // a queue then.
+      // Retry: an adopter may have died before adopting, an unknown member may appear soon, and a joining member may be
+      // able to take a queue by then.
       if ownership.hasOrphans && context.shared == nil || isIncomplete || !ownership.misfits.isEmpty {
         guard (try? await context.loop.sleep(for: .milliseconds(500))) != nil else { break }
         isReviewDue = true
@@ -200,26 +200,26 @@ extension RunnerRegistry {
     review = nil
   }
 
-  /// Waits for the next review. Each looks at all runners: one for each that is registered would cost the square of their
-  /// number, so that reviews take a tenth of the time at most, unless one is urgent.
-  /// - Returns: whether the node still takes part.
+  /// Waits for the next reconciliation. Each one scans all runners, so one per registration would be quadratic. Unless
+  /// urgent, they are throttled to a tenth of the time, with pauses of at most 500 ms.
+  /// - Returns: whether the node is still serving.
   private func isReviewTime() async -> Bool {
     let rest = ContinuousClock.now.duration(to: nextReview)
     if rest > .zero { await changes.waitUnlessCancelled(while: { !isReviewUrgent && state == .open }, atMost: rest) }
     return state == .open && !Task.isCancelled
   }
 
-  /// Whether a runner of the configuration is nowhere yet.
+  /// Whether a configured runner has no owner yet.
   private var isIncomplete: Bool { !unplaced.isEmpty }
 
-  /// Runners of the configuration that are nowhere yet.
+  /// The configured runners that have no owner yet.
   var unplaced: [RunnerName] { ownership.unplaced(configuredQueues).keys.sorted() }
 
   private var configuredQueues: [RunnerName: QueueName] {
     Dictionary(configured.map { ($0.name, $0.queue) }, uniquingKeysWith: { $1 })
   }
 
-  /// A node to which a runner belongs may have another configuration: that is no reason to wait for ever.
+  /// Stops waiting for unplaced runners after `placingTime`: their designated node may have a different configuration.
   private func limitPlacing() {
     guard !hasWaitedForConfigured, let opened, opened.duration(to: .now) > Self.placingTime else { return }
     hasWaitedForConfigured = true
@@ -229,17 +229,17 @@ extension RunnerRegistry {
       "no node has these runners of the configuration; do all nodes have the same?", metadata: ["runners": "\(names)"])
   }
 
-  /// For how long a node is not ready because of its configured runners.
+  /// How long unplaced configured runners may delay the node's readiness.
   private static var placingTime: Duration { .seconds(30) }
 
   // MARK: Placement
 
-  /// What this node decides by.
+  /// Collects the local inputs to placement.
   func placementState() async -> PlacementState {
     var state = PlacementState(removing: removing, isShared: context.shared != nil, configured: configuredQueues)
     (state.hosted, state.departed) = await local.residents
-    // Nodes that start at about the same time share the configuration's runners, whichever was first. Later, what has an
-    // owner stays there. When members were started is not asked: clocks differ.
+    // Nodes that start at about the same time share the configured runners, whichever came first. After that, runners
+    // stay with their owner. Members' start times are not compared, because clocks differ.
     if begun.duration(to: .now) < Self.timeToSpread {
       state.newcomers = Set(ownership.members.keys).subtracting(metWhenJoining)
     }
@@ -248,7 +248,7 @@ extension RunnerRegistry {
 
   private static var timeToSpread: Duration { .seconds(30) }
 
-  /// Does what follows from members and claims (`PlacementAction`).
+  /// Computes the pending `PlacementAction`s and executes them.
   func placeRunners() async {
     var state = await placementState()
     if !unplaced.isEmpty { state.leaseholders = try? await context.shared?.leaseholders() }
@@ -288,29 +288,29 @@ extension RunnerRegistry {
     }
   }
 
-  /// How many runners are hosted together when there are many: one of those that nobody asks for waits for the end.
+  /// The batch size for hosting many runners. Runners that no call is waiting for go last.
   private static var part: Int { 256 }
 
-  /// As `host`, a part after the other, beginning with those that calls wait for.
+  /// Like `host`, but in batches, starting with the runners that calls are waiting for.
   func host(inParts entries: [RegisteredRunner]) async throws(SupervisorError) {
     var rest = Dictionary(entries.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     while !rest.isEmpty {
       let asked = wanted.keys.compactMap { rest[$0] }
       let part = asked.isEmpty ? Array(rest.values.prefix(Self.part)) : asked
       for entry in part { rest[entry.name] = nil }
-      // An owner may be back since they were chosen; a shared store finds that out by itself.
+      // An owner may have returned since the runners were chosen. A shared store checks this itself.
       try await host(context.shared != nil ? part : part.filter { ownership.isOrphan($0.name) })
       for entry in part { wanted[entry.name] = nil }
     }
     wanted = [:]
   }
 
-  /// A call waits for the next owner of a runner: if that is this node, it comes first, else its heir hears of it.
+  /// Prioritizes the adoption of a runner that a call is waiting for. If the next owner is a peer, notifies it.
   func want(_ name: RunnerName) {
-    // Peers send names, too.
+    // The name may come from a peer, so it may be unknown here.
     guard let queue = view.claim(of: name).map({ QueueName(trusted: $0.queue) }),
       let heir = ownership.owner(of: queue) ?? ownership.place(queue),
-      // Another one once the death of the last owner is known.
+      // The expected owner changes once the previous owner's death is known.
       wanted.updateValue(heir, forKey: name) != heir, heir != node
     else { return }
     chore { try? await self.ask(heir, within: .seconds(1), "") { try await $0.want(name) } }
@@ -337,17 +337,17 @@ extension RunnerRegistry {
     let entries = mine.map { name, claim in
       RegisteredRunner(name: name, queue: queue, isStopped: claim.state == .stopped, epoch: claim.epoch + 1)
     }
-    // Nothing starts here once it may start there.
+    // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
     do throws(SupervisorError) {
       let node = self.node
       try await ask(target, "moving queue \(queue)") { try await $0.takeOver(entries, from: node) }
     } catch {
-      // It may have taken them all the same; then its claim comes, and closes them again.
+      // The target may have taken over despite the error. Its claim will then arrive and close the runners again.
       await local.setOpen(names, true)
       throw error
     }
-    // The new owner has told this node, too, unless the news was lost on the way.
+    // The new owner's claims have normally arrived by now. Apply them here in case the update was lost.
     for entry in entries where view.claim(of: entry.name)?.owner == node.member {
       let claim = RunnerClaim(
         runner: entry.name.rawValue, queue: queue.rawValue, owner: target.member, epoch: entry.epoch,
@@ -376,7 +376,7 @@ extension RunnerRegistry {
     await setNodeDrained(!undo)
     guard !undo else { return planReview() }
     do throws(SupervisorError) { try await moveAll() } catch .nodeUnavailable(nil, let reason) {
-      // Refused as a whole: nothing stays half done.
+      // The drain is rejected as a whole, so do not leave the node marked as draining.
       await setNodeDrained(false)
       throw .nodeUnavailable(nil, reason)
     }
@@ -399,13 +399,13 @@ extension RunnerRegistry {
     }
   }
 
-  /// The node is stopping: its runners go to peers, running jobs have this long to end, and the cluster hears of it.
+  /// Shuts down gracefully: transfers runners to peers, gives running jobs `time` to end, then leaves the cluster.
   public func drain(for time: Duration) async {
     let deadline = ContinuousClock.now + time
     let wasOpen = state == .open
     state = .draining
     view.changed()
-    // What cannot be written in this time is not waited for: a store that is away may be away for long.
+    // Abandon pending writes after this timeout, because a store outage may last long.
     let patience = Task(executorPreference: context.loop) { [loop = context.loop, shared = context.shared] in
       let limit = max(.zero, deadline - ContinuousClock.now) + self.context.settings.killGrace + .seconds(2)
       if (try? await loop.sleep(for: limit)) != nil { await shared?.giveUp() }

@@ -2,33 +2,35 @@ import Cluster
 import Distributed
 import Gossip
 
-// What does not work between members that are there, as this node sees it and as its peers tell: each tells those that it
-// can call, so that an operator sees all of it at any of them.
+// Network faults between live members. Each node reports its own observations to the peers that it can call, so an
+// operator can see all faults on any node.
 
-/// A fault between two members, and which of them says so.
+/// A network fault between two members, with the member that reported it.
 public struct ReportedFault: Sendable {
+  /// The member that detected the fault.
   public let observer: NodeName
+  /// The affected peer and the kind of traffic that fails.
   public let fault: PathFault
 }
 
 extension RunnerRegistry {
-  /// How long what a peer said is believed; it is said again in a shorter time as long as it is so.
+  /// How long a peer's report stays valid. The peer repeats it at a shorter interval while the fault lasts.
   private static var validity: Duration { PathFaults.validity }
 
-  /// This node sees other faults than before, or the same for a while.
+  /// Reports this node's faults to its peers. Called when they change, and periodically while they last.
   func tellPeers(_ faults: [PathFault]) {
     faultReports[node] = FaultReport(faults: faults, at: .now)
     let node = self.node
     chore { _ = await self.askAll(await self.ownership.peers) { try await $0.noteFaults(faults, of: node) } }
   }
 
-  /// What a peer sees.
+  /// Records a peer's fault report.
   func noteFaults(_ faults: [PathFault], of observer: NodeName) {
     guard ownership.members[observer.member] != nil else { return }
     faultReports[observer] = faults.isEmpty ? nil : FaultReport(faults: faults, at: .now)
   }
 
-  /// What members say of each other, by name; of those that take part.
+  /// The current faults between live members, sorted by observer.
   var pathFaults: [ReportedFault] {
     faultReports.sorted { $0.key < $1.key }.flatMap { observer, report -> [ReportedFault] in
       guard view.isPresent(observer.member),
@@ -38,7 +40,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// In a few words each, what of a member does not work.
+  /// Returns a short description of each fault that affects a member.
   func problems(of member: MemberName, _ faults: [ReportedFault]) -> [String] {
     faults.filter { $0.fault.peer == member }.map { report in
       let isMine = report.observer == node
@@ -50,7 +52,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// What an operator should know of a node that takes work; a sentence, if there is any.
+  /// A one-sentence connectivity warning for operators about a node that is otherwise serving; `nil` if there is none.
   public var remark: String? {
     get async {
       if let reason = await cluster?.reasonForBeingAlone {
@@ -63,7 +65,7 @@ extension RunnerRegistry {
   }
 }
 
-/// What one member said of its links.
+/// One member's latest report of its path faults.
 struct FaultReport: Sendable {
   let faults: [PathFault]
   let at: ContinuousClock.Instant

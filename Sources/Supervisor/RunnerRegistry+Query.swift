@@ -4,23 +4,24 @@ import ExactText
 // Lists of jobs of the whole cluster: pages of all nodes, merged by the time of creation, newest first.
 
 extension RunnerRegistry {
-  /// One page, and where the next one begins.
+  /// A page of jobs and the cursor for the next page.
   public struct Page: Sendable {
+    /// The matching jobs, newest first.
     public let jobs: [JobRecord]
-    /// The nodes whose jobs are missing in it.
+    /// The nodes that could not be queried, and whose jobs are therefore missing.
     public let unreachable: [NodeName]
-    /// The nodes whose jobs are in it, and in the pages behind it.
+    /// The nodes that this page and the following pages cover.
     public let nodes: [NodeName]
     fileprivate let positions: Positions
     fileprivate let isLast: Bool
 
     fileprivate enum Positions: Sendable {
       case ofStore([String])
-      /// For each job, and for the end of the page.
+      /// The cursor after each job, and the one at the end of the page.
       case ofCluster([ClusterCursor], end: ClusterCursor)
     }
 
-    /// The cursor of what comes after the first so many jobs of the page; `nil` when nothing does.
+    /// Returns the cursor that resumes after the first `count` jobs of this page; `nil` if nothing follows.
     public func cursor(after count: Int) -> String? {
       guard count < jobs.count || !isLast else { return nil }
       switch positions {
@@ -34,9 +35,9 @@ extension RunnerRegistry {
   }
 
   /// Jobs that match, newest first.
-  /// - Parameter nodes: whose jobs are listed, all of them or none: a list of many pages is made by those that made the
-  ///   first; `nil` for whoever answers.
-  /// - Throws: `nodeNotReached` for one of `nodes`.
+  /// - Parameter nodes: the nodes to query, all of which must respond, so that later pages cover the same nodes as the
+  ///   first. `nil` accepts whichever nodes respond.
+  /// - Throws: `nodeNotReached` if one of `nodes` is unreachable.
   public func query(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> Page {
     guard isClustered, context.shared == nil else {
       let page = try await ask(node, "") { try await $0.query(query) }
@@ -44,7 +45,7 @@ extension RunnerRegistry {
         jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions), isLast: page.isLast)
     }
     let positions = try ClusterCursor(query.cursor)
-    // At one instant: who comes back while others are asked is missing in the page.
+    // Take both lists at the same instant: a node that returns during the query is still missing from the page.
     let members = nodes ?? [node] + ownership.peers
     var unreachable = nodes == nil ? ownership.absent : []
     let asked = members.filter { !positions.isAtEnd($0) }
@@ -70,7 +71,7 @@ extension RunnerRegistry {
       for node in nodes {
         var part = query
         part.cursor = positions[node]
-        // What is read of all together is what the caller has room for.
+        // Split the caller's byte budget among the nodes.
         part.maximumBytes /= nodes.count
         let asked = part
         group.addTask {
@@ -89,8 +90,8 @@ extension RunnerRegistry {
     }
   }
 
-  /// The newest of all pages, as many as one page holds. It ends where a node's page ends before its jobs do: what comes
-  /// after it may be newer than what the others have.
+  /// Merges the nodes' pages into one, newest first. Stops when it exhausts the page of a node that has more jobs,
+  /// because those may be newer than the other nodes' remaining jobs.
   private static func merge(
     _ pages: [NodeName: JobPage], _ query: JobQuery, from start: ClusterCursor, nodes: [NodeName],
     unreachable: [NodeName]
@@ -134,7 +135,7 @@ extension RunnerRegistry {
 /// Where the next page of a list of the whole cluster begins: a position for each node that was asked.
 struct ClusterCursor: Sendable {
   private var positions: [NodeName: String] = [:]
-  /// When the first page was made, of a list that goes on as things happen.
+  /// For an event stream, the time at which the first page was read.
   var start: Timestamp?
   private static let end = "end"
 
@@ -161,7 +162,7 @@ struct ClusterCursor: Sendable {
     }
   }
 
-  /// In hexadecimal, so that it passes wherever a client puts it.
+  /// The encoded cursor. Hexadecimal, so that clients never need to escape it.
   var text: String {
     let words =
       (start.map { ["", "\($0.milliseconds)"] } ?? [])
@@ -176,15 +177,15 @@ struct ClusterCursor: Sendable {
 
   // MARK: Positions in logs
 
-  /// Up to where the log of a node was read; 0 if it is not known.
+  /// The read position in a node's log; 0 if unknown.
   func position(in node: NodeName) -> Int64 { positions[node].flatMap { Int64($0) } ?? 0 }
 
-  /// Whether all logs that another one names were read at least as far.
+  /// Whether this cursor is at or past `other` in every log that `other` covers.
   func reaches(_ other: ClusterCursor) -> Bool {
     other.positions.keys.allSatisfy { positions[$0] != nil && position(in: $0) >= other.position(in: $0) }
   }
 
-  /// Takes over what another one has read beyond this one.
+  /// Advances each position to that of `other`, where `other` is ahead.
   mutating func advance(to other: ClusterCursor) {
     for (node, position) in other.positions where other.position(in: node) > self.position(in: node) {
       positions[node] = position

@@ -4,29 +4,29 @@ import EventLoop
 import Gossip
 import Logging
 
-// Ownership where the nodes share a store. Gossip says who looks dead; the store decides who owns. A runner is taken from
-// a node without its consent when that node's lease was ended: since it says itself that it does not work any more, since
-// it is not there and was silent for a whole lease, or since its process is certainly gone.
+// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A runner is taken without
+// its owner's consent only after the owner's lease was ended, for one of three reasons: the owner reports that it has
+// stopped, it is absent and has not renewed for a full lease period, or its process is certainly gone.
 
 extension RunnerRegistry {
-  /// How often the store is asked for runners without a live owner, beside the news that ask for it.
+  /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
   private static var interval: Duration { .seconds(3) }
 
-  /// Listens to the store. Once, before it begins.
+  /// Subscribes to the store's events. Call it once, before the store's `begin`.
   func watch(_ shared: any SharedJobStore) async {
     await shared.observe { [weak self] event in self?.assumeIsolated { $0.happened(event) } }
   }
 
-  /// Begins to look at the store now and then.
+  /// Starts polling the store in the background.
   func beginPolling() { chore { await self.pollShared() } }
 
-  /// A member is gone, or is there again.
+  /// Tries to end the lease of a member that has been declared failed.
   func noticed(_ member: Member) {
     guard context.shared != nil, member.state == .failed else { return }
     chore { await self.endLease(of: member) }
   }
 
-  /// Does something beside the calls, and not longer than the node lives.
+  /// Runs a background task that is cancelled at shutdown.
   func chore(_ body: @escaping @Sendable () async -> Void) {
     nextChore += 1
     let number = nextChore
@@ -38,7 +38,7 @@ extension RunnerRegistry {
 
   private func choreEnded(_ number: UInt64) { chores[number] = nil }
 
-  /// Nothing of this waits on the loop afterwards.
+  /// Cancels all background tasks and waits for them, leaving nothing pending on the loop.
   func endChores() async {
     for task in chores.values { task.cancel() }
     while let task = chores.values.first {
@@ -64,7 +64,7 @@ extension RunnerRegistry {
     case .queued(let names):
       chore { await self.takeJobsAgain(of: names) }
     case .arriving, .arrived:
-      // At once: what the store answers next may be queued behind them.
+      // Handle these synchronously: the store's next response may enqueue a job behind them.
       local.assumeIsolated { $0.happened(event) }
     case .recovered:
       chore { await self.takeJobsAgain(of: nil) }
@@ -89,7 +89,7 @@ extension RunnerRegistry {
 
   // MARK: Owners
 
-  /// Takes over what the store knows and gossip does not (yet).
+  /// Updates the view with owners that the store knows and gossip has not delivered yet.
   /// - Returns: all runners, as the store has them.
   @discardableResult
   func learnOwners(_ shared: any SharedJobStore) async throws(SupervisorError) -> [OwnedRunner] {
@@ -106,7 +106,7 @@ extension RunnerRegistry {
           runner: name.rawValue, queue: owned.runner.queue.rawValue, owner: owned.owner.member, epoch: epoch,
           revision: 0, state: owned.runner.isStopped ? .stopped : .running))
     }
-    // Taken by others while this node did not hear of it.
+    // Release runners that peers took without this node noticing.
     for (name, owner, epoch) in surplus {
       await local.giveUp(name, to: owner, epoch: epoch)
     }
@@ -114,8 +114,8 @@ extension RunnerRegistry {
     return all
   }
 
-  /// Takes runners whose owner has no lease any more, each by the node that rendezvous hashing picks among those that
-  /// can; a queue stays together.
+  /// Adopts this node's share of the runners whose owner has no lease. Rendezvous hashing picks among the eligible
+  /// nodes, and a queue stays together.
   func adoptShared(_ shared: any SharedJobStore) async {
     do throws(SupervisorError) {
       if leaseLoss == nil { await tryToEndLeases(shared) }
@@ -130,7 +130,7 @@ extension RunnerRegistry {
       guard !due.isEmpty else { return }
       let names = due.map(\.name.rawValue).sorted().joined(separator: ", ")
       try await host(inParts: due)
-      // Its own come back after a restart, or the loss of its lease.
+      // Reclaiming this node's own runners after a restart or a lost lease does not count as adoption.
       let own = Set(all.filter(\.isMine).map(\.runner.name))
       context.measurements.adopted(due.count { !own.contains($0.name) })
       context.logger.notice("runners taken over", metadata: ["runners": "\(names)"])
@@ -142,9 +142,9 @@ extension RunnerRegistry {
   // MARK: Leases of others
 
   /// Ends the leases of nodes that do not work any more.
-  /// - Parameter told: a lease of which its node has just said so.
+  /// - Parameter told: the session of a lease that its holder has just reported as over.
   private func endLeases(_ shared: any SharedJobStore, told: Int64? = nil) async throws(SupervisorError) {
-    // Read before anybody is asked: who says that its lease is over renews it with another beat afterwards.
+    // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
     let leases = try await storing { () async throws(JobStoreError) in try await shared.peerLeases() }
     for lease in leases {
       var verdict = lease.verdict(isPresent: view.isPresent(lease.node.member), hasTold: lease.session == told)
@@ -165,14 +165,14 @@ extension RunnerRegistry {
     }
   }
 
-  /// What is known to be without a live owner does not wait for that.
+  /// Only logs a failure, so that it does not delay the adoption of runners already known to be orphaned.
   private func tryToEndLeases(_ shared: any SharedJobStore, told: Int64? = nil) async {
     do throws(SupervisorError) { try await endLeases(shared, told: told) } catch {
       context.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
     }
   }
 
-  /// Nothing runs here any more, and the lease is lost: peers may have what this node owns at once.
+  /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
   private func tellLeaseOver() async {
     guard let shared = context.shared, leaseLoss != nil else { return }
     for runner in await context.held.runners { await runner.becomeStill() }
@@ -181,7 +181,7 @@ extension RunnerRegistry {
     _ = await askAll(ownership.peers) { try await $0.leaseIsOver(session) }
   }
 
-  /// Another node has lost its lease, and says so.
+  /// Handles a peer's report that it has lost its lease.
   func leaseIsOver(_ session: Int64) {
     guard let shared = context.shared, leaseLoss == nil, state == .open else { return }
     chore {
@@ -192,11 +192,11 @@ extension RunnerRegistry {
 
   // MARK: Certain deaths
 
-  /// A member was called failed. If its machine says that nobody listens at its port any more, its process is gone, and
-  /// its guard has killed what ran: its lease need not be waited for. Silence proves nothing.
+  /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
+  /// guard has killed its jobs. A timeout proves nothing.
   ///
-  /// The leases are read before the question, so that the lease of a process that has just started is never ended: it
-  /// counts only once its port was open.
+  /// The leases are read before the probe, and only those whose port has been open, so the lease of a process that has
+  /// just started is never ended.
   func endLease(of member: Member) async {
     guard let shared = context.shared, state == .open, member.name != node.member else { return }
     let name = NodeName(trusted: member.name.rawValue)
@@ -205,7 +205,7 @@ extension RunnerRegistry {
         try await shared.leases(of: name, at: member.profile.address.rawValue)
       }
       guard !leases.isEmpty, await isRefused(by: member) else { return planReview() }
-      // The guard kills within some milliseconds; this long was never seen (docs/operations.md).
+      // The guard kills within milliseconds and was never observed to take this long (docs/operations.md).
       try? await context.loop.sleep(for: .milliseconds(200))
       _ = try await storing { () async throws(JobStoreError) in try await shared.end(leases) }
       context.logger.notice("the process of a node is gone, its lease was ended", metadata: ["node": "\(name)"])
@@ -215,8 +215,8 @@ extension RunnerRegistry {
     planReview()
   }
 
-  /// Whether the system at a member's address refuses connections to its port (RFC 9293, section 3.10.7.1: a segment for
-  /// a port that is not open is answered by a reset).
+  /// Whether the system at a member's address refuses connections to its port (RFC 9293, section 3.10.7.1: a segment
+  /// for a port that is not open is answered by a reset).
   private func isRefused(by member: Member) async -> Bool {
     guard let address = try? SocketAddress(parsing: member.profile.address.rawValue) else { return false }
     let loop = context.loop

@@ -1,20 +1,23 @@
 import Cluster
 
-// What the webhooks of all nodes say of themselves. The domain knows no more of them than that.
+// Collects webhook statuses from all nodes. The domain knows nothing else about webhooks.
 
-/// A server that is told of the ends of jobs, as the node knows it that tells it.
+/// One node's delivery statistics for a webhook, an endpoint that is notified when jobs end.
 public struct WebhookStatus: Hashable, Sendable {
+  /// The webhook's name in the configuration.
   public let name: String
+  /// The node that sends the messages.
   public let node: NodeName
   /// The scheme and the host of its address: the rest may be a secret.
   public let server: String
-  /// Messages that have arrived, attempts to send one that failed, and messages that were given up, since the node started.
+  /// Counts since the node started: delivered messages, failed delivery attempts and abandoned messages.
   public let delivered, failures, givenUp: Int
-  /// Messages that have not arrived yet.
+  /// The number of messages awaiting delivery.
   public let waiting: Int
-  /// Why the latest attempt failed; `nil` once one has arrived.
+  /// Why the latest attempt failed; `nil` after a successful delivery.
   public let problem: String?
 
+  /// Creates a snapshot of a webhook's counters.
   public init(
     name: String, node: NodeName, server: String, delivered: Int, failures: Int, givenUp: Int, waiting: Int,
     problem: String?
@@ -31,13 +34,13 @@ public struct WebhookStatus: Hashable, Sendable {
 }
 
 extension RunnerRegistry {
-  /// - Parameter statuses: answers the webhooks of this node.
+  /// Installs the callback that reports this node's webhooks.
   public func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) {
     webhookStatuses = statuses
   }
 
   /// The webhooks of all nodes, by name and node.
-  /// - Returns: also the nodes whose webhooks are missing.
+  /// - Returns: the statuses, and the nodes that did not respond.
   public func webhooks() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
     let answers = await askAll([node] + ownership.peers) { try await $0.webhooks() }
     let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }

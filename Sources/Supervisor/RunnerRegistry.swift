@@ -4,10 +4,9 @@ import EventLoop
 import Gossip
 import Logging
 
-// Which runners there are and on which node each lives: the entrance to the domain. It finds the owner and asks it, be it
-// this node or another. Calls about jobs are in `RunnerRegistry+Jobs.swift`; who shall own what, and how that comes about,
-// in `RunnerRegistry+Ownership.swift`.
-
+/// The entry point to the domain: tracks which node owns each runner and routes calls to it, locally or remotely.
+///
+/// Job calls are in `RunnerRegistry+Jobs.swift`; placement is in `RunnerRegistry+Ownership.swift`.
 public actor RunnerRegistry {
   nonisolated let context: RunnerContext
   public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
@@ -17,9 +16,9 @@ public actor RunnerRegistry {
   public nonisolated let isClustered: Bool
 
   nonisolated let started = Timestamp.now
-  /// The same by a clock that nobody sets.
+  /// The start time on the monotonic clock.
   nonisolated let begun = ContinuousClock.now
-  /// Whom this node knew when it had joined.
+  /// The members that this node knew right after joining.
   var metWhenJoining: Set<MemberName> = []
   let configured: [RunnerSettings]
   /// Who owns what, as far as this node knows.
@@ -29,14 +28,14 @@ public actor RunnerRegistry {
   private nonisolated let peers: Peers
   /// How long calls to other nodes take.
   public nonisolated var peerCalls: Histogram { peers.times }
-  /// What other nodes call, and this one for itself.
+  /// This node's RPC endpoint, which also serves local calls.
   private var supervisor: NodeSupervisor!
   var cluster: ClusterNode?
   /// Calls that wait for events.
   nonisolated let watches: EventWatches
   /// Where jobs of other nodes were found.
   var locations = LocationCache()
-  /// Runners whose next owner calls wait for, and who that is, as far as was known last.
+  /// Runners for which calls await a new owner, each with the node last expected to adopt it.
   var wanted: [RunnerName: NodeName] = [:]
   /// Registrations that are being made.
   private var registering: Set<RunnerName> = []
@@ -44,13 +43,13 @@ public actor RunnerRegistry {
   var removing: Set<RunnerName> = []
   /// Calls that wait for changes of owners and members.
   nonisolated var changes: Waiters { view.changes }
-  /// What members say of what arrives between them (`RunnerRegistry+PathFaults.swift`).
+  /// The path faults that each member has reported (`RunnerRegistry+PathFaults.swift`).
   var faultReports: [NodeName: FaultReport] = [:]
-  /// Since when members are away; of a node with an embedded store (`RunnerRegistry+Copies.swift`).
+  /// When each absent member went away. Used only with an embedded store (`RunnerRegistry+Copies.swift`).
   var awaySince: [MemberName: Timestamp] = [:]
   var review: Task<Void, Never>?
   var isReviewDue = false
-  /// It does not wait for `nextReview`.
+  /// Whether the pending reconciliation skips the wait for `nextReview`.
   var isReviewUrgent = false
   var nextReview = ContinuousClock.now
 
@@ -60,20 +59,22 @@ public actor RunnerRegistry {
   }
   /// When this node began to take calls.
   private(set) var opened: ContinuousClock.Instant?
-  /// Set once the runners of the configuration have had their time to be known.
+  /// Set once the wait for configured runners to be placed has timed out.
   var hasWaitedForConfigured = false
+  /// Whether the node is shutting down. An operator's `drainNode` does not set this.
   public var isDraining: Bool { state == .draining }
   /// Why a shared store does not let this node run jobs at present, if so.
   var leaseLoss: String?
-  /// Asked for the webhooks of this node.
+  /// The callback that reports this node's webhooks.
   var webhookStatuses: (@Sendable () async -> [WebhookStatus])?
-  /// What goes on beside the calls (`RunnerRegistry+Shared.swift`).
+  /// The running background tasks (`RunnerRegistry+Shared.swift`).
   var chores: [UInt64: Task<Void, Never>] = [:]
   var nextChore: UInt64 = 0
 
+  /// Creates a registry that does not serve yet; call `recover` next.
   /// - Parameters:
-  ///   - wishes: the nodes that the configuration names for queues.
-  ///   - system: of a node that belongs to a cluster; then `join` follows.
+  ///   - wishes: the configured placement preferences.
+  ///   - system: the cluster's actor system, or `nil` for a standalone node. If set, call `join` after `recover`.
   public init(
     context: RunnerContext, configured: [RunnerSettings] = [], wishes: [QueueName: NodeName] = [:],
     system: ClusterSystem? = nil
@@ -96,7 +97,7 @@ public actor RunnerRegistry {
     state = .joining
   }
 
-  /// Brings back the runners and jobs of the node's former life. Once, before the API listens.
+  /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens.
   public func recover() async throws(SupervisorError) {
     supervisor = NodeSupervisor(self, local, actorSystem: system)
     if let shared = context.shared { await watch(shared) }
@@ -133,7 +134,7 @@ public actor RunnerRegistry {
     }
   }
 
-  /// What a runner wants of its node may have changed: it may belong to another one.
+  /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
   private func learnDemand(of name: RunnerName) {
     let settings = configured.first { $0.name == name }
     let overrides = context.overrides[name]
@@ -145,7 +146,7 @@ public actor RunnerRegistry {
     planReview()
   }
 
-  /// Why calls are refused at present, if they are.
+  /// Why the node is not ready to serve calls; `nil` if it is ready.
   public var unreadiness: String? {
     switch state {
     case .joining: "the node is joining its cluster"
@@ -154,7 +155,7 @@ public actor RunnerRegistry {
     }
   }
 
-  /// Why it is too early to send calls here: runners of the configuration are not known yet, and would be not found.
+  /// The reason for not being ready while configured runners are unplaced, as calls would get `runnerNotFound`.
   private var placing: String? {
     let missing = hasWaitedForConfigured ? [] : unplaced
     if missing.isEmpty { return nil }
@@ -177,10 +178,10 @@ public actor RunnerRegistry {
 
   // MARK: Nodes
 
-  /// Asks a node, this one among them, and states what went wrong as an error of the domain.
+  /// Calls a node, which may be this one, and maps failures to `SupervisorError`.
   /// - Parameters:
-  ///   - limit: how long the answer of another node may take; `nil` for as long as the node is there.
-  ///   - what: what is asked for, in words.
+  ///   - limit: the timeout of a remote call; `nil` waits for as long as the node is alive.
+  ///   - what: describes the request in error messages.
   func ask<Value: Sendable>(
     _ node: NodeName, within limit: Duration? = ClusterSystem.defaultLimit, _ what: @autoclosure () -> String,
     _ body: (NodeSupervisor) async throws -> Value
@@ -199,7 +200,7 @@ public actor RunnerRegistry {
   /// Whether a runner of this name is registered.
   public nonisolated func isKnown(_ name: RunnerName) -> Bool { view.claim(of: name) != nil }
 
-  /// `nil` when there is no runner of this name.
+  /// Returns the queue that a runner drains, or `nil` if the runner is unknown.
   public nonisolated func queue(of name: RunnerName) -> QueueName? {
     view.claim(of: name).map { QueueName(trusted: $0.queue) }
   }
@@ -210,8 +211,8 @@ public actor RunnerRegistry {
     return NodeName(trusted: claim.owner.rawValue)
   }
 
-  /// Asks the owner of a runner. One that has just lost it, or is gone, is asked no more: whoever follows it is.
-  /// - Parameter waits: for a next owner when this one cannot be reached.
+  /// Calls the owner of a runner. Retries against the new owner if the old one lost the runner or died.
+  /// - Parameter waits: whether to wait for a new owner if the current one is unreachable.
   func askOwner<Value: Sendable>(
     of name: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit, waits: Bool = true,
     _ body: (NodeSupervisor) async throws -> Value
@@ -250,8 +251,8 @@ public actor RunnerRegistry {
     }
   }
 
-  /// Makes a runner known, which starts by itself; it lives where its queue does, or here. The same name with the same
-  /// queue again changes nothing.
+  /// Registers and starts a runner on the node that hosts its queue, or by default on this node. Idempotent.
+  /// - Throws: `queueConflict` if the runner is registered with another queue.
   public func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
     try requireOpen()
     if try isRegistered(name, queue) { return }
@@ -278,18 +279,18 @@ public actor RunnerRegistry {
     }
     try await host([RegisteredRunner(name: name, queue: queue, epoch: ownership.nextEpoch(name))])
     if let shared = context.shared {
-      // The store may know it, of another node or with another queue.
+      // The store may already have the runner, with another owner or another queue.
       if view.claim(of: name) == nil { try await learnOwners(shared) }
       _ = try isRegistered(name, queue)
     }
-    // A claim that was refused, or lost against one of a node that is not there, is no registration.
+    // The registration has failed if the claim was rejected, or lost to the claim of an absent node.
     guard let owner = view.claim(of: name)?.owner, view.isPresent(owner) else {
       throw .store(.unavailable("another claim on runner \(name) has won, try again", retryAfterMilliseconds: 1000))
     }
     context.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
   }
 
-  /// Stops it, fails its unfinished jobs with that reason, forgets it.
+  /// Stops a runner, fails its unfinished jobs and unregisters it.
   public func remove(_ name: RunnerName) async throws(SupervisorError) {
     try await askOwner(of: name, within: nil) { try await $0.remove(name) }
   }
@@ -314,27 +315,29 @@ public actor RunnerRegistry {
     await publish(try await local.stopRunner(name, force: force), isStopped: true)
   }
 
+  /// Lets a stopped runner take jobs from its queue again.
   public func start(_ name: RunnerName) async throws(SupervisorError) {
     try requireOpen()
     try await askOwner(of: name) { try await $0.startRunner(name) }
   }
 
-  /// Returns when its running jobs have ended; with `force` it stops them. A restart of the node does not start it.
+  /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
   public func stop(_ name: RunnerName, force: Bool) async throws(SupervisorError) {
     try await askOwner(of: name, within: nil) { try await $0.stopRunner(name, force: force) }
   }
 
+  /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
   public func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let status = try await askOwner(of: name) { try await $0.status(name) }
     return await withEndsElsewhere([status])[0]
   }
 
-  /// What holds for a runner: what was said at run time, and else its owner's configuration.
+  /// Returns a runner's effective settings: run-time overrides on top of its owner's configuration.
   public func settings(of name: RunnerName) async throws(SupervisorError) -> RunnerOverrides {
     RunnerOverrides(text: try await askOwner(of: name) { try await $0.settings(of: name) })
   }
 
-  /// What was said of runners at run time.
+  /// The runner settings that were changed at run time.
   public nonisolated var overrides: RunnerDirectory { context.overrides }
 
   /// The schedules of the cluster.
@@ -355,7 +358,7 @@ public actor RunnerRegistry {
     )
   }
 
-  /// The runners that live here, with what ended since they came here; for this node's metrics.
+  /// Returns the local runners' statuses for metrics, counting only jobs that ended since each was hosted here.
   public func localStatuses() async -> [RunnerStatus] {
     await local.ownStatuses().sorted { $0.name < $1.name }
   }
@@ -365,7 +368,7 @@ public actor RunnerRegistry {
     var unreachable: [NodeName] = []
   }
 
-  /// Asks several nodes the same, at once.
+  /// Sends the same request to several nodes concurrently.
   func askAll<Value: Sendable>(
     _ nodes: [NodeName], within limit: Duration = .seconds(5),
     _ body: @escaping @Sendable (NodeSupervisor) async throws -> Value
@@ -378,7 +381,7 @@ public actor RunnerRegistry {
     let outcomes = await withTaskGroup(of: (NodeName, Value?).self) { group in
       for node in nodes {
         group.addTask {
-          // Bound before the tuple is made, as everywhere: Swift 6.3.1 with -O may lose what stands before an await in it.
+          // Await outside the tuple, as everywhere: Swift 6.3.1 with -O may lose tuple elements that precede an await.
           let value = try? await self.ask(node, within: limit, "", body)
           return (node, value)
         }

@@ -6,34 +6,38 @@ public enum NodeLossPolicy: String, Sendable, CaseIterable {
   case fail
 }
 
-/// What a runner is told at registration or by the configuration.
+/// The settings of a runner, from its registration or the configuration.
 public struct RunnerSettings: Hashable, Sendable {
+  /// The cluster-wide name, which the API also calls `actor_id`.
   public let name: RunnerName
+  /// The queue that the runner drains, possibly together with other runners.
   public let queue: QueueName
   /// How many jobs at a time, at least 1.
   public var concurrency: Int
   /// The executors it may use; `nil` means all that the node knows.
   public var executors: Set<ExecutorName>?
+  /// What happens to a running job when its node or remote worker is lost.
   public var onNodeLoss: NodeLossPolicy
   /// How often a job may be started in all, at least 1.
   public var maxAttempts: Int
-  /// After what another attempt follows; `nil` for nothing.
+  /// The failures that trigger a retry; `nil` for none.
   public var retryOn: Set<RetryCondition>?
   /// The pauses before further attempts.
   public var backoff: Backoff
-  /// Seconds for jobs whose `timeout` is 0; 0 means no limit.
+  /// The timeout for jobs whose own `timeout` is 0; 0 here means no limit.
   public var defaultTimeoutSeconds: Double
   /// Who executes its jobs.
   public var workers: RunnerWorkers
-  /// How long a remote worker has a job without renewing its lease (`JobLease.lengths`).
+  /// How long a remote worker's lease lasts without renewal, within `JobLease.lengths`.
   public var leaseSeconds: Int
   /// How often it may start a job; `nil` for no limit.
   public var rate: StartRate?
-  /// What it wants of the node on which it lives.
+  /// The placement constraints on node labels.
   public var nodes = NodeDemand()
-  /// Whether its node lacks something of it: it starts nothing there.
+  /// Whether the current owner fails a required constraint, in which case the runner starts no jobs.
   public var isMisplaced = false
 
+  /// Creates settings without placement constraints. The values are not validated.
   public init(
     name: RunnerName, queue: QueueName, concurrency: Int = 1, executors: Set<ExecutorName>? = nil,
     onNodeLoss: NodeLossPolicy = .requeue, maxAttempts: Int = 3, retryOn: Set<RetryCondition>? = nil,
@@ -54,13 +58,13 @@ public struct RunnerSettings: Hashable, Sendable {
     self.rate = rate
   }
 
-  /// What holds for a job of this runner.
+  /// Returns a job's effective retry policy: its own, completed by the runner's.
   func retryPolicy(of job: Job) -> RetryPolicy {
     let own = RetryPolicy(maxAttempts: maxAttempts, conditions: retryOn, backoff: backoff)
     return job.options?.retry.completed(by: own) ?? own
   }
 
-  /// Before which instant a job does not start again that has failed; `nil` if it does not at all.
+  /// Returns the earliest time to retry a failed job, or `nil` if it is not retried.
   /// - Parameter fraction: random, from 0 up to 1, for the jitter of the pause.
   func nextAttempt(
     of record: JobRecord, after end: RetryCondition, fraction: Double, at now: Timestamp
@@ -69,7 +73,7 @@ public struct RunnerSettings: Hashable, Sendable {
       return nil
     }
     let next = now + pause
-    // None starts later than that.
+    // No attempt may start after the job's deadline.
     if let limit = record.job.options?.startBefore, limit <= next { return nil }
     return next
   }
@@ -77,15 +81,18 @@ public struct RunnerSettings: Hashable, Sendable {
 
 /// A registration as the store keeps it, so that it outlives the process.
 public struct RegisteredRunner: Hashable, Sendable {
+  /// The cluster-wide name, which identifies the registration.
   public let name: RunnerName
+  /// The queue that the runner drains.
   public let queue: QueueName
   /// Stopped on purpose; a restart does not undo that.
   public var isStopped: Bool
   /// Grows with each change of owner.
   public var epoch: UInt64
-  /// The node to which this one lost the runner, as long as jobs of it remain here; `nil` for a runner of this node.
+  /// The new owner of a released runner, while jobs remain to be transferred; `nil` if this node owns the runner.
   public var newOwner: NodeName?
 
+  /// Creates a registration; by default, of a started runner at its first owner.
   public init(
     name: RunnerName, queue: QueueName, isStopped: Bool = false, epoch: UInt64 = 1, newOwner: NodeName? = nil
   ) {

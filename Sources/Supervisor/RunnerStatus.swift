@@ -8,24 +8,30 @@ public enum RunnerState: String, Sendable, CaseIterable {
   case unavailable
 }
 
-/// One runner at one instant.
+/// A snapshot of a runner's state and job counts.
 public struct RunnerStatus: Hashable, Sendable {
+  /// The cluster-wide name, which the API also calls `actor_id`.
   public let name: RunnerName
+  /// The queue that the runner drains.
   public let queue: QueueName
+  /// The runner's owner.
   public let node: NodeName
+  /// Whether the runner takes jobs, or `unavailable` if its owner did not respond.
   public let state: RunnerState
   /// Grows each time the runner changes owner.
   public let epoch: UInt64
+  /// How many jobs it may run at a time; 0 if it is unavailable.
   public let concurrency: Int
   /// Jobs waiting in its queue, for all runners of that queue together.
   public let queued: Int
+  /// The number of jobs in progress, including those leased to remote workers.
   public let running: Int
-  /// Of its jobs that the stores still have.
+  /// Counts of its ended jobs that the stores still retain.
   public let ended: EndedJobs
-  /// When the job was created that stands first in its queue; `nil` when none waits.
+  /// The creation time of the job at the head of its queue; `nil` if the backlog is empty.
   public var waitingSince: Timestamp?
 
-  /// The same with other counts.
+  /// Returns a copy with different counts of ended jobs.
   func with(_ ended: EndedJobs) -> RunnerStatus {
     RunnerStatus(
       name: name, queue: queue, node: node, state: state, epoch: epoch, concurrency: concurrency, queued: queued,

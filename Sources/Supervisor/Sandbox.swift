@@ -1,15 +1,15 @@
 import Glibc
 
-/// What a node prepares once for all jobs of a sandboxed executor: which files are in the sandbox, and the filter of its
-/// system calls. `Sources/CLauncher/sandbox.c` builds it anew for each job.
+/// What a node prepares once for all jobs of a sandboxed executor: which files are in the sandbox, and the filter of
+/// its system calls. `Sources/CLauncher/sandbox.c` builds it anew for each job.
 struct Sandbox: Sendable {
   let settings: SandboxSettings
-  /// Paths that are there as outside, read-only.
+  /// Host paths that are mounted read-only at the same location.
   let readablePaths: [String]
   private let filter: [UInt8]
 
-  /// Programs, libraries, and of `/etc` what programs look up there. Of the machine's settings nothing else is needed, and
-  /// much of it is secret.
+  /// Programs, libraries and the parts of `/etc` that programs commonly read. The rest of the host's configuration is
+  /// not needed, and much of it is secret.
   static let systemPaths =
     ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"]
     + [
@@ -24,10 +24,10 @@ struct Sandbox: Sendable {
 
   private static let devices = ["null", "zero", "full", "random", "urandom"].map { "/dev/\($0)" }
 
-  /// Places that the sandbox fills itself.
+  /// Mount points that the sandbox provides itself.
   private static let ownPlaces = ["/", "/dev", "/proc", "/tmp"]
 
-  /// - Parameter privatePaths: what no job may see, such as the node's data directory: absolute.
+  /// - Parameter privatePaths: absolute paths that no job may see, such as the node's data directory.
   init(
     _ settings: SandboxSettings, hiding privatePaths: [String], for executor: ExecutorName
   ) throws(InvalidExecutor) {
@@ -42,7 +42,7 @@ struct Sandbox: Sendable {
         throw refusal("cannot let jobs read \(path): a sandbox has its own \(place)")
       }
     }
-    // What is there already needs no second mount.
+    // Paths under a system path need no second mount.
     let further = settings.readablePaths.filter { path in
       !Self.systemPaths.contains { Self.path(path, isIn: $0, orIs: true) }
     }
@@ -63,8 +63,8 @@ struct Sandbox: Sendable {
     do { filter = try SystemCallFilter.compiled() } catch { throw refusal("\(error)") }
   }
 
-  /// What the launcher is to build for one job.
-  /// - Parameter payloadFile: outside the job's directory.
+  /// Returns the launcher's instructions for one job's sandbox.
+  /// - Parameter payloadFile: mounted separately, because it is outside the job's directory.
   func order(payloadFile: String?) -> LaunchOrder.Sandbox {
     let mounts =
       ["t/tmp", "t/dev/shm"] + readablePaths.map { "r\($0)" } + Self.devices.map { "d\($0)" } + ["p/proc"]

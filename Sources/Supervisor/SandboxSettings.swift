@@ -1,15 +1,17 @@
-/// The walls around the jobs of an executor, as the configuration names them: processes, files, IPC and network of their
-/// own, and a filter of system calls.
+/// The configured isolation of an executor's jobs: private process, mount, IPC and network namespaces, and a system
+/// call filter.
 public struct SandboxSettings: Hashable, Sendable {
-  /// Whether its jobs are in the node's network; a job is alone in a network of its own otherwise.
+  /// Whether jobs share the node's network. Otherwise each job gets an isolated network namespace.
   public var hasNetwork: Bool
   /// Absolute paths that its jobs may read beside the system's.
   public var readablePaths: [String]
-  /// How much the files in `/tmp` and `/dev/shm` of a job may hold together, bytes.
+  /// The combined size limit of a job's `/tmp` and `/dev/shm`, in bytes.
   public var memoryBytes: Int
 
+  /// The default for `memoryBytes`: 256 MiB.
   public static let defaultMemoryBytes = 256 << 20
 
+  /// Creates settings; by default, jobs have no network and can read only the system paths of the host.
   public init(
     hasNetwork: Bool = false, readablePaths: [String] = [], memoryBytes: Int = SandboxSettings.defaultMemoryBytes
   ) {

@@ -1,29 +1,29 @@
-// A store that all nodes of a cluster share. It decides who owns a runner: gossip only says who looks dead. A node may
-// work as long as it has a lease; whoever wants the runners of another waits until that lease is over (`PeerLease`), or
-// knows that the process is gone, and writes that it is. What a node writes about jobs counts only while it owns their
-// runner.
-
+/// A store that all nodes of a cluster share. It decides who owns a runner; gossip only reports who looks dead.
+///
+/// A node may work while it holds a lease. To take another node's runners, a peer waits until that lease has expired
+/// (`PeerLease`) or knows that the process is gone, and then ends the lease in the store. A node's job writes are
+/// accepted only while it owns their runner.
 public protocol SharedJobStore: JobStore {
-  /// Tells what happens in the store, on the loop. Once, before `begin`.
+  /// Installs the event handler, which runs on the loop. Call it once, before `begin`.
   func observe(_ handler: @escaping @Sendable (SharedStoreEvent) -> Void) async
 
-  /// Takes the lease of this process, and ends those of its former lives: nothing of them runs any more.
+  /// Acquires this process's lease and ends those of the node's previous runs, whose jobs no longer run.
   /// - Throws: `unavailable`.
   func begin() async throws(JobStoreError)
 
-  /// This process, as the store knows it.
+  /// The store's id for this process.
   nonisolated var session: Int64 { get }
-  /// Why this node must not run jobs at present, if so: the reason in words.
+  /// Returns why this node must not run jobs now, or `nil` if it may.
   func leaseLoss() async -> String?
-  /// Whether this process has lost its lease. If so, no renewal that was sent before counts any more.
+  /// Returns whether this process has lost its lease. If so, also invalidates any renewal in flight.
   func sayLeaseOver() async -> Bool
 
-  /// Peers can reach this node from now on at this address, so that being refused there means that its process is gone.
+  /// Records that this node listens at `address`. From now on, a refused connection there means its process is gone.
   func noteJoined(at address: String) async throws(JobStoreError)
 
   /// The leases of other processes that are in force.
   func peerLeases() async throws(JobStoreError) -> [PeerLease]
-  /// The leases of a node whose port was open once at this address.
+  /// Returns the leases of a node's processes that have listened at `address`.
   func leases(of node: NodeName, at address: String) async throws(JobStoreError) -> [NodeLease]
   /// Ends leases.
   /// - Returns: those that were ended.
@@ -32,88 +32,92 @@ public protocol SharedJobStore: JobStore {
   /// The nodes with a lease at present.
   func leaseholders() async throws(JobStoreError) -> Set<NodeName>
 
-  /// Makes this node the owner of runners, each with an epoch that is higher than before, if it changes its owner.
+  /// Makes this node the owner of runners, raising the epoch of each one that changes owner.
   ///
   /// A runner that another node owns is taken only when that node's lease was ended, or it agreed (`consented`).
-  /// - Returns: those that this node owns now, as the store has them; the queue of a runner that was known before stays.
+  /// - Returns: the runners that this node now owns, as stored. An existing runner keeps its queue.
   func claim(_ runners: [RegisteredRunner], consented: Bool) async throws(JobStoreError) -> [RegisteredRunner]
 
-  /// Gives up runners of this process: whoever claims them first owns them. What runs goes on, and its end counts.
+  /// Releases runners to whichever node claims them first. Running jobs continue, and their results are accepted.
   func release(_ runners: [RunnerName]) async throws(JobStoreError)
 
   /// Every runner and its owner.
   func ownedRunners() async throws(JobStoreError) -> [OwnedRunner]
 
-  /// Looks for what may have been missed, cheaply.
+  /// Runs a cheap query for changes that this node may have missed.
   func check() async throws(JobStoreError) -> SharedStoreCheck
 
-  /// Queues jobs of these runners again, or fails them as the settings say, that were running on nodes which are gone,
-  /// and those that this process runs no more.
+  /// Requeues or fails, according to the settings, the jobs of these runners that were running on lost nodes or that
+  /// this process has abandoned.
   /// - Parameter abandoned: jobs that this process has started, and that none of its runners holds any more.
   func recoverRunning(_ runners: [RunnerSettings], abandoned: [RunningJob]) async throws(JobStoreError)
 
-  /// The unfinished jobs of runners at one instant: all that run, and the first of those that wait, in order.
+  /// Returns a snapshot of the runners' unfinished jobs: all running ones and the head of the backlog, in order.
   func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog
 
-  /// Jobs of runners that wait in their queues, in order, a page at a time.
-  /// - Parameter position: of the last one of the page before.
+  /// Returns a page of the runners' backlog, in order.
+  /// - Parameter position: the position of the last job on the previous page.
   func waiting(
     _ runners: [RunnerName], after position: Int64, limit: Int
   ) async throws(JobStoreError) -> [WaitingJob]
 
-  /// Makes jobs this process's own that remote workers execute, and that nodes which are gone gave them.
-  /// - Returns: those that are, as they are now.
+  /// Takes over jobs that lost nodes had leased to remote workers.
+  /// - Returns: the current records of the adopted jobs.
   func adoptLeased(_ jobs: [RunningJob]) async throws(JobStoreError) -> [JobRecord]
 
-  /// Records a job for a runner whose owner this node cannot reach. The owner hears of it from the store.
+  /// Creates a job for a runner whose owner this node cannot reach. The store notifies the owner.
   /// - Throws: as `create`; `fenced` when there is no such runner.
   func createForOwner(_ record: JobRecord) async throws(JobStoreError) -> JobCreation
   /// Queues a created job for such an owner, behind all that the owner has queued so far.
   /// - Throws: as `transition`; `fenced` when its runner is not there any more.
   func enqueueForOwner(_ id: JobID) async throws(JobStoreError) -> JobRecord
 
-  /// For whom a job is and where it runs.
+  /// Returns a job's runner, its status and the node that runs it.
   /// - Throws: `notFound`, `unavailable`.
   func place(_ id: JobID) async throws(JobStoreError) -> JobPlace
 
-  /// The node stops, and waits no longer for what is still to be written.
+  /// Stops waiting for pending writes, during shutdown.
   func giveUp() async
 
   /// The state of lease and connections, for operators.
   func sharedStatus() async -> SharedStoreStatus
 }
 
-/// What a shared store tells its node.
+/// A notification from a shared store to its node.
 public enum SharedStoreEvent: Sendable {
   /// The lease was renewed.
   /// - Parameter end: when this node's jobs must be gone, unless it is renewed again.
   case leaseHeld(end: ContinuousClock.Instant)
-  /// The lease is about to end: whatever runs here must be gone at once. The reason in words.
+  /// The lease is about to expire, for the given reason. All local jobs must be killed immediately.
   case leaseLost(String)
   /// There is a lease again.
   case leaseRegained
   /// Jobs of these runners were queued by somebody else than their owner.
   case queued([RunnerName])
-  /// Other nodes have queued jobs of a runner that this process owns. Those behind a position must not start before they are
-  /// here; `arrived` follows.
+  /// Other nodes have enqueued jobs for a runner of this process. Jobs after the given position must not start until
+  /// those are loaded; `arrived` follows.
   case arriving(RunnerName, after: Int64)
-  /// Jobs that other nodes have queued, and what stands between them.
-  /// - Parameter isLast: whether all are here.
+  /// Jobs that other nodes have enqueued, along with any jobs positioned between them.
+  /// - Parameter isLast: whether this is the final batch.
   case arrived([WaitingJob], of: RunnerName, isLast: Bool)
-  /// Writes are accepted again; what had no answer may have been done.
+  /// The store accepts writes again. Writes that got no response may have been committed.
   case recovered
 }
 
 /// One process's permission to run jobs.
 public struct NodeLease: Hashable, Sendable {
+  /// The store's id for the process that holds the lease.
   public let session: Int64
-  /// It is ended only if it was not renewed since it was read like this; `nil` when its process is certainly gone.
+  /// If set, the lease is ended only if it was not renewed since this observation; `nil` if its process is certainly
+  /// gone.
   public let asRead: PeerLease?
 
+  /// Refers to a lease to end unconditionally, because its process is gone.
   public init(session: Int64) {
     self.session = session
     asRead = nil
   }
+  /// Refers to a lease to end only if it has not been renewed since it was read.
   public init(_ lease: PeerLease) {
     session = lease.session
     asRead = lease
@@ -122,13 +126,16 @@ public struct NodeLease: Hashable, Sendable {
 
 /// A runner as the shared store has it.
 public struct OwnedRunner: Hashable, Sendable {
+  /// The registration, with its current epoch.
   public let runner: RegisteredRunner
+  /// The node that claimed the runner last.
   public let owner: NodeName
   /// Whether that owner's lease is in force.
   public let isAlive: Bool
   /// Whether this process is the owner.
   public let isMine: Bool
 
+  /// Creates a snapshot of a runner's ownership.
   public init(runner: RegisteredRunner, owner: NodeName, isAlive: Bool, isMine: Bool) {
     self.runner = runner
     self.owner = owner
@@ -137,24 +144,28 @@ public struct OwnedRunner: Hashable, Sendable {
   }
 }
 
-/// What an owner of runners compares with what it knows.
+/// Store state that an owner compares with its own, to detect missed changes.
 public struct SharedStoreCheck: Hashable, Sendable {
   /// Runners of this process with jobs that were running on nodes which are gone.
   public let lost: [RunnerName]
-  /// The first job in line of each runner of this process that has any.
+  /// The first waiting job of each of this process's runners that has a backlog.
   public let first: [WaitingJob]
 
+  /// Creates the result of `SharedJobStore.check`.
   public init(lost: [RunnerName], first: [WaitingJob]) {
     self.lost = lost
     self.first = first
   }
 }
 
-/// What the owner of runners has to know of their jobs before it starts one.
+/// The snapshot of unfinished jobs that an owner loads before it starts any.
 public struct SharedBacklog: Hashable, Sendable {
+  /// The head of the backlog, in order.
   public let waiting: [WaitingJob]
+  /// All running jobs of the runners, on any node.
   public let running: [RunningJob]
 
+  /// Creates a snapshot from lists that were read at the same instant.
   public init(waiting: [WaitingJob], running: [RunningJob]) {
     self.waiting = waiting
     self.running = running
@@ -163,9 +174,11 @@ public struct SharedBacklog: Hashable, Sendable {
 
 /// A job that runs, as the store knows it.
 public struct RunningJob: Hashable, Sendable {
+  /// The job's key in the store.
   public let id: JobID
+  /// The runner that the job was submitted to.
   public let runner: RunnerName
-  /// Tells this start of it from every other, also from one that was taken back.
+  /// Distinguishes this start of the job from all others, including starts that were undone.
   public let start: Int64
   /// Whether this process has started it.
   public let isMine: Bool
@@ -174,6 +187,7 @@ public struct RunningJob: Hashable, Sendable {
   /// Whether a remote worker executes it, which may go on without that process.
   public let isLeased: Bool
 
+  /// Describes one start of a job, from this process's point of view.
   public init(id: JobID, runner: RunnerName, start: Int64, isMine: Bool, isLost: Bool, isLeased: Bool = false) {
     self.id = id
     self.runner = runner
@@ -184,16 +198,22 @@ public struct RunningJob: Hashable, Sendable {
   }
 }
 
-/// A job in line.
+/// A backlog entry: what a queue needs to schedule a job, without its payload.
 public struct WaitingJob: Hashable, Sendable {
+  /// The job's key in the store.
   public let id: JobID
+  /// The runner that the job was submitted to.
   public let runner: RunnerName
+  /// The executor that a runner or worker needs in order to take the job.
   public let executor: ExecutorName
-  /// Grows along the line.
+  /// The job's place in the backlog; later jobs have higher positions.
   public let position: Int64
+  /// The job's scheduling constraints, if it has any.
   public let timing: Rare<JobTiming>
+  /// The `caller_id` that the job was submitted with.
   public let callerID: String
 
+  /// Creates an entry; by default, without scheduling constraints.
   public init(
     id: JobID, runner: RunnerName, executor: ExecutorName, position: Int64, timing: JobTiming? = nil,
     callerID: String = ""
@@ -207,13 +227,16 @@ public struct WaitingJob: Hashable, Sendable {
   }
 }
 
-/// For which runner a job is, and where it runs.
+/// The information needed to route a call about a job.
 public struct JobPlace: Hashable, Sendable {
+  /// The runner that the job was submitted to.
   public let runner: RunnerName
+  /// The job's status at the time of the lookup.
   public let status: JobStatus
-  /// On which node it runs, while it does.
+  /// The node that runs the job; `nil` unless it is running.
   public let node: NodeName?
 
+  /// Creates the result of `SharedJobStore.place`.
   public init(runner: RunnerName, status: JobStatus, node: NodeName?) {
     self.runner = runner
     self.status = status
@@ -223,13 +246,16 @@ public struct JobPlace: Hashable, Sendable {
 
 /// Lease, connections and schema of a shared store, as one node sees them.
 public struct SharedStoreStatus: Sendable {
-  /// Until this node must stop its jobs, if it cannot reach the store; `nil` without a lease.
+  /// The time until this node must stop its jobs unless it renews its lease; `nil` without a lease.
   public let leaseRemaining: Duration?
+  /// How often this process has reconnected to the database.
   public let reconnections: Int
-  /// Versions of the schema: of the database, and the newest that this node knows.
+  /// The database's schema version.
   public let schema: Int
+  /// The newest schema version that this node knows.
   public let knownSchema: Int
 
+  /// Creates the result of `SharedJobStore.sharedStatus`.
   public init(leaseRemaining: Duration?, reconnections: Int, schema: Int, knownSchema: Int) {
     self.leaseRemaining = leaseRemaining
     self.reconnections = reconnections

@@ -1,11 +1,11 @@
 import EventLoop
 import Logging
 
-/// Lets the queues of a node start jobs, or holds them while the machine or the store cannot have it: the clock, the log and
-/// the counters around `StartHolds`.
+/// Puts a node's queues on hold while the machine or the store cannot start jobs. It adds the timer, logging and
+/// counters to `StartHolds`.
 ///
-/// A job that could not be started waits where it was, and its attempt is not counted. Runners say what became of starts
-/// (`failed`, `started`, `idle`), and that a process has ended (`roomMade`); the queues are told to try and to go on.
+/// A job that could not be started keeps its position, and its attempt is not counted. Runners report the outcome of
+/// starts (`failed`, `started`, `idle`) and process exits (`roomMade`); the gate tells queues when to retry or resume.
 public actor StartGate {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -13,17 +13,17 @@ public actor StartGate {
 
   private var holds = StartHolds()
   private var queues: [QueueName: JobQueue] = [:]
-  /// The job by which a queue on hold finds out whether it may go on. What becomes of its other jobs says nothing: they were
-  /// started before.
+  /// The trial job with which each queue on hold probes for recovery. Its other jobs prove nothing, because they were
+  /// started earlier.
   private var trials: [QueueName: JobID] = [:]
   private var clock: Task<Void, Never>?
   private var clockTime: ContinuousClock.Instant?
   private var counts: [String: Int] = [:]
-  /// When a cause was last said in the log, and those of which the log does not say yet that they are over.
+  /// When each cause was last logged, and the causes whose recovery has not been logged yet.
   private var said: [StartHolds.Cause: ContinuousClock.Instant] = [:]
   private var unfinished: Set<StartHolds.Cause> = []
 
-  /// A shortage that comes and goes all the time is said this often.
+  /// The minimum interval between log messages about a recurring shortage.
   private static var logInterval: Duration { .seconds(60) }
 
   init(loop: EventLoop, logger: Logger) {
@@ -31,12 +31,12 @@ public actor StartGate {
     self.logger = logger
   }
 
-  // MARK: What happens
+  // MARK: Events
 
-  /// A job of this queue could not be started; it waits in its place again.
+  /// Puts a queue on hold after one of its jobs failed to start and returned to the backlog.
   /// - Parameters:
-  ///   - reason: what was refused, in words.
-  ///   - pause: until the next try, each time; `nil` for pauses that grow.
+  ///   - reason: a description of the failure.
+  ///   - pause: a fixed retry interval; `nil` for exponential backoff.
   func failed(_ queue: JobQueue, _ job: JobID, _ cause: StartHolds.Cause, _ reason: String, pause: Duration? = nil) {
     counts[cause.name, default: 0] += 1
     if let trial = trials[queue.name], trial != job { return }
@@ -47,7 +47,7 @@ public actor StartGate {
     say(cause, reason, queue.name, job)
   }
 
-  /// Whether a queue on hold waits for what becomes of this job.
+  /// Whether this job is the trial of a queue on hold.
   func isTrial(_ job: JobID, of queue: JobQueue) -> Bool { queues[queue.name] === queue && trials[queue.name] == job }
 
   /// A job of this queue has started.
@@ -55,7 +55,7 @@ public actor StartGate {
     if endTrial(job, of: queue) { carryOut(holds.started(queue.name)) }
   }
 
-  /// A job of this queue left the backlog, and was not to start any more.
+  /// Reports that a dequeued job was not started after all.
   func idle(_ queue: JobQueue, _ job: JobID) {
     if endTrial(job, of: queue) { carryOut(holds.idle(queue.name)) }
   }
@@ -66,12 +66,12 @@ public actor StartGate {
     return true
   }
 
-  /// Nothing of a job is left: what was short may be there.
+  /// Reports that a job has released its resources, which may end a shortage.
   func roomMade() {
     if !holds.isEmpty { carryOut(holds.roomMade(at: .now)) }
   }
 
-  /// The queue starts nothing any more.
+  /// Stops tracking a queue that will start no more jobs.
   func forget(_ queue: JobQueue) {
     guard queues[queue.name] === queue else { return }
     let directives = holds.forget(queue.name)
@@ -80,25 +80,25 @@ public actor StartGate {
     carryOut(directives)
   }
 
-  // MARK: What there is
+  // MARK: Status
 
-  /// What a queue waits for, in words; `nil` if it may start jobs.
+  /// Returns why a queue is on hold, or `nil` if it may start jobs.
   func reason(of queue: QueueName) -> String? { holds.holds[queue]?.reason }
 
-  /// Queues on hold, by what they wait for, and the starts that were refused since the node started.
+  /// Counts by cause: the queues now on hold, and the failed starts since the node started.
   public var statistics: (held: [String: Int], refusals: [String: Int]) {
     let held = Dictionary(grouping: holds.holds.values, by: \.cause.name).mapValues(\.count)
     return (held, counts)
   }
 
-  /// How many queues are on hold, and what they wait for; `nil` if none is. Without paths, since anyone may read it.
+  /// The number of queues on hold and the causes; `nil` if there are none. Omits paths, because anyone may read it.
   public var summary: String? {
     guard !holds.isEmpty else { return nil }
     let names = Set(holds.holds.values.map(\.cause.name)).sorted().joined(separator: ", ")
     return "queues on hold: \(holds.holds.count) (\(names))"
   }
 
-  // MARK: What follows
+  // MARK: Directives
 
   private func carryOut(_ directives: [StartHolds.Directive]) {
     var rest = directives[...]
@@ -157,14 +157,14 @@ extension StartHolds.Cause {
     }
   }
 
-  /// What a machine is short of at times: descriptors, processes, memory, space. An error that says anything else is of the
-  /// job, or of its executor.
+  /// Errors that indicate a temporary shortage of descriptors, processes, memory or disk space. Any other error is
+  /// attributed to the job or its executor.
   private static let shortages = [
     UVError.tryAgain, UVError.tooManyFiles, UVError.tooManyFilesInSystem, UVError.outOfMemory, UVError.noSpace,
     UVError.quotaExceeded,
   ]
 
-  /// - Parameter error: why a job of this executor could not be started; `nil` if that is no shortage.
+  /// Classifies the error of a failed start. Returns `nil` if it is not a resource shortage.
   init?(_ error: UVError, of executor: ProcessExecutor) {
     guard Self.shortages.contains(error.code) else { return nil }
     self = .machine(code: error.code, user: executor.runsAsOtherUser ? executor.account?.uid : nil)

@@ -1,40 +1,39 @@
 import DequeModule
 
-/// Which queues start nothing since the machine, or the store, cannot have it at present, and which of them tries again when:
-/// a value without clock, timer or queue. What happens goes in, directives come out.
+/// Tracks which queues are on hold because the machine or the store cannot start jobs, and when each retries. It is a
+/// pure state machine: events go in, directives come out.
 ///
-/// Queues that wait for the same thing wait in one line. When something may have changed, the first of them starts one job; if
-/// that goes, it is free, and twice as many of the others try at a time. If it does not, the line waits twice as long as
-/// before, up to a bound. So however many queues and jobs wait, a shortage costs one start for each pause, and a line of any
-/// length is free soon after its end.
+/// Queues with the same cause share a wait list. When conditions may have changed, the first queue tries one job. On
+/// success it resumes, and twice as many queues try at a time. On failure the list's backoff doubles, up to a limit. So
+/// a shortage costs one failed start per pause however many queues and jobs wait, and all resume soon after it ends.
 struct StartHolds: Sendable {
-  /// What a queue waits for. Those that wait for the same thing find out together whether it is there.
+  /// Why a queue is on hold. Queues with the same cause share their trials.
   enum Cause: Hashable, Sendable {
     /// The store takes no writes at present.
     case store
-    /// The machine refused something with this error number; to this user, if it is not the node's own.
+    /// A system call failed with this error number. `user` is set if the job runs as a user other than the node's.
     case machine(code: Int32, user: UInt32?)
   }
 
   enum Directive: Hashable, Sendable {
-    /// Let it start one job, and say what became of it: by `failed`, `started` or `idle`.
+    /// Let the queue try one job, and report the outcome through `failed`, `started` or `idle`.
     case tryOne(QueueName)
-    /// It is held no more.
+    /// Lift the queue's hold.
     case open(QueueName)
   }
 
   /// One queue on hold.
   struct Hold: Hashable, Sendable {
     let cause: Cause
-    /// What was refused last, in words.
+    /// A description of the latest failure.
     var reason: String
     let since: ContinuousClock.Instant
   }
 
   private struct Line {
-    /// Whose turn it is next stands first.
+    /// The queues that await a trial, next one first.
     var waiting: Deque<QueueName> = []
-    /// Those that try at present.
+    /// The queues with a trial in progress.
     var trying: Set<QueueName> = []
     /// How many may try at a time.
     var width = 1
@@ -47,12 +46,12 @@ struct StartHolds: Sendable {
     var isEmpty: Bool { waiting.isEmpty && trying.isEmpty }
   }
 
-  /// The first pause, which doubles with each failure up to the longest: short enough that nobody waits long for a machine
-  /// that has room again, long enough that a start in vain is nothing to it.
+  /// The initial backoff, which doubles with each failure up to `longestPause`: short enough to notice recovery
+  /// quickly, long enough that failed starts add no real load.
   static let firstPause: Duration = .milliseconds(250)
   static let longestPause: Duration = .seconds(5)
-  /// When there may be room, a line tries at once, but not sooner than this after a failure: jobs of other queues may end all
-  /// the time.
+  /// The minimum delay after a failure before freed resources trigger a trial, as other queues' jobs may end
+  /// constantly.
   static let shortestPause: Duration = .milliseconds(100)
 
   private(set) var holds: [QueueName: Hold] = [:]
@@ -67,13 +66,13 @@ struct StartHolds: Sendable {
 
   /// A queue could not start a job.
   /// - Parameters:
-  ///   - reason: what was refused, in words.
-  ///   - pause: until the next try, each time; `nil` for pauses that grow.
+  ///   - reason: a description of the failure.
+  ///   - pause: a fixed retry interval; `nil` for exponential backoff.
   mutating func failed(
     _ queue: QueueName, _ cause: Cause, reason: String, pause: Duration? = nil, at now: ContinuousClock.Instant
   ) -> [Directive] {
     let hold = holds[queue]
-    // It is known of this queue already, from a job that was started beside this one.
+    // A job that was started concurrently has already put this queue on hold.
     if hold != nil && !isTrying(queue) { return [] }
     holds[queue] = Hold(cause: cause, reason: reason, since: hold?.since ?? now)
     guard let hold, hold.cause == cause else {
@@ -98,22 +97,22 @@ struct StartHolds: Sendable {
     return []
   }
 
-  /// A queue that tried has started a job: others will be able to, too.
+  /// Handles a successful trial: resumes the queue and lets more queues try.
   mutating func started(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
-    // Enough for the longest line in a few rounds.
+    // This limit is enough to clear the longest wait list in a few rounds.
     lines[hold.cause]!.width = min(lines[hold.cause]!.width * 2, 1024)
     lines[hold.cause]!.pause = lines[hold.cause]!.firstPause
     return [.open(queue)] + leave(queue, hold.cause)
   }
 
-  /// A queue that was to try has nothing to start at present, so that nobody knows whether it could.
+  /// Handles an inconclusive trial: the queue had nothing to start.
   mutating func idle(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
     return [.open(queue)] + leave(queue, hold.cause)
   }
 
-  /// There may be room again: the process of a job has ended.
+  /// Brings retries forward because a job's process has exited and freed resources.
   mutating func roomMade(at now: ContinuousClock.Instant) -> [Directive] {
     for (cause, line) in lines where cause != .store {
       lines[cause]!.due = min(line.due, line.lastFailure + Self.shortestPause)
@@ -121,14 +120,14 @@ struct StartHolds: Sendable {
     return elapsed(at: now)
   }
 
-  /// Time has passed.
+  /// Starts the trials that are due.
   mutating func elapsed(at now: ContinuousClock.Instant) -> [Directive] {
     var directives: [Directive] = []
     for (cause, line) in lines where line.trying.isEmpty && line.due <= now { directives += next(cause) }
     return directives
   }
 
-  /// A queue starts nothing any more.
+  /// Stops tracking a queue that will start no more jobs.
   mutating func forget(_ queue: QueueName) -> [Directive] {
     let wasTrying = isTrying(queue)
     guard let hold = holds.removeValue(forKey: queue) else { return [] }
@@ -142,7 +141,7 @@ struct StartHolds: Sendable {
     holds[queue].map { lines[$0.cause]!.trying.contains(queue) } ?? false
   }
 
-  /// Takes a queue out of those that try; the next ones take its place.
+  /// Ends a queue's trial and lets the next queues take its place.
   private mutating func leave(_ queue: QueueName, _ cause: Cause) -> [Directive] {
     lines[cause]!.trying.remove(queue)
     guard lines[cause]!.isEmpty else { return next(cause) }

@@ -1,14 +1,18 @@
 import DequeModule
 
-/// At most so many starts within any span of so many seconds.
+/// A sliding-window rate limit: at most `starts` job starts in any `seconds` seconds.
 public struct StartRate: Hashable, Sendable {
+  /// The valid range for the number of starts.
   public static let starts = 1...10_000
-  /// In seconds.
+  /// The valid range for the window length, in seconds.
   public static let spans = 0.001...86_400.0
 
+  /// The maximum number of starts per window.
   public let starts: Int
+  /// The length of the window.
   public let seconds: Double
 
+  /// Creates a rate limit. The caller checks the ranges.
   public init(starts: Int, seconds: Double) {
     self.starts = starts
     self.seconds = seconds
@@ -18,10 +22,10 @@ public struct StartRate: Hashable, Sendable {
 }
 
 extension StartRate {
-  /// As stores and records keep it: `10,60.0`.
+  /// The encoding for stores and records: `10,60.0`.
   var text: String { "\(starts),\(seconds)" }
 
-  /// Reads `text`; `nil` of anything else.
+  /// Parses `text`; returns `nil` if it is malformed or out of range.
   init?(text: String) {
     let parts = text.utf8.split(separator: UInt8(ascii: ",")).map { String(Substring($0)) }
     guard parts.count == 2, let starts = Int(parts[0]), let seconds = Double(parts[1]), Self.starts.contains(starts),
@@ -31,20 +35,20 @@ extension StartRate {
   }
 }
 
-/// The latest starts, as far as a rate looks at them: a value.
+/// The recent start times that are needed to enforce a `StartRate`.
 struct LatestStarts: Sendable {
   private var starts = Deque<ContinuousClock.Instant>()
-  /// From then on none of them counts.
+  /// When all recorded starts will have left the window.
   private(set) var end: ContinuousClock.Instant?
 
-  /// When another one may follow; `nil` for at once.
+  /// Returns when the next start is allowed, or `nil` if it is allowed now.
   func opening(by rate: StartRate, at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     guard starts.count >= rate.starts else { return nil }
     let opening = starts[starts.count - rate.starts] + rate.span
     return opening > now ? opening : nil
   }
 
-  /// The last start was none.
+  /// Removes the last recorded start, which did not take place.
   mutating func takeBack() { _ = starts.popLast() }
 
   mutating func add(_ start: ContinuousClock.Instant, by rate: StartRate) {

@@ -4,29 +4,29 @@ public enum SupervisorError: Error, Hashable, Sendable {
   case runnerNotFound(RunnerName)
   /// The runner is registered with another queue.
   case queueConflict(RunnerName, QueueName)
-  /// The call is not possible in the runner's present state; the reason in words.
+  /// The runner's current state does not allow the call. The string gives the reason.
   case runnerState(RunnerName, RunnerState, String)
-  /// The runner may not use this executor, or the node has none of that name; those that it may use.
+  /// The runner may not use this executor, or the node has none of that name. `allowed` lists the usable ones.
   case executorNotAllowed(ExecutorName, RunnerName, allowed: [ExecutorName])
-  /// A field of the job cannot be handed to its executor; the reason in words.
+  /// A field of the job is invalid, for example because it cannot be passed to its executor.
   case invalidJob(field: String, reason: String)
   /// The node is stopping and takes no more work.
   case draining
   /// The node has not joined its cluster yet.
   case joining
-  /// The node that was to be asked cannot be reached at present: nothing was asked.
+  /// The target node is unreachable; the request was not sent.
   case nodeNotReached(NodeName, String)
-  /// The node was lost while the call was under way, or did not answer in time: what became of it there is not known.
+  /// Outcome unknown: the node was lost or timed out while the call was in flight.
   case callLost(NodeName, String)
-  /// The owner of a runner, or the nodes on which a job may be, cannot be reached; what was asked for, in words.
+  /// The runner's owner, or the nodes that may hold the job, are unreachable. The string describes the request.
   case ownerUnreachable([NodeName], String)
-  /// The job is on its way to this node, the new owner of its runner.
+  /// The job is being transferred to the given node, its runner's new owner.
   case moving(JobID, to: NodeName)
-  /// There is no such node in the cluster, or none that could take over; the reason in words.
+  /// The cluster has no such node, or none that could take over. The string gives the reason.
   case nodeUnavailable(NodeName?, String)
-  /// The job is none of those that the call may concern (`JobScope`): for the caller there is no such job.
+  /// The job is outside the call's `JobScope`; to the caller, it does not exist.
   case outOfScope(JobID)
-  /// The worker does not have this job any more: its lease ran out, was ended, or was of an earlier attempt.
+  /// The worker no longer holds this job: its lease expired, was ended or belongs to an earlier attempt.
   case leaseOver(JobID)
   /// Another job of the runner has the same unique key.
   case duplicate(of: JobID)
@@ -34,7 +34,7 @@ public enum SupervisorError: Error, Hashable, Sendable {
   case store(JobStoreError)
 }
 
-/// Runs `body` and states what the store threw as an error of the domain.
+/// Runs `body` and wraps a store error in `SupervisorError.store`.
 func storing<Value>(
   _ body: () async throws(JobStoreError) -> Value
 ) async throws(SupervisorError) -> Value {

@@ -2,28 +2,28 @@ import CSeccomp
 import EventLoop
 import Glibc
 
-/// Which system calls the processes of a sandbox may make (seccomp(2)): all that ordinary programs use, and none of those
-/// by which a process changes walls, looks into others, reaches the kernel's rarely used parts, or sets what is the
-/// machine's. The kernel would refuse most of them to a process without capabilities anyway; this is the second wall.
+/// The seccomp(2) filter for sandboxed processes. It allows the calls that ordinary programs use, and denies those that
+/// alter isolation, inspect other processes, reach rarely used kernel code or change host settings. The kernel denies
+/// most of them to a process without capabilities anyway; this is defence in depth.
 ///
-/// It is compiled once, when a node starts. What a newer kernel brings is refused until it is known here.
+/// It is compiled once, when a node starts. Calls added by newer kernels are denied until they are known here.
 enum SystemCallFilter {
   /// The compiled filter: `struct sock_filter`, 8 bytes each.
   static func compiled() throws(UVError) -> [UInt8] {
-    // Otherwise the library asks the kernel what there is by seccomp(2), which the filter of a systemd unit refuses. All that
-    // is used here came with Linux 4.14, and a sandbox is tried before it is used.
+    // Otherwise libseccomp probes the kernel with seccomp(2), which a systemd unit's filter denies. Everything used
+    // here exists since Linux 4.14, and a sandbox is tested before use.
     seccomp_api_set(3)
     guard let context = seccomp_init(hero_allow) else {
       throw UVError(errno: ENOMEM, operation: "make a filter of system calls")
     }
     defer { seccomp_release(context) }
-    // Calls by the numbers of another architecture (32 bits, x32) would pass by every rule below.
+    // Calls that use another architecture's numbers (32-bit, x32) would bypass every rule below.
     try check(seccomp_attr_set(context, SCMP_FLTATR_ACT_BADARCH, hero_kill))
-    // A tree instead of a list: some ten comparisons a call.
+    // Use a binary tree instead of a list: about ten comparisons per call.
     try check(seccomp_attr_set(context, SCMP_FLTATR_CTL_OPTIMIZE, 2))
     for rule in rules {
       let number = seccomp_syscall_resolve_name(rule.call)
-      // -1 is a name that libseccomp does not know; below it are calls that this architecture does not have.
+      // -1 means that libseccomp does not know the name; lower values are calls that this architecture lacks.
       guard number != -1 else { throw UVError(errno: ENOSYS, operation: "find the system call \(rule.call)") }
       guard number >= 0 else { continue }
       let action = hero_refuse(UInt16(rule.error))
@@ -49,20 +49,20 @@ enum SystemCallFilter {
     guard result == 0 else { throw UVError(errno: -result, operation: "make a filter of system calls") }
   }
 
-  /// Whether the bits of `mask` are `value`. The kernel takes most arguments as 32 bits, so the upper ones say nothing.
+  /// Matches if `argument & mask == value`. The kernel reads most arguments as 32 bits, so upper bits must be ignored.
   private static func argument(_ index: UInt32, _ mask: UInt64, is value: UInt64) -> scmp_arg_cmp {
     scmp_arg_cmp(arg: index, op: SCMP_CMP_MASKED_EQ, datum_a: mask, datum_b: value)
   }
 
   private static let low32: UInt64 = 0xFFFF_FFFF
 
-  /// The first number behind the calls of Linux 6.6, the last of which is `futex_requeue`, and as many as there may ever be.
+  /// The unknown call numbers: from just after those of Linux 6.6 (the last is `futex_requeue`) to a generous bound.
   private static let firstUnknown: Int32 = 457
   private static let lastUnknown: Int32 = 1023
 
   private static var rules: [Rule] {
     let refused = [
-      // Walls.
+      // Mounts and namespaces.
       "mount", "umount", "umount2", "pivot_root", "chroot", "fsopen", "fsconfig", "fsmount", "fspick", "open_tree",
       "move_mount", "mount_setattr", "unshare", "setns", "open_by_handle_at",
       // Other processes.
@@ -74,7 +74,7 @@ enum SystemCallFilter {
       "bpf", "userfaultfd", "perf_event_open", "io_uring_setup", "io_uring_enter", "io_uring_register", "fanotify_init",
       "lookup_dcookie", "modify_ldt", "vm86", "vm86old", "uselib", "ustat", "sysfs", "_sysctl", "nfsservctl",
       "remap_file_pages",
-      // The machine.
+      // Host-wide settings.
       "kexec_load", "kexec_file_load", "init_module", "finit_module", "delete_module", "create_module", "query_module",
       "get_kernel_syms", "swapon", "swapoff", "reboot", "settimeofday", "clock_settime", "clock_settime64",
       "clock_adjtime",
@@ -82,13 +82,13 @@ enum SystemCallFilter {
       "setdomainname",
       "ioperm", "iopl", "vhangup",
     ]
-    // Flags that make namespaces (clone(2)); CLONE_NEWTIME is none of them, it is part of the signal there.
+    // The clone(2) flags that create namespaces. CLONE_NEWTIME is omitted: there, its bit is part of the exit signal.
     let namespaces: [UInt64] = [
       0x0002_0000, 0x0200_0000, 0x0400_0000, 0x0800_0000, 0x1000_0000, 0x2000_0000, 0x4000_0000,
     ]
-    // ioctl(2): type into a terminal, and select and paste on a console.
+    // ioctl(2): TIOCSTI injects terminal input; TIOCLINUX selects and pastes on a console.
     let requests: [UInt64] = [0x5412, 0x541C]
-    // The kernel knows fewer than 64 families; of its own netlink, the one that lists addresses may be read.
+    // The kernel has fewer than 64 address families. The only netlink protocol allowed is the one that lists addresses.
     let families = (0..<64).filter { ![AF_UNIX, AF_INET, AF_INET6, AF_NETLINK].contains(Int32($0)) }.map(UInt64.init)
     let refusedFamily = ["socket", "socketpair"].flatMap { call in
       families.map { Rule(call: call, error: EAFNOSUPPORT, arguments: [argument(0, low32, is: $0)]) }
@@ -106,11 +106,11 @@ enum SystemCallFilter {
     }
     return refused.map { Rule(call: $0, error: EPERM) }
       + namespaces.map { Rule(call: "clone", error: EPERM, arguments: [argument(0, $0, is: $0)]) }
-      // Its flags lie in memory, where no filter sees them; who gets this answer uses clone.
+      // clone3 passes its flags in memory, which a filter cannot read. ENOSYS makes callers fall back to clone.
       + [Rule(call: "clone3", error: ENOSYS)]
       + requests.map { Rule(call: "ioctl", error: EPERM, arguments: [argument(1, low32, is: $0)]) }
       + refusedFamily + netlink + devices
-      // Only the question which it is.
+      // Allow only querying the current personality.
       + [
         Rule(
           call: "personality", error: EPERM,

@@ -1,7 +1,7 @@
 import DequeModule
 
-/// The tickets of one executor and one priority in the order of their positions, each once. Most are added at the end
-/// and taken at the beginning, which costs the same however many there are.
+/// The tickets of one executor and priority, sorted by position and without duplicates. The common operations,
+/// appending and removing the first, take constant time.
 struct TicketLine: Sendable {
   private var tickets = Deque<Backlog.Ticket>()
 
@@ -14,12 +14,12 @@ struct TicketLine: Sendable {
     return place < tickets.count && tickets[place].id == id
   }
 
-  /// The first that is valid, as the caller knows.
+  /// Returns the first ticket that satisfies `isValid`.
   func first(where isValid: (Backlog.Ticket) -> Bool) -> Backlog.Ticket? { tickets.first(where: isValid) }
 
   mutating func removeFirst() { tickets.removeFirst() }
 
-  /// How many stand before a position.
+  /// Returns the number of tickets before `position`.
   func count(before position: Int64) -> Int {
     var (low, high) = (0, tickets.count)
     while low < high {

@@ -7,6 +7,7 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
   /// Milliseconds since 1970-01-01T00:00:00Z.
   public let milliseconds: Int64
 
+  /// Creates an instant from milliseconds since the Unix epoch.
   public init(milliseconds: Int64) { self.milliseconds = milliseconds }
 
   /// The clock of this machine (`CLOCK_REALTIME`).
@@ -20,7 +21,7 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
 
   public var description: String { String(unsafeUninitializedCapacity: 24) { write($0) } }
 
-  /// Appends it as it is written.
+  /// Appends the 24-byte RFC 3339 form to `bytes`.
   public func write(into bytes: inout [UInt8]) {
     withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 24) { text in
       _ = write(text)
@@ -28,7 +29,7 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
     }
   }
 
-  /// - Returns: how many bytes it has: 24.
+  /// - Returns: the number of bytes written, always 24.
   private func write(_ text: UnsafeMutableBufferPointer<UInt8>) -> Int {
     var days = milliseconds / 86_400_000
     var rest = milliseconds % 86_400_000
@@ -122,7 +123,7 @@ extension Timestamp {
     let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
     let days = era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
     let seconds = days * 86_400 + hour * 3600 + (minute - offsetMinutes) * 60 + second
-    // An offset may lead out of the years that have four digits.
+    // The offset may push the instant outside the years 0000 to 9999.
     guard (-62_167_219_200..<253_402_300_800).contains(seconds) else { return nil }
     self.init(milliseconds: seconds * 1000 + fraction)
   }

@@ -1,21 +1,22 @@
-/// To which trace a job belongs, as the header `traceparent` has it (W3C Trace Context, section 3.2):
+/// The trace that a job belongs to, in the format of the `traceparent` header (W3C Trace Context, section 3.2):
 /// `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`.
 public struct TraceContext: Hashable, Sendable {
-  /// 55 characters.
+  /// The header value, normalized to version `00`: 55 characters.
   public let text: String
 
-  /// The part that all of a trace have in common.
+  /// The trace id: 32 hexadecimal digits that all spans of the trace share.
   public var id: String { String(Substring(text.utf8.dropFirst(3).prefix(32))) }
 
-  /// What the header `traceresponse` of an answer has (Trace Context Level 2, section 4.1): the same trace, and a name of the
-  /// node's own part in it.
+  /// A value for the `traceresponse` header (Trace Context Level 2, section 4.1): the same trace id with a new random
+  /// span id for this node.
   public var response: String {
     let part = String(UInt64.random(in: 1...(.max)), radix: 16)
     return
       "00-\(id)-\(String(repeating: "0", count: 16 - part.utf8.count))\(part)-\(String(Substring(text.utf8.suffix(2))))"
   }
 
-  /// - Returns: `nil` for what is none. Of a later version what it has in common with the first is taken.
+  /// Parses a `traceparent` value; returns `nil` if it is invalid. Reads only the version `00` fields of later
+  /// versions.
   public init?(_ text: String) {
     let bytes = Array(text.utf8)
     func isHexadecimal(_ range: Range<Int>) -> Bool {
@@ -32,7 +33,7 @@ public struct TraceContext: Hashable, Sendable {
 }
 
 extension Job {
-  /// The same job as a part of a trace, unless it says itself of which.
+  /// Returns the job with `trace` attached, unless it already has a trace.
   public func traced(by trace: TraceContext?) -> Job {
     guard let trace, options?.trace == nil else { return self }
     var options = options ?? JobOptions()

@@ -1,32 +1,31 @@
 import CDirectories
 import Glibc
 
-/// Removes an entry of the work directory with all that is below it, while processes that want the contrary may rename
-/// and replace what they like.
+/// Recursively removes an entry of the work directory, safely even while hostile processes rename and replace files.
 ///
 /// Each name is used once, relative to an open directory, and without following a link: a directory is opened by
-/// `O_NOFOLLOW`, and unlinkat(2) and renameat(2) never follow one. What a hostile process puts in the place of a name is
-/// therefore removed itself, and never what it points to (compare CVE-2022-21658).
+/// `O_NOFOLLOW`, and unlinkat(2) and renameat(2) never follow one. What a hostile process puts in the place of a name
+/// is therefore removed itself, and never what it points to (compare CVE-2022-21658).
 ///
-/// The walk goes neither down nor up. A subdirectory with contents is first renamed into the root of its own tree; so the
-/// tree has two levels, whatever its depth was, and four open descriptors are enough. Nothing goes back by `..`, which
-/// would lead elsewhere once a directory was moved. When something appeared behind the walk, a round begins again from
-/// the root, until the tree is gone, until a round changes nothing, or until time is up.
+/// The walk does not recurse. It first renames each non-empty subdirectory into the tree's root, which flattens any
+/// tree to two levels and needs only four descriptors. It never follows `..`, which leads elsewhere once a directory
+/// has been moved. If new entries appear, another round starts from the root, until the tree is gone, a round changes
+/// nothing or the deadline passes.
 struct TreeRemoval: ~Copyable {
   /// How one attempt ended.
   struct Outcome: Sendable {
-    /// Nothing of that name is there any more.
+    /// The entry no longer exists.
     var isGone = false
-    /// There was nothing of that name: whoever moved it away has it elsewhere.
+    /// The entry did not exist to begin with; it may have been renamed.
     var wasMissing = false
     /// Time was up; the next attempt goes on where this one stopped.
     var isOutOfTime = false
-    /// What the system refused to remove, and how many such entries there are.
+    /// The first entry that could not be removed, and the number of such entries.
     var refused: (path: String, code: Int32)?
     var refusals = 0
   }
 
-  /// Rounds in a row that neither removed anything nor were refused anything: names changed while they were read.
+  /// The limit on rounds with neither progress nor errors, which happen when names change while they are read.
   private static var idleRounds: Int { 100 }
 
   private let work: WorkDirectory
@@ -48,7 +47,7 @@ struct TreeRemoval: ~Copyable {
 
   deinit { if root >= 0 { close(root) } }
 
-  /// Removes an entry. Blocking; one system call for an empty directory or for a file that is said to be one.
+  /// Removes an entry. Blocking; takes one system call for an empty directory, or for a file if `isFile` is set.
   /// - Parameter deadline: when to stop for now.
   static func run(
     _ name: FileName, in work: WorkDirectory, isFile: Bool = false, until deadline: ContinuousClock.Instant
@@ -96,7 +95,7 @@ struct TreeRemoval: ~Copyable {
       }
       switch Self.remove(directory.bytes, in: root, isDirectory: true) {
       case 0: changes += 1
-      // Refused below, filled again, or moved away meanwhile: the next round sees.
+      // A child could not be removed, or the directory was refilled or moved. The next round handles it.
       case ENOENT, ENOTEMPTY, EEXIST: break
       case let code where outcome.refusals == refusals: refuse(code, [directory])
       default: break
@@ -105,7 +104,7 @@ struct TreeRemoval: ~Copyable {
     return !outcome.isOutOfTime
   }
 
-  /// Removes what is in an open directory, and puts into `pending` what has contents of its own.
+  /// Removes the entries of an open directory, and adds non-empty subdirectories to `pending`.
   private mutating func empty(_ directory: Int32, _ place: [FileName]) {
     while entries.read(directory) {
       while let entry = entries.next() {
@@ -131,11 +130,11 @@ struct TreeRemoval: ~Copyable {
   }
 
   /// Renames a directory into the root, where it is pending.
-  /// - Returns: 0 or what `errno` said.
+  /// - Returns: 0 on success, otherwise the `errno` value.
   private mutating func lift(_ name: UnsafePointer<CChar>, from directory: Int32) -> Int32 {
     let lifted = FileName.random()
     if renameat(directory, name, root, lifted.bytes) != 0 {
-      // It gets another `..`, for which who is not root needs to be allowed to write it.
+      // The move rewrites the directory's `..`, for which a non-root user needs write permission on it.
       guard errno == EACCES, makeAccessible(name, in: directory) else { return errno }
       guard renameat(directory, name, root, lifted.bytes) == 0 else { return errno }
     }
@@ -143,8 +142,8 @@ struct TreeRemoval: ~Copyable {
     return 0
   }
 
-  /// Opens a directory to empty it, and takes it from its owner.
-  /// - Returns: a descriptor, or -1; then it is said why, unless there is no such directory any more.
+  /// Opens a directory in order to empty it. When running as root, also takes ownership of it.
+  /// - Returns: a descriptor, or -1. A failure is recorded in `outcome`, unless the directory no longer exists.
   private mutating func open(_ name: [CChar], in parent: Int32, _ place: [FileName]) -> Int32 {
     var descriptor = hero_open_directory(parent, name)
     if descriptor < 0, errno == EACCES, makeAccessible(name, in: parent) {
@@ -168,8 +167,8 @@ struct TreeRemoval: ~Copyable {
       refuse(code == 0 ? EBUSY : code, place)
       return -1
     }
-    // With root as its owner, what is left of the job's processes cannot put anything into it again; and a sticky bit
-    // does not ask for CAP_FOWNER.
+    // Once root owns the directory, the job's surviving processes cannot refill it, and a sticky bit does not require
+    // CAP_FOWNER.
     let isTaken = geteuid() == 0 && file.owner != 0 && fchown(descriptor, 0, getegid()) == 0
     if isTaken || file.mode & 0o700 != 0o700 { fchmod(descriptor, 0o700) }
     return descriptor
@@ -177,8 +176,8 @@ struct TreeRemoval: ~Copyable {
 
   /// Gives a directory's owner all permissions.
   ///
-  /// fchmod(2) refuses a descriptor that was opened without permission (`O_PATH`), but chmod(2) takes it by
-  /// `/proc/self/fd`, which leads to that very directory, whatever has its name by now.
+  /// fchmod(2) rejects an `O_PATH` descriptor, which needs no permission to open. chmod(2) accepts its `/proc/self/fd`
+  /// path, which refers to the same directory even if its name has been reused.
   private func makeAccessible(_ name: UnsafePointer<CChar>, in parent: Int32) -> Bool {
     let code = errno
     let descriptor = hero_find_directory(parent, name)
@@ -190,8 +189,8 @@ struct TreeRemoval: ~Copyable {
     return chmod("/proc/self/fd/\(descriptor)", 0o700) == 0
   }
 
-  /// unlinkat(2), with the other flag when the entry is of the other kind.
-  /// - Returns: 0 or what `errno` said.
+  /// Calls unlinkat(2), and retries with the opposite flag if `isDirectory` was wrong.
+  /// - Returns: 0 on success, otherwise the `errno` value.
   private static func remove(_ name: UnsafePointer<CChar>, in parent: Int32, isDirectory: Bool) -> Int32 {
     if unlinkat(parent, name, isDirectory ? AT_REMOVEDIR : 0) == 0 { return 0 }
     guard errno == (isDirectory ? ENOTDIR : EISDIR) else { return errno }

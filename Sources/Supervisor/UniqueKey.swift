@@ -1,29 +1,32 @@
 import ExactText
 
-/// Keeps a second job of one kind from being made: as long as another job of the runner has the same key and is in one of these
-/// states, or was made a short time ago.
+/// A deduplication key. A job is rejected while another job of its runner has the same key and is in one of `states`,
+/// or was created within the last `seconds`.
 public struct UniqueKey: Hashable, Sendable {
+  /// The default for `states`: all unfinished states.
   public static let usualStates: Set<JobStatus> = [.created, .queued, .running]
 
-  /// Compared by its bytes.
+  /// The client-chosen key, compared byte by byte.
   public let key: ExactText
+  /// The states in which another job with this key counts as a duplicate.
   public let states: Set<JobStatus>
-  /// For how long after it was made another one counts in any state.
+  /// How long after its creation another job counts as a duplicate in any state.
   public let seconds: Double
 
+  /// Creates a key that by default conflicts only with unfinished jobs.
   public init(key: ExactText, states: Set<JobStatus> = usualStates, seconds: Double = 0) {
     self.key = key
     self.states = states
     self.seconds = seconds
   }
 
-  /// The first word of the job's options as stores keep them, by which they find it.
+  /// The first word of the job's stored options, which stores use to look up the key.
   public var word: String { "unique=\(JobOptions.encoded(key.rawValue))" }
 }
 
 extension JobStore {
-  /// Refuses a job whose key another one has.
-  /// - Parameter isThere: whether it was made before, and is to run again: then only the state of the other one counts.
+  /// Throws `duplicate` if another job holds this job's unique key.
+  /// - Parameter isThere: whether the job already exists and is being retried. If so, the time window does not apply.
   func refuseDuplicate(_ job: Job, isThere: Bool = false) async throws(SupervisorError) {
     guard var key = job.options?.unique else { return }
     if isThere { key = UniqueKey(key: key.key, states: key.states) }
@@ -31,7 +34,8 @@ extension JobStore {
     let holder = try await storing { () async throws(JobStoreError) in
       try await self.holder(of: wanted, runner: job.runner, besides: job.id)
     }
-    // A call whose answer was lost is made again, perhaps after the end of its job.
+    // An existing job is no duplicate: a client may repeat a call whose response was lost, even after the job has
+    // ended.
     guard let holder else { return }
     if !isThere, (try? await record(job.id)) != nil { return }
     throw .duplicate(of: holder)

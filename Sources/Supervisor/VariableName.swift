@@ -2,19 +2,21 @@ import ExactText
 
 /// The name of a variable in the environment of a process: 1 to 256 bytes of printable ASCII without `=`.
 ///
-/// Jobs of before this rule may have other names, which are kept as they are.
+/// Jobs that predate this rule may have other names, which are kept unchanged.
 public struct VariableName: ComparedExactly, Sendable, CustomStringConvertible, ExpressibleByStringLiteral {
+  /// The length limit that `init(_:)` enforces.
   public static let maximumBytes = 256
-  /// Completes "expected …".
+  /// The rule as text for error messages; completes "expected …".
   public static let expectation = "a name of 1 to \(maximumBytes) bytes of printable ASCII without \"=\""
 
   public let rawValue: String
 
-  /// Takes the value as it is; only for values that were checked before (the store, another node).
+  /// Skips validation. Use it only for values that were validated before (from the store or another node).
   public init(trusted: String) { rawValue = trusted }
   public init(stringLiteral: String) { rawValue = stringLiteral }
 
-  /// Parses what a user wrote.
+  /// Validates user input.
+  /// - Throws: `InvalidName` if the string does not meet `expectation`.
   public init(_ string: String) throws(InvalidName) {
     let bytes = string.utf8
     guard (1...Self.maximumBytes).contains(bytes.count),

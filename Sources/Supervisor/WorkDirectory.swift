@@ -1,19 +1,19 @@
 import CDirectories
 import Glibc
 
-/// The directory that holds the workspaces of a node's jobs, open for as long as this value lives: whatever is made or
-/// removed in it is named relative to the descriptor, and no path leads there a second time.
+/// The directory that holds the workspaces of a node's jobs. It stays open for this object's lifetime, and entries are
+/// created and removed relative to the descriptor, so the path is never resolved again.
 final class WorkDirectory: Sendable {
   let path: String
   let descriptor: Int32
-  /// Which mount it is in. What is mounted below it is none of the node's.
+  /// The id of the directory's mount. Other mounts below it do not belong to the node.
   private let mount: UInt64
   private let device: UInt64
 
-  /// Opens the directory, and makes it when it is missing, with mode 0711 whatever the umask: a job of another user walks
-  /// through it to its own.
-  /// - Throws: `UnusableWorkDirectory` for a symbolic link (open(2), `O_NOFOLLOW`), for what is no directory, and for one
-  ///   that belongs to another user than the node's.
+  /// Opens the directory, creating it if needed. Sets mode 0711 regardless of the umask, so that jobs of other users
+  /// can traverse it to reach their workspaces.
+  /// - Throws: `UnusableWorkDirectory` if the path is a symbolic link (open(2), `O_NOFOLLOW`), is not a directory or
+  ///   belongs to another user.
   init(at path: String) throws(UnusableWorkDirectory) {
     func refusal(_ reason: String) -> UnusableWorkDirectory { UnusableWorkDirectory(path: path, reason: reason) }
     guard mkdir(path, 0o711) == 0 || errno == EEXIST else { throw refusal("cannot be made: \(Self.text(errno))") }
@@ -71,6 +71,7 @@ final class WorkDirectory: Sendable {
 
 /// Why a directory cannot hold the workspaces of a node.
 public struct UnusableWorkDirectory: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The path of the rejected directory.
   public let path: String
   /// Completes "PATH …", and says what to do.
   public let reason: String
@@ -78,7 +79,8 @@ public struct UnusableWorkDirectory: Error, Hashable, Sendable, CustomStringConv
   public var description: String { "\(path) \(reason)" }
 }
 
-/// Reads the entries of directories by getdents64(2): the names are bytes, and the memory is used again for each directory.
+/// Reads the entries of directories by getdents64(2): the names are bytes, and the memory is used again for each
+/// directory.
 final class EntryBuffer {
   struct Entry {
     /// Valid until the buffer reads again.
@@ -87,14 +89,14 @@ final class EntryBuffer {
   }
 
   private static let size = 32_768
-  // Memory that the system fills, and whose names go back to the system as they are.
+  // Raw memory, because the kernel fills it and the names are passed back to system calls unchanged.
   private let bytes = UnsafeMutableRawPointer.allocate(byteCount: size, alignment: 8)
   private var offset = 0
   private var count = 0
 
   deinit { bytes.deallocate() }
 
-  /// Reads the next entries of an open directory; `next` answers them.
+  /// Reads the next batch of entries of an open directory; `next` returns them one by one.
   /// - Returns: whether there were any; if not, `errno` is 0 at the directory's end.
   func read(_ directory: Int32) -> Bool {
     errno = 0

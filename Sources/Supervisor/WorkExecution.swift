@@ -1,8 +1,8 @@
 import EventLoop
 import Logging
 
-/// Executes single jobs as the runners of a node do, by the same executors, launcher, workspaces and limits, without a queue
-/// and a store: what a worker on another machine is made of. Each job is named by its lease.
+/// The execution engine of a remote worker. It runs jobs with the same executors, launcher, workspaces and limits as a
+/// node's runners, but without a queue or a store. Jobs are identified by their lease.
 public actor WorkExecution {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -17,21 +17,22 @@ public actor WorkExecution {
 
   private struct Work {
     var process: JobProcess?
-    /// Set when it is to end.
+    /// Set once the job is asked to stop.
     var stopReason: String?
-    /// When nothing of it may run any more.
+    /// The deadline by which all of the job's processes must be gone.
     var end: ContinuousClock.Instant
-    /// The guard process may have ended it, since this one stood still.
+    /// Whether the guard process may have killed the job because this process stalled.
     var isDoubtful = false
   }
 
-  /// Until when the guard process lets jobs run.
+  /// The deadline last sent to the guard process.
   private var guardEnd: ContinuousClock.Instant?
-  /// Until when the guard process may be killing what it finds, after a time that has passed.
+  /// After a missed deadline, the time until which the guard process may still be killing jobs.
   private var sweepEnd: ContinuousClock.Instant?
-  /// As long as that takes on a machine that is out of breath.
+  /// How long the guard's kill sweep may take on an overloaded machine.
   private static var longestSweep: Duration { .seconds(5) }
 
+  /// Creates an engine with no running jobs. Pass `nil` for `groups` to run jobs without control groups.
   public init(
     loop: EventLoop, executors: Executors, settings: JobSettings, processes: ProcessGuard, launcher: Launcher,
     groups: ControlGroups?, workspaces: Workspaces, logger: Logger
@@ -46,13 +47,12 @@ public actor WorkExecution {
     self.logger = logger
   }
 
-  /// Runs a job, and returns when nothing of it is left.
+  /// Runs a job, and returns after cleaning up its processes and workspace.
   /// - Parameters:
-  ///   - end: when nothing of it may run any more, unless `extend` says otherwise: the guard process sees to that if this one
-  ///     stands still.
-  ///   - keep: gets what the job writes while it runs, each second, and in the end what its result does not say.
-  /// - Returns: how it ended; `nil` when nobody knows, since the guard process may have ended it.
-  /// - Throws: what the machine is short of; nothing of the job has run.
+  ///   - end: the job's deadline, unless `extend` moves it. The guard process enforces it if this process stalls.
+  ///   - keep: receives the job's output every second, and at the end any output that the result does not contain.
+  /// - Returns: the outcome; `nil` if it is unknown because the guard process may have killed the job.
+  /// - Throws: on a resource shortage, in which case the job has not run.
   public func run(
     _ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, keep: @escaping KeepOutput
   ) async throws(UVError) -> WorkOutcome? {
@@ -68,6 +68,7 @@ public actor WorkExecution {
     return isDoubtful && !ending.isSuccess ? nil : ending
   }
 
+  /// A callback that persists pieces of a job's output.
   public typealias KeepOutput = @Sendable ([OutputPiece]) async throws(JobStoreError) -> Void
 
   private func run(_ job: Job, by lease: WorkLease, _ keep: @escaping KeepOutput) async throws(UVError) -> WorkOutcome {
@@ -142,32 +143,32 @@ public actor WorkExecution {
     }
   }
 
-  /// The lease was renewed.
+  /// Moves a job's deadline after its lease was renewed.
   public func extend(_ lease: WorkLease, until end: ContinuousClock.Instant) async {
     guard running[lease] != nil else { return }
     running[lease]!.end = end
     await tellGuard()
   }
 
-  /// Tells a job to end: SIGTERM, and SIGKILL after the grace.
+  /// Stops a job with SIGTERM, followed by SIGKILL after the grace period.
   public func stop(_ lease: WorkLease, _ reason: String) async {
     guard running[lease] != nil else { return }
     running[lease]!.stopReason = running[lease]!.stopReason ?? reason
     await running[lease]?.process?.stop(reason)
   }
 
-  /// Ends a job at once.
+  /// Kills a job without a grace period.
   public func kill(_ lease: WorkLease, _ reason: String) async {
     guard running[lease] != nil else { return }
     running[lease]!.stopReason = running[lease]!.stopReason ?? reason
     await running[lease]?.process?.kill(reason)
   }
 
-  /// A process that stands still renews no lease: when the first is over, the guard ends all.
+  /// Sends the earliest deadline to the guard, which then kills all jobs: a stalled process renews none of its leases.
   private func tellGuard() async {
     let end = running.values.map(\.end).min()
     await processes.expectLife(until: end)
-    // The time that was told before may have passed until now.
+    // The previous deadline may have passed in the meantime.
     noteStandstill()
     guardEnd = end
   }

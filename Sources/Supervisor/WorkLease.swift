@@ -1,10 +1,10 @@
 import ExactText
 
-// Leases of remote workers. A job may be executed by a worker on any machine that fetches it over the API. The owner of the
-// runner keeps the queue; the worker has the job as long as it renews its lease, and the owner gives it to nobody else before
-// that lease is over. What is here knows no clock, no store and no socket.
+// Leases of remote workers, which fetch jobs over the API from any machine. The runner's owner keeps the queue. A
+// worker holds a job for as long as it renews its lease, and the owner does not reassign the job before the lease ends.
+// The types here use no clock, store or socket.
 
-/// How a remote worker calls itself.
+/// The name that a remote worker chooses for itself.
 public struct WorkerName: Name {
   public let rawValue: String
   public init(trusted: String) { rawValue = trusted }
@@ -16,34 +16,37 @@ public enum RunnerWorkers: String, Hashable, Sendable, CaseIterable {
   case local
   /// Workers that fetch them over the API.
   case remote
-  /// Workers that wait for jobs, and else the node.
+  /// A waiting remote worker if there is one, otherwise the owner.
   case both
 
   var includesRemote: Bool { self != .local }
   var includesLocal: Bool { self != .remote }
 }
 
-/// The lease of a job as its record has it, so that it outlives the owner. It belongs to the last attempt: a job that ended by
-/// the word of its worker keeps it, so that the same word again is known.
+/// The lease of a job's latest attempt, stored in its record so that it outlives the owner. It remains after the worker
+/// has reported the outcome, so that a repeated report is recognized.
 public struct JobLease: Hashable, Sendable {
-  /// Random: tells this lease from all others of the job.
+  /// A random number that distinguishes this lease from the job's other leases.
   public let number: UInt64
   /// How long it lasts without being renewed.
   public let seconds: Int
+  /// The worker that holds the lease.
   public let worker: WorkerName
 
+  /// The valid range for `seconds`.
   public static let lengths = 1...3600
 
+  /// Creates a lease, by default with a new random number.
   public init(number: UInt64 = .random(in: 0...(.max)), seconds: Int, worker: WorkerName) {
     self.number = number
     self.seconds = seconds
     self.worker = worker
   }
 
-  /// As stores keep it: `NUMBER SECONDS WORKER`.
+  /// The encoding for stores: `NUMBER SECONDS WORKER`.
   public var text: String { "\(String(number, radix: 16)) \(seconds) \(worker)" }
 
-  /// Reads `text`; `nil` of anything else.
+  /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
     let parts = text.utf8.split(separator: UInt8(ascii: " "), maxSplits: 2).map { String(Substring($0)) }
     guard parts.count == 3, let number = UInt64(parts[0], radix: 16), let seconds = Int(parts[1]) else { return nil }
@@ -51,22 +54,27 @@ public struct JobLease: Hashable, Sendable {
   }
 }
 
-/// What a worker shows for a job: the job, the runner by which it was fetched, and the number of the lease.
+/// The token that a worker presents in each call about a leased job.
 public struct WorkLease: Hashable, Sendable {
+  /// The leased job.
   public let job: JobID
+  /// The runner through which the job was fetched.
   public let runner: RunnerName
+  /// The `JobLease.number` that the owner checks the token against.
   public let number: UInt64
 
+  /// Creates the token for the lease with this number.
   public init(job: JobID, runner: RunnerName, number: UInt64) {
     self.job = job
     self.runner = runner
     self.number = number
   }
 
-  /// As workers get it: `NUMBER:BYTES:RUNNERJOB`, with the length of the runner's name, since names may have any character.
+  /// The encoding for workers: `NUMBER:BYTES:RUNNERJOB`. BYTES is the length of the runner's name, which may itself
+  /// contain a colon.
   public var text: String { "\(String(number, radix: 16)):\(runner.rawValue.utf8.count):\(runner)\(job)" }
 
-  /// Reads `text`; `nil` of anything else.
+  /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
     let parts = text.utf8.split(separator: UInt8(ascii: ":"), maxSplits: 2, omittingEmptySubsequences: false)
     guard parts.count == 3, let number = UInt64(String(Substring(parts[0])), radix: 16),
@@ -78,34 +86,38 @@ public struct WorkLease: Hashable, Sendable {
   }
 }
 
-/// What a worker is told that renews a lease.
+/// The response to a worker's lease renewal.
 public enum RenewalState: String, Hashable, Sendable, CaseIterable {
   case active
-  /// The job was stopped: the worker ends it, and says so.
+  /// The job was stopped: the worker must end it and report the outcome.
   case stop
   /// The job is not this worker's any more.
   case lost
 }
 
-/// What a worker says of a job that has ended.
+/// A worker's report of how a job ended.
 public struct WorkOutcome: Hashable, Sendable {
+  /// The job's output on success, or its error message.
   public var result: JobResult
-  /// Of the process, if there was one.
+  /// The exit status of the job's process, if there was one.
   public var exitStatus: Int64?
-  /// How a job failed that did not end by itself.
+  /// What terminated the job, if it did not exit by itself.
   public var cause: Cause?
 
+  /// An external reason for a job's termination.
   public enum Cause: String, Hashable, Sendable, CaseIterable { case timeout, signal }
 
+  /// Creates a report. For a failure, `exitStatus` and `cause` determine which retry condition applies.
   public init(_ result: JobResult, exitStatus: Int64? = nil, cause: Cause? = nil) {
     self.result = result
     self.exitStatus = exitStatus
     self.cause = cause
   }
 
+  /// Whether `result` is a success, regardless of the exit status.
   public var isSuccess: Bool { if case .success = result { true } else { false } }
 
-  /// How `retry_on` names it.
+  /// The `retry_on` condition that this failure matches.
   var condition: RetryCondition {
     switch cause {
     case .timeout: .timeout
@@ -115,7 +127,7 @@ public struct WorkOutcome: Hashable, Sendable {
   }
 }
 
-/// What the owner of a runner knows of one job that a remote worker has: the first end that comes is the one that counts.
+/// The owner's state machine for one job leased to a remote worker. The first ending wins.
 struct LeaseHold: Hashable, Sendable {
   enum Ending: Hashable, Sendable {
     case finished(WorkOutcome)
@@ -123,19 +135,19 @@ struct LeaseHold: Hashable, Sendable {
     case released
     /// It was not renewed in time.
     case expired
-    /// The node is no longer its owner, or stops. The lease goes on, and whoever is the owner then continues it.
+    /// This node lost the runner or is shutting down. The lease stays valid, and the next owner resumes it.
     case letGo
   }
 
   let lease: JobLease
-  /// When it is over, unless it is renewed.
+  /// When the lease expires unless it is renewed.
   private(set) var end: ContinuousClock.Instant
   private(set) var ending: Ending?
   /// Why the job is to be stopped, if it is.
   private(set) var stopReason: String?
 
-  /// - Parameter now: when the job was given to the worker, or when its owner came back, or another one took over: nobody
-  ///   knows then when the lease was renewed last, so that it lasts a whole length from there.
+  /// - Parameter now: when the lease was granted, or resumed after a restart or takeover. A resumed lease gets a full
+  ///   period, because the time of its last renewal is unknown.
   init(_ lease: JobLease, at now: ContinuousClock.Instant) {
     self.lease = lease
     end = now + .seconds(lease.seconds)
@@ -148,8 +160,8 @@ struct LeaseHold: Hashable, Sendable {
     return stopReason == nil ? .active : .stop
   }
 
-  /// The worker says that it does not have the job any more.
-  /// - Returns: whether this is how the lease ends.
+  /// Ends the lease at the worker's request.
+  /// - Returns: `false` if the number does not match or the lease has already ended.
   mutating func close(_ number: UInt64, by ending: Ending, at now: ContinuousClock.Instant) -> Bool {
     elapse(at: now)
     guard number == lease.number, self.ending == nil else { return false }
@@ -165,12 +177,12 @@ struct LeaseHold: Hashable, Sendable {
     if ending == nil, now >= end { ending = .expired }
   }
 
-  /// What is written when the lease has ended; `nil` for nothing.
+  /// Returns the transition to store once the lease has ended; `nil` if there is none.
   /// - Parameters:
   ///   - record: the job with the attempt that the lease is about.
-  ///   - settings: of its runner.
+  ///   - settings: the settings of the job's runner.
   ///   - fraction: random, from 0 up to 1, for the jitter of a pause.
-  ///   - now: by the store's time.
+  ///   - now: the current time on the store's clock.
   func step(for record: JobRecord, _ settings: RunnerSettings, fraction: Double, at now: Timestamp) -> JobTransition? {
     guard let ending, ending != .letGo else { return nil }
     if let stopReason { return .finish(.failed, .error(stopReason), nil, at: now) }
@@ -193,24 +205,27 @@ struct LeaseHold: Hashable, Sendable {
 }
 
 extension JobRecord {
-  /// Whether the job ended, or waits for its next attempt, because a worker said this by this lease.
+  /// Whether this report under this lease was already applied: it ended the job or queued it for a retry.
   func isEnded(by lease: WorkLease, saying outcome: WorkOutcome) -> Bool {
     guard self.lease?.number == lease.number else { return false }
     return status == .queued || result == outcome.result
   }
 }
 
-/// What a worker asks for.
+/// A remote worker's request to lease jobs.
 public struct WorkRequest: Hashable, Sendable {
+  /// The runner to fetch jobs from.
   public var runner: RunnerName
+  /// The requesting worker, which is recorded in each lease.
   public var worker: WorkerName
-  /// Those that it has; `nil` for any.
+  /// The executors that the worker supports; `nil` for any.
   public var executors: Set<ExecutorName>?
-  /// Jobs that it takes at most, at least 1.
+  /// The maximum number of jobs to lease, at least 1.
   public var limit: Int
-  /// For how long to wait for the first, in milliseconds.
+  /// How long to wait for the first job, in milliseconds.
   public var patience: Int
 
+  /// Creates a request; by default, for one job of any executor, without waiting.
   public init(
     runner: RunnerName, worker: WorkerName, executors: Set<ExecutorName>? = nil, limit: Int = 1, patience: Int = 0
   ) {
@@ -222,9 +237,12 @@ public struct WorkRequest: Hashable, Sendable {
   }
 }
 
-/// A job that a worker got.
+/// A job leased to a remote worker.
 public struct LeasedJob: Hashable, Sendable {
+  /// The job as started, with its effective timeout.
   public let record: JobRecord
+  /// The token for renewing the lease and reporting the outcome.
   public let lease: WorkLease
+  /// How long the lease lasts without renewal.
   public let seconds: Int
 }

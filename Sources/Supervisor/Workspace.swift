@@ -1,8 +1,8 @@
 import EventLoop
 import Glibc
 
-/// What a job has of its own on this machine: a working directory, where its executor wants one the payload's file, and its
-/// control group where there are some. Made before its child starts, and removed with all contents after the end.
+/// A job's private resources: a working directory, a payload file if its executor needs one, and a control group where
+/// available. They are created before the process starts, and removed with all contents after it ends.
 ///
 ///     let workspace = Workspace(in: workspaces, for: executor, groups)
 ///     let (payloadFile, group) = try await workspace.make(payload: job.payload)
@@ -20,7 +20,7 @@ struct Workspace: Sendable {
     self.groups = groups
   }
 
-  /// Where the child starts; the node itself goes by descriptors only.
+  /// The child's working directory. The node itself accesses it only through descriptors.
   var path: String { "\(workspaces.path)/\(name)" }
 
   private var passesFile: Bool { executor.configuration.payload == .file }
@@ -28,12 +28,12 @@ struct Workspace: Sendable {
   private var payloadName: FileName { FileName("\(name).payload") }
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
-  /// Makes all of it, in one piece of work unless the payload is large. `remove` follows in any case.
+  /// Creates the resources, in one work item unless the payload is large. Call `remove` afterwards, even on failure.
   /// - Returns: the path of the payload's file, and the control group.
   func make(payload: String) async throws(UVError) -> (file: String?, group: ControlGroups.Group?) {
     await workspaces.hold(names)
     let directory = workspaces.directory
-    // Megabytes would keep the others waiting.
+    // Write a large payload separately, so that it does not delay other jobs' changes.
     let isLarge = passesFile && payload.utf8.count > 65_536
     if isLarge {
       do {
@@ -52,13 +52,13 @@ struct Workspace: Sendable {
         try makeDirectory(in: directory)
         if passesFile { try write(payload, in: directory) }
       }
-      // The last, since nobody would know of it if something else failed.
+      // Create the group last: it would leak if a later step failed.
       return try groups?.make(.random(), limits: executor.configuration.limits.group)
     }
     return (passesFile ? "\(workspaces.path)/\(payloadName)" : nil, group)
   }
 
-  /// Removes all of it, and returns also if that was not possible: `Workspaces` tries again.
+  /// Removes the resources. Returns even if that fails; `Workspaces` retries later.
   func remove(_ group: ControlGroups.Group? = nil) async { await workspaces.remove(names, group) }
 
   private func makeDirectory(in work: WorkDirectory) throws(UVError) {

@@ -3,13 +3,13 @@ import Logging
 
 /// The workspaces of a node's jobs: which are in use, which could not be removed, and when that is tried again.
 ///
-/// What is in the work directory and in nobody's use is to go, whether a former life of the node left it, its removal
-/// failed, or its job renamed it. That is tried at the node's start, and at the ends of later jobs, beside them.
+/// Every unused entry of the work directory is removed, whether a previous run left it, its removal failed or its job
+/// renamed it. This sweep runs in the background, when the node starts and when later jobs end.
 public actor Workspaces {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   nonisolated let directory: WorkDirectory
-  /// Of short changes to the directory, and to that of the control groups.
+  /// Serializes short changes to the work directory and the control group directory.
   nonisolated let changes: SerialWork
   private let logger: Logger
   private let retryInterval: Duration
@@ -25,7 +25,7 @@ public actor Workspaces {
   private var sweepEnd: ContinuousClock.Instant?
   private var isClosed = false
 
-  /// The longest that one removal keeps a thread of the pool from other work: the store's is among it.
+  /// The longest that one removal may occupy a pool thread, which other work, including the store's, needs too.
   private static var slice: Duration { .milliseconds(100) }
   /// Whether a slice of a removal is under way, and who waits for its turn.
   private var isRemoving = false
@@ -33,9 +33,9 @@ public actor Workspaces {
 
   /// Opens the directory, or makes it.
   /// - Parameters:
-  ///   - retryInterval: from the end of one try to remove what could not be removed until the next one.
-  ///   - removalTime: how long a job's slot waits for the removal of its workspace: a million files take some 10 s, and a
-  ///     process that makes them anew for ever must not hold it. The rest is removed later.
+  ///   - retryInterval: the minimum pause between sweeps that retry failed removals.
+  ///   - removalTime: how long a job's slot waits for its workspace to be removed; the rest is removed later. A million
+  ///     files take about 10 s, and a process that keeps recreating them must not block the slot.
   public init(
     at path: String, loop: EventLoop, logger: Logger, retryInterval: Duration = .seconds(10),
     removalTime: Duration = .seconds(30)
@@ -54,7 +54,7 @@ public actor Workspaces {
   /// How many workspaces and payload files are left over at present.
   public var notRemoved: Int { stuck.count }
 
-  /// These entries belong to a job, from before they are made.
+  /// Protects a job's entries from the sweep. Call it before creating them.
   func hold(_ names: [FileName]) { held.formUnion(names) }
 
   /// Removes a job's control group, and its entries: first the payload's file, if it has one, then the directory.
@@ -64,13 +64,13 @@ public actor Workspaces {
     if isRetryDue && (hasStrays || !stuck.isEmpty) { removeRemains() }
   }
 
-  /// Begins to remove all that nobody uses; nothing waits for it.
+  /// Starts a background sweep of all unused entries.
   func removeRemains() {
     guard sweep == nil, !isClosed else { return }
     sweep = Task(executorPreference: loop) { await self.removeUnused() }
   }
 
-  /// Stops trying; nothing of this waits on the loop afterwards.
+  /// Stops retrying and waits for the current sweep, leaving nothing pending on the loop.
   public func close() async {
     isClosed = true
     await sweep?.value
@@ -84,7 +84,7 @@ public actor Workspaces {
     hasStrays = false
     let directory = directory
     guard let names = try? await loop.blocking({ directory.names() }) else { return }
-    // Those that somebody else removed.
+    // Forget entries that something else has removed.
     stuck.formIntersection(names)
     for name in names where !held.contains(name) && !isClosed {
       held.insert(name)
@@ -95,7 +95,7 @@ public actor Workspaces {
   /// Removes held entries, and holds them no longer.
   private func attempt(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
     let directory = directory
-    // What is empty needs one call and no time.
+    // Fast path: an empty directory takes one system call and needs no time budget.
     let (isGroupGone, outcomes) = await changes.run {
       (
         group?.closeIfEmpty() ?? true,

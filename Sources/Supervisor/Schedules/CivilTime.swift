@@ -1,6 +1,6 @@
-/// A time of a clock on the wall as its day and its second.
+/// A local wall-clock time, split into the day and the second of that day.
 struct CivilTime: Hashable, Sendable {
-  /// Since 1970-01-01.
+  /// Days since 1970-01-01.
   let day: Int64
   let secondOfDay: Int
 

@@ -1,17 +1,17 @@
 import ExactText
 
-/// When a schedule fires, as crontab(5) says it: minute, hour, day of the month, month, day of the week; of six fields the
-/// first is the second. Times are those of a clock on the wall: seconds since 1970-01-01 00:00:00 there.
+/// A crontab(5) expression: minute, hour, day of month, month and day of week, optionally preceded by a seconds field.
+/// It operates on wall-clock times: seconds since 1970-01-01 00:00:00 local time.
 public struct CronExpression: Hashable, Sendable {
-  /// As it was written.
+  /// The expression as the user wrote it.
   public let text: String
   private let seconds, minutes, hours, days, months, weekdays: Set<Int>
-  /// Whether both days are restricted: then one of them is enough, as cron has it since its beginning.
+  /// Whether both day of month and day of week are restricted. As in traditional cron, matching either then suffices.
   private let eitherDay: Bool
-  /// Whether it fires in every hour of its days, so that a clock that is set back by an hour must not hold it up.
+  /// Whether it matches every hour, and so must keep firing in the hour that repeats when the clock is set back.
   let isHourly: Bool
 
-  /// Why a text is no expression. It completes the sentence "<field> …".
+  /// A parse error. `reason` completes the sentence "<field> …".
   public struct Invalid: Error, Hashable, Sendable { public let reason: String }
 
   private static let names: [String: String] = [
@@ -21,6 +21,8 @@ public struct CronExpression: Hashable, Sendable {
   private static let monthNames = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
   private static let weekdayNames = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"]
 
+  /// Parses five or six fields, or a macro such as `@daily`.
+  /// - Throws: `Invalid` if the text is malformed, exceeds 256 bytes or can never match.
   public init(_ text: String) throws(Invalid) {
     guard text.utf8.count <= 256 else { throw Invalid(reason: "must be at most 256 bytes long") }
     self.text = text
@@ -87,7 +89,7 @@ public struct CronExpression: Hashable, Sendable {
     return values
   }
 
-  /// The first time behind another one; `nil` when there is none in eight hundred years.
+  /// Returns the first match after `time`; `nil` if there is none within 800 years.
   func next(after time: Int64) -> Int64? {
     let start = CivilTime(seconds: time + 1)
     var day = start.day
@@ -110,7 +112,7 @@ public struct CronExpression: Hashable, Sendable {
     return eitherDay ? day || weekday : day && weekday
   }
 
-  /// The first matching second of a day from another on.
+  /// Returns the first matching second of the day at or after `second`.
   private func first(from second: Int) -> Int? {
     let (hour, minute) = (second / 3600, second / 60 % 60)
     if hours.contains(hour) {

@@ -8,31 +8,32 @@ public struct ScheduleName: Name {
   public init(trusted: String) { rawValue = trusted }
 }
 
-/// When a job is to run again and again. A record, so that every node knows it.
+/// A recurring job. It is a replicated record, so every node knows it.
 public struct Schedule: Hashable, Sendable {
+  /// The rule that determines a schedule's firing times.
   public enum Timing: Hashable, Sendable {
-    /// By a clock on the wall of a zone of the tz database.
+    /// Fires by wall-clock time in a zone of the tz database.
     case cron(CronExpression, zone: String)
-    /// Each so many seconds from the schedule's making on.
+    /// Fires at a fixed interval, counted from the schedule's creation.
     case every(seconds: Int64)
   }
 
-  /// What becomes of a firing while the job of the one before has not ended.
+  /// What a firing does if the previous firing's job has not ended.
   public enum Overlap: String, Hashable, Sendable, CaseIterable {
-    /// Its job waits in the runner's queue, as any other.
+    /// Enqueues the new job like any other.
     case queue
-    /// There is none.
+    /// Creates no job.
     case skip
-    /// The job before is stopped.
+    /// Stops the previous job, then enqueues the new one.
     case replace
   }
 
-  /// What becomes of firings for which no owner of the runner was there.
+  /// How to handle firings that were missed while the runner had no live owner.
   public enum CatchUp: String, Hashable, Sendable, CaseIterable {
     case none
-    /// The last of them.
+    /// Runs the latest missed firing, unless another one is due on time.
     case one
-    /// Each, up to a hundred.
+    /// Runs every missed firing, up to the latest 100.
     case all
   }
 
@@ -44,18 +45,23 @@ public struct Schedule: Hashable, Sendable {
   fileprivate static let dates: ClosedRange<Int64> = 0...253_402_300_799
 
   public let name: ScheduleName
+  /// When the schedule fires.
   public var timing: Timing
-  /// Each job starts up to so many seconds later, always the same for one firing.
+  /// The maximum delay added to each job's start. The delay is deterministic for a given firing.
   public var jitterSeconds = 0
+  /// The policy for a firing whose predecessor has not ended.
   public var overlap = Overlap.queue
+  /// The policy for missed firings.
   public var catchUp = CatchUp.one
+  /// Whether firing is suspended.
   public var isPaused = false
-  /// In seconds since 1970.
+  /// The creation time, in seconds since 1970 UTC.
   public let createdAt: Int64
-  /// What runs; its id stands for that of each firing.
+  /// The job template. Each firing replaces its id.
   public var job: Job
 
-  /// This schedule in the place of the one of its name: with the same timing it goes on, and has missed nothing.
+  /// Returns this schedule as the replacement for `present`. It keeps the paused state and, if the timing is unchanged,
+  /// the creation time, so that the firings continue without a gap.
   public func following(_ present: Schedule?) -> Schedule {
     guard let present else { return self }
     var next = Schedule(
@@ -65,6 +71,7 @@ public struct Schedule: Hashable, Sendable {
     return next
   }
 
+  /// Creates an active schedule with the default policies. `createdAt` is in seconds since 1970 UTC.
   public init(name: ScheduleName, timing: Timing, createdAt: Int64, job: Job) {
     self.name = name
     self.timing = timing
@@ -72,7 +79,8 @@ public struct Schedule: Hashable, Sendable {
     self.job = job
   }
 
-  /// The first firing behind a time; both in seconds since 1970 UTC.
+  /// Returns the first firing after `time`, both in seconds since 1970 UTC; `nil` if there is none or the zone is
+  /// unknown.
   public func next(after time: Int64) -> Int64? {
     switch timing {
     case .cron(let expression, let zone): return WallClock(zone)?.next(expression, after: time)
@@ -82,12 +90,12 @@ public struct Schedule: Hashable, Sendable {
     }
   }
 
-  /// The job of a firing. Its id is made of the schedule's name and the time, so that it is one job, however often it is made.
+  /// Returns the job for a firing. Its id derives from the schedule's name and `time`, so submitting it is idempotent.
   public func job(at time: Int64) -> Job {
     let instant = Timestamp(milliseconds: time * 1000)
     var options = job.options ?? JobOptions()
     if jitterSeconds > 0 {
-      // Spread, and the same at whichever node.
+      // An FNV-1a hash spreads the delays and gives the same result on every node.
       var spread: UInt64 = 14_695_981_039_346_656_037
       for byte in "\(name)@\(time)".utf8 { spread = (spread ^ UInt64(byte)) &* 1_099_511_628_211 }
       let delay = Int64(spread % UInt64(jitterSeconds * 1000 + 1))
@@ -99,9 +107,10 @@ public struct Schedule: Hashable, Sendable {
       options: options)
   }
 
+  /// Returns a firing's job id, such as `name@2026-11-24T02:00:00Z`. `time` is in seconds since 1970 UTC.
   public static func id(of name: ScheduleName, at time: Int64) -> JobID {
     let text = "\(Timestamp(milliseconds: time * 1000))"
-    // Without its fraction, which is none.
+    // Omit the fractional seconds, which are always zero.
     return JobID(trusted: "\(name)@\(text.prefix(19))Z")
   }
 }
@@ -109,14 +118,16 @@ public struct Schedule: Hashable, Sendable {
 // MARK: As a record
 
 extension Schedule {
-  /// The kind of its record, and of that of its last firing.
+  /// The kind of the record that holds a schedule.
   public static let kind = RecordKind(rawValue: 5)
+  /// The kind of the record that holds a schedule's latest `Firing`.
   public static let firingKind = RecordKind(rawValue: 6)
-  /// That there is one no more is kept for a month.
+  /// Keeps tombstones for 30 days.
   public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private static let format: UInt8 = 1
 
+  /// The schedule encoded as a record body, without its name.
   public var body: [UInt8] {
     var writer = WireWriter()
     writer.addInteger(Self.format)
@@ -137,7 +148,7 @@ extension Schedule {
     return writer.bytes
   }
 
-  /// - Returns: `nil` for what this program does not understand; such a record is kept all the same.
+  /// Decodes a record body. Returns `nil` if this version cannot read it; the record itself is still kept.
   public init?(name: ScheduleName, body: [UInt8]) {
     var reader = WireReader(body)
     do {
@@ -164,13 +175,13 @@ extension Schedule {
   }
 }
 
-/// The last firing of a schedule, as its record has it: first that it is about to be made, then that its job is there.
+/// The replicated state of a schedule's latest firing. It is written before the job is created, and again afterwards.
 public struct Firing: Hashable, Sendable {
-  /// In seconds since 1970.
+  /// The scheduled time, in seconds since 1970 UTC.
   public var time: Int64
-  /// Whether its job was made, or there was to be none.
+  /// Whether the job was created or deliberately skipped.
   public var isDone: Bool
-  /// Firings that other nodes announced, and whose jobs nobody has seen: each node makes its own when it is back.
+  /// Earlier firings that other nodes announced but never confirmed. Each node creates its own jobs when it returns.
   public var owed: [Owed] = []
   /// While this firing has no job (it was skipped, missed, refused, or is only announced): the time of the last that has.
   private var formerJobTime: Int64?
@@ -178,12 +189,15 @@ public struct Firing: Hashable, Sendable {
   /// The time of the schedule's latest job, in seconds since 1970; that of this firing if it never had one.
   public var jobTime: Int64 { formerJobTime ?? time }
 
+  /// A firing that was announced, but whose job may not exist.
   public struct Owed: Hashable, Sendable {
+    /// The node that announced the firing and has to create its job.
     public let node: String
+    /// The scheduled time, in seconds since 1970 UTC.
     public let time: Int64
   }
 
-  /// What has room in a record.
+  /// The number of owed firings that fit in a record.
   private static let maximumOwed = 6
 
   public init(time: Int64, isDone: Bool, formerJobTime: Int64? = nil) {
@@ -192,10 +206,10 @@ public struct Firing: Hashable, Sendable {
     self.isDone = isDone
   }
 
-  /// The next record of a schedule.
+  /// Returns this firing as the successor of `before`, carrying over what is owed.
   /// - Parameters:
-  ///   - before: the present one, and the node that made it.
-  ///   - node: which makes this one.
+  ///   - before: the current firing and the node that wrote it.
+  ///   - node: the node that writes the new firing.
   func following(_ before: (firing: Firing, author: MemberName)?, at node: MemberName) -> Firing {
     var next = self
     guard let before else { return next }
@@ -207,6 +221,7 @@ public struct Firing: Hashable, Sendable {
     return next
   }
 
+  /// The firing encoded as a record body.
   public var body: [UInt8] {
     var writer = WireWriter()
     writer.addInteger(time)
@@ -219,6 +234,7 @@ public struct Firing: Hashable, Sendable {
     return writer.bytes
   }
 
+  /// Decodes a record body; returns `nil` if it is malformed.
   public init?(body: [UInt8]) {
     var reader = WireReader(body)
     guard let time = try? reader.integer(Int64.self), let isDone = try? reader.value(Bool.self) else { return nil }
@@ -234,11 +250,11 @@ public struct Firing: Hashable, Sendable {
 // MARK: What is due
 
 extension Schedule {
-  /// A firing for which nobody was there for longer than that was missed.
+  /// A firing that is overdue by more than this many seconds counts as missed.
   static let patience: Int64 = 60
   private static let maximumCaughtUp = 100
 
-  /// The firings that are to be made now, in their order, and the last that is over: nothing up to it is looked at again.
+  /// Returns the firings to run now, in order, and the latest elapsed firing time, up to which nothing is reconsidered.
   /// - Parameter last: the firing before, if there was one.
   func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64)? {
     guard !isPaused, let first = next(after: max(last?.time ?? createdAt, createdAt)), first <= now else { return nil }
@@ -254,7 +270,8 @@ extension Schedule {
     return (Array(caughtUp + timely), all.last!)
   }
 
-  /// The last times of a span, more than can be caught up if there are as many: looked for from its end, since it may be years.
+  /// Returns the latest firing times in a range: all, or at least more than the catch-up limit. Searches from the end,
+  /// because the range may span years.
   private func times(from first: Int64, to now: Int64) -> [Int64] {
     var span = Self.patience + 4
     while true {

@@ -1,12 +1,15 @@
 import Gossip
 import Synchronization
 
-/// The schedules of the cluster and their last firings, as the records have them: a copy that may be read anywhere.
+/// A thread-safe cache of the cluster's schedules and their latest firings, fed by replicated records.
 public final class ScheduleDirectory: Sendable {
+  /// A schedule together with its latest firing.
   public struct Entry: Hashable, Sendable {
+    /// The current definition.
     public let schedule: Schedule
+    /// The latest firing; `nil` if there has been none.
     public let last: Firing?
-    /// The node that made it.
+    /// The node that wrote `last`.
     let author: MemberName?
   }
 
@@ -18,13 +21,15 @@ public final class ScheduleDirectory: Sendable {
   // A lock, because records are first read outside of the loop.
   private let state = Mutex(State())
 
+  /// Creates an empty directory.
   public init() {}
 
+  /// The entry for a schedule; `nil` if it is unknown or was removed.
   public subscript(name: ScheduleName) -> Entry? {
     state.withLock { state in state.schedules[name].map { Self.entry($0, state) } }
   }
 
-  /// By name.
+  /// All entries, sorted by name.
   public var all: [Entry] {
     state.withLock { state in state.schedules.values.map { Self.entry($0, state) } }
       .sorted { $0.schedule.name < $1.schedule.name }
@@ -38,7 +43,7 @@ public final class ScheduleDirectory: Sendable {
     return Entry(schedule: schedule, last: last?.firing, author: last?.author)
   }
 
-  /// Learns a record, of whatever kind.
+  /// Applies a schedule or firing record. Ignores records of other kinds.
   public func learn(_ record: Record) {
     guard record.kind == Schedule.kind || record.kind == Schedule.firingKind,
       let name = try? ScheduleName(record.name.rawValue)

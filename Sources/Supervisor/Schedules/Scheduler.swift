@@ -4,12 +4,12 @@ import ExactText
 import Gossip
 import Logging
 
-/// Makes the jobs of schedules: those whose runner lives at this node.
+/// Creates the jobs of the schedules whose runner this node owns.
 ///
-/// A firing is announced before its job is made: a record says so, which is on this node's disk, and known to the peers
-/// that can be reached. So a node that takes the runner over does not make it again; and its job's id is made of its
-/// time, so that in a shared store there is one in any case. What was announced and not made, since the node died in
-/// between, it makes when it is back: the records of later firings say that it owes it (docs/decisions/0019).
+/// Before it creates a job, it announces the firing in a record that is persisted locally and sent to all reachable
+/// peers, so a node that takes over the runner does not repeat it. The job's id derives from the firing time, so a
+/// shared store never holds it twice. If the node dies between the two steps, later firing records list the job as
+/// owed, and the node creates it when it returns (docs/decisions/0019).
 public actor Scheduler {
   private nonisolated let registry: RunnerRegistry
   public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
@@ -17,17 +17,18 @@ public actor Scheduler {
   private let records: RecordKeeper
   private let logger: Logger
   private var task: Task<Void, Never>?
-  /// Firings that are being made.
+  /// The schedules with a firing in progress.
   private var making: Set<ScheduleName> = []
   private var makers: [ScheduleName: Task<Void, Never>] = [:]
-  /// Schedules as they were looked at last, and until when nothing of them is due: whoever wakes this actor has mostly other news.
+  /// Caches each schedule's next due time, because most wake-ups have nothing to do with schedules.
   private var idle: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
 
-  /// Clocks leap.
+  /// Bounds each sleep, because the wall clock can jump.
   private static var longestSleep: Duration { .seconds(30) }
-  /// A firing that is further ahead was made by a clock that was wrong.
+  /// A firing recorded more than this many seconds in the future came from a wrong clock.
   private static var toleratedLead: Int64 { 5 }
 
+  /// Creates a scheduler that is inactive until `start`.
   public init(_ registry: RunnerRegistry, _ directory: ScheduleDirectory, _ records: RecordKeeper, logger: Logger) {
     self.registry = registry
     self.directory = directory
@@ -35,14 +36,14 @@ public actor Scheduler {
     self.logger = logger
   }
 
-  /// Once the node knows what it owns.
+  /// Starts firing schedules. Call it once the node knows which runners it owns.
   public func start() {
     let loop = registry.context.loop
     directory.observe { [view = registry.view] in loop.execute { view.changed() } }
     task = Task(executorPreference: loop) { await self.run() }
   }
 
-  /// Makes no more.
+  /// Stops scheduling, cancels the firings in progress and waits for them.
   public func stop() async {
     task?.cancel()
     await task?.value
@@ -57,8 +58,8 @@ public actor Scheduler {
     repeat { pause = look() } while await registry.view.change(within: pause)
   }
 
-  /// Begins what is due.
-  /// - Returns: how long there is nothing to do.
+  /// Starts the firings that are due.
+  /// - Returns: how long to sleep before the next check.
   private func look() -> Duration {
     let now = registry.context.store.time.now
     let second = now.milliseconds / 1000
@@ -68,7 +69,7 @@ public actor Scheduler {
     for entry in directory.all where !making.contains(entry.schedule.name) {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
-      // In a shared store there is one job of a firing, whoever makes it.
+      // A shared store deduplicates a firing's job, whichever node creates it.
       let mayFinish = entry.author == registry.node.member || isOwner && registry.context.shared != nil
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         makeOwed(owed, schedule)
@@ -91,7 +92,7 @@ public actor Scheduler {
     return .milliseconds(max(next * 1000 - now.milliseconds, 1))
   }
 
-  /// - Parameter makesJobs: if not, the firings are over.
+  /// - Parameter makesJobs: if `false`, only marks the firings as done.
   private func make(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
     making.insert(schedule.name)
     makers[schedule.name] = Task(executorPreference: registry.context.loop) {
@@ -126,7 +127,7 @@ public actor Scheduler {
     registry.view.changed()
   }
 
-  /// - Returns: whether it is over; if not, it is tried again.
+  /// - Returns: whether the firing is done; if not, it is retried later.
   private func make(_ time: Int64, _ schedule: Schedule, makesJob: Bool) async -> Bool {
     do {
       let before = directory[schedule.name]?.last

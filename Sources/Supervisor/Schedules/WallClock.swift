@@ -1,10 +1,10 @@
 import Foundation
 
-/// The clock on the wall of a time zone.
+/// Maps between UTC and the local time of a time zone.
 struct WallClock: Sendable {
   private let zone: TimeZone
 
-  /// - Parameter name: of the tz database, such as "Europe/Berlin"; `nil` for a zone that is not known here.
+  /// Looks up a tz database name such as "Europe/Berlin"; returns `nil` if this machine does not know it.
   init?(_ name: String) {
     // Foundation hashes the name as a `String`, which takes quadratic time for combining marks.
     guard name.utf8.count <= 64, name.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else { return nil }
@@ -12,15 +12,15 @@ struct WallClock: Sendable {
     self.zone = zone
   }
 
-  /// By how many seconds it is ahead of UTC.
+  /// Returns the zone's offset east of UTC, in seconds.
   private func offset(at time: Int64) -> Int64 {
     Int64(zone.secondsFromGMT(for: Foundation.Date(timeIntervalSince1970: Double(time))))
   }
 
   /// When an expression fires next, in seconds since 1970 UTC.
   ///
-  /// What would fire at a time that the clock leaps over fires at the first instant behind the leap. What would fire twice,
-  /// since the clock was set back, fires the first time, unless it fires in every hour.
+  /// A time that the clock skips fires at the first instant after the jump. A time that repeats fires only the first
+  /// time. Expressions that match every hour are exempt from both rules.
   func next(_ cron: CronExpression, after time: Int64) -> Int64? {
     let (before, after) = (offset(at: time - 86_400), offset(at: time + 86_400))
     var wall = time + min(before, after, offset(at: time)) - 1
@@ -31,13 +31,13 @@ struct WallClock: Sendable {
         best = instant
       }
       wall = next
-      // Where nothing leaps, the first is the one.
+      // With no offset change nearby, the first match is the earliest.
       if best != nil, before == after { break }
     }
     return best
   }
 
-  /// The instants at which the clock shows a time, and counts.
+  /// Returns the UTC instants at which a matching wall-clock time fires.
   private func instants(_ wall: Int64, isHourly: Bool) -> [Int64] {
     let offsets = Set([offset(at: wall - 86_400), offset(at: wall + 86_400)])
     let found = offsets.map { wall - $0 }.filter { offset(at: $0) == wall - $0 }.sorted()
@@ -45,7 +45,7 @@ struct WallClock: Sendable {
     return isHourly ? [] : [leap(before: wall - offsets.min()!)]
   }
 
-  /// The first instant with the offset that holds at another one.
+  /// Returns the instant at which the offset in effect at `time` began.
   private func leap(before time: Int64) -> Int64 {
     var (low, high) = (time - 172_800, time)
     let offset = offset(at: time)

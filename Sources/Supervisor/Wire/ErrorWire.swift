@@ -1,6 +1,6 @@
 import Cluster
 
-// The domain's errors keep their type on their way through a peer link: a number for the case, then what it holds.
+// Domain errors keep their type across a peer link: each is encoded as a case number and its associated values.
 
 extension SupervisorError: WireError {
   public func encode(into writer: inout WireWriter) {
@@ -33,7 +33,8 @@ extension SupervisorError: WireError {
       begin(8)
       writer.add(nodes)
       writer.add(reason)
-    // Older members know no other form of it. Whoever asked this node asks for a node of its own.
+    // Encoded as `ownerUnreachable`, the only form that older members know. The lost call was this node's own, not the
+    // caller's.
     case .callLost(let node, let reason):
       begin(8)
       writer.add([node])

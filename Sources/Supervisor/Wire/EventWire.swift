@@ -1,6 +1,6 @@
 import Cluster
 
-// Histories and logs of jobs as arguments and answers of distributed calls.
+// Wire encodings of job histories and event logs for distributed calls.
 
 extension JobEvent: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(text()) }

@@ -1,9 +1,9 @@
 import Cluster
 import ExactText
 
-// Jobs as arguments and answers of distributed calls.
+// Wire encodings of jobs for distributed calls.
 
-/// A name is text; whoever sends it checked it when it came in.
+/// A name is encoded as text. The sender validated it on input, and decoding validates it again.
 extension WireValue where Self: Name {
   public func encode(into writer: inout WireWriter) { writer.add(rawValue) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
@@ -17,7 +17,7 @@ extension QueueName: WireValue {}
 extension ExecutorName: WireValue {}
 extension NodeName: WireValue {}
 
-/// An enumeration is its word.
+/// An enumeration is encoded as its raw string.
 extension WireValue where Self: CaseIterable & RawRepresentable<String> {
   public func encode(into writer: inout WireWriter) { writer.add(rawValue) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
@@ -91,7 +91,7 @@ extension JobResult: WireValue {
   }
 }
 
-/// Without `process`, which means nothing to another node, and `position` (`OfferedJob`).
+/// Omits `process`, which is meaningless on another node, and `position`, which `OfferedJob` carries.
 extension JobRecord: WireValue {
   public func encode(into writer: inout WireWriter) {
     writer.add(job)
@@ -136,7 +136,7 @@ extension OutputRequest: WireValue {
     writer.add(tail)
     writer.add(limit)
     writer.add(patience)
-    // Older nodes do not read on.
+    // An optional trailing field, which older nodes ignore.
     if let wanted { writer.add(wanted) }
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
@@ -205,11 +205,11 @@ extension JobQuery: WireValue {
     writer.add(cursor)
     writer.add(limit)
     writer.add(maximumBytes)
-    // Older members know no such filter; queries without it are the same for them.
+    // Older members do not know this filter, so queries without it keep their old encoding.
     writer.addInteger(parts.rawValue | (minimumAttempts == nil ? 0 : Self.hasMinimumAttempts))
     if let minimumAttempts { writer.add(minimumAttempts) }
   }
-  /// In the byte of the parts.
+  /// A flag that shares the byte of `parts`.
   private static var hasMinimumAttempts: UInt8 { 0x80 }
 
   public init(from reader: inout WireReader) throws(MalformedWire) {

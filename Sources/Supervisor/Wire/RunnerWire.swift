@@ -1,6 +1,6 @@
 import Cluster
 
-// Runners as arguments and answers of distributed calls.
+// Wire encodings of runners for distributed calls.
 
 extension RunnerStatus: WireValue {
   public func encode(into writer: inout WireWriter) {

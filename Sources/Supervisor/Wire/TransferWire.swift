@@ -1,6 +1,7 @@
 import Cluster
 
-// What goes between giver and receiver of jobs (`JobTransfer.swift`).
+// The messages of a job transfer between a runner's former owner (giver) and new owner (receiver); see
+// `JobTransfer.swift`.
 
 extension TransferID: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(rawValue) }
@@ -35,11 +36,11 @@ extension OfferedJob: WireValue {
   }
 }
 
-/// What goes on at a giver.
+/// The work that remains on a runner's former owner.
 struct GiverActivity: Hashable, Sendable {
   /// The runner's jobs that run there.
   let running: [JobID]
-  /// Whether jobs wait there, or may be about to.
+  /// Whether jobs are waiting there, or in-flight writes may add some.
   let waits: Bool
 }
 
@@ -54,17 +55,17 @@ extension GiverActivity: WireValue {
   }
 }
 
-/// What the receiver asks the giver for.
+/// The receiver's request for the next batch of jobs.
 struct ReleaseRequest: Hashable, Sendable {
   let runner: RunnerName
-  /// Of the receiver's claim.
+  /// The epoch of the receiver's claim.
   let epoch: UInt64
   let receiver: NodeName
-  /// Moved by the giver, and the receiver's own by now.
+  /// Transfers that the giver has committed and the receiver has completed.
   var settled: [TransferID] = []
-  /// Offered, but the id belongs to another job at the receiver.
+  /// Offered jobs that the receiver rejected, because it has a different job with the same id.
   var refused: [JobID] = []
-  /// What the receiver knows already; `nil` at first.
+  /// The activity that the receiver saw last; `nil` in the first request.
   var known: GiverActivity?
 }
 
@@ -87,14 +88,14 @@ extension ReleaseRequest: WireValue {
   }
 }
 
-/// What the giver answers.
+/// The giver's response to a `ReleaseRequest`.
 struct Release: Hashable, Sendable {
-  /// The first of those that wait, in order.
+  /// The first waiting jobs, in order.
   let offers: [OfferedJob]
   let activity: GiverActivity
-  /// What has happened to each, as lines of `JobEvent`.
+  /// The history of each offered job, as lines of `JobEvent`.
   var histories: [String] = []
-  /// What the attempts of each wrote; empty where none has written anything.
+  /// The output of each offered job's attempts; empty if no job has any.
   var pieces: [[AttemptPiece]] = []
 }
 
@@ -112,7 +113,7 @@ extension Release: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(offers)
     writer.add(activity)
-    // Older nodes do not read on.
+    // Optional trailing fields, which older nodes ignore.
     if !histories.isEmpty || !pieces.isEmpty { writer.add(histories) }
     if !pieces.isEmpty { writer.add(pieces) }
   }

@@ -1,6 +1,6 @@
 import Cluster
 
-// What remote workers ask for, on its way to the owner of their runner.
+// Wire encodings of remote workers' requests, which are forwarded to the runner's owner, and of the responses.
 
 extension WorkerName: WireValue {}
 extension RenewalState: WireValue {}
