@@ -81,7 +81,7 @@ enum Schema {
     CREATE INDEX jobs_by_caller ON jobs (caller_id, status, created_at);
     CREATE INDEX jobs_by_context ON jobs (context_id, status, created_at);
     """,
-    // Jobs on their way from one node's store to another's (`Supervisor/JobTransfer.swift`).
+    // Jobs on their way from one node's store to another's (`Supervisor/Node/JobTransfer.swift`).
     """
     CREATE TABLE incoming (
       seq INTEGER PRIMARY KEY,
