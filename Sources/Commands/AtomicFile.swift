@@ -3,12 +3,12 @@ import EventLoop
 import Glibc
 import Terminal
 
-/// Writes files that are complete on disk (fsync) under their name, or not there.
+/// Writes files atomically: a file appears under its name only once it is complete on disk (fsync).
 enum AtomicFile {
-  /// Puts a file in the place of what may be there.
+  /// Writes `bytes` to a temporary file, then moves it to `path`.
   /// - Parameters:
-  ///   - mode: of the new file, whatever umask(2) says.
-  ///   - replaces: without it, a file that is there already stays, and the call fails with `EEXIST`.
+  ///   - mode: the new file's permissions, regardless of umask(2).
+  ///   - replaces: if false, an existing file is kept and the call fails with `EEXIST`.
   static func write(_ bytes: [UInt8], to path: String, mode: mode_t, replaces: Bool) throws(FileBytes.Failure) {
     let draft = "\(path).new"
     unlink(draft)

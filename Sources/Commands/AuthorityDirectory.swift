@@ -3,8 +3,8 @@ import Glibc
 import TLS
 import Terminal
 
-/// The directory of an authority: `ca.pem`, `ca.key`, `revoked.pem`, and `issued`, a line for each certificate: serial
-/// number, end, name. What it issues are `NAME.pem` and `NAME.key`, here or elsewhere.
+/// A certificate authority's directory: `ca.pem`, `ca.key`, `revoked.pem`, and `issued`, which has one line per
+/// certificate (serial number, expiry, name). Certificates are written as `NAME.pem` and `NAME.key`, here or elsewhere.
 struct AuthorityDirectory {
   let path: String
   var certificatePath: String { "\(path)/ca.pem" }
@@ -22,8 +22,8 @@ struct AuthorityDirectory {
   /// Names that the directory uses itself.
   private static let reserved: Set<String> = ["ca", "revoked", "issued"]
 
-  /// A name of a node or a client is one of files as well: 1 to 64 letters, digits, `.`, `-`, `_`, none of them at the
-  /// beginning but a letter or a digit.
+  /// Whether a node or client name is safe as a file name: 1 to 64 letters, digits, `.`, `-` or `_`, starting with a
+  /// letter or digit, and not reserved.
   static func isName(_ name: String) -> Bool {
     guard (1...64).contains(name.utf8.count), !reserved.contains(name) else { return false }
     return name.utf8.enumerated().allSatisfy { place, byte in
@@ -55,7 +55,7 @@ struct AuthorityDirectory {
     do throws(InvalidPEM) { revocations = try authority.revocationList().pem } catch {
       throw CommandFailure(message: error.reason, status: .failed)
     }
-    // The certificate last: with it the authority is there.
+    // Write the certificate last: its presence marks the authority as complete.
     try write(authority.keyPEM, to: keyPath, mode: 0o600, replaces: false)
     try write(revocations, to: revocationsPath, mode: 0o644, replaces: true)
     try write([], to: issuedPath, mode: 0o600, replaces: true)
@@ -63,7 +63,7 @@ struct AuthorityDirectory {
     return authority
   }
 
-  /// Issues a certificate, and notes it for the day on which it is to be revoked.
+  /// Issues a certificate and records it so that it can be revoked later.
   /// - Parameter replaces: whether files of an earlier certificate of that name are replaced.
   func issue(
     _ name: String, for purpose: CertificateAuthority.Purpose, days: Int, to directory: String, replaces: Bool
@@ -82,7 +82,7 @@ struct AuthorityDirectory {
     } catch {
       throw CommandFailure(message: "cannot issue \(name): \(error)", status: .usage)
     }
-    // Noted first: a certificate that is not noted could not be revoked.
+    // Record it first: an unrecorded certificate could not be revoked.
     try note("\(issued.serial) \(CertificateValidity.date(issued.notAfter)) \(name)\n")
     try write(issued.key, to: keyPath, mode: 0o600, replaces: replaces)
     try write(issued.certificate, to: certificatePath, mode: 0o644, replaces: replaces)
@@ -90,7 +90,7 @@ struct AuthorityDirectory {
       certificatePath: certificatePath, keyPath: keyPath, serial: issued.serial, notAfter: issued.notAfter)
   }
 
-  /// Takes back all certificates that were issued for a name so far.
+  /// Revokes all certificates issued for a name so far.
   /// - Returns: how many those are, and how many of them were not revoked before.
   func revoke(_ name: String) throws(CommandFailure) -> (all: Int, new: Int) {
     let lock = try lock()
@@ -133,7 +133,7 @@ struct AuthorityDirectory {
     }
   }
 
-  /// Adds a line to `issued`; by one write(2), on disk when it returns.
+  /// Appends a line to `issued` with a single write(2), and syncs it to disk.
   private func note(_ line: String) throws(CommandFailure) {
     let descriptor = open(issuedPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
     let bytes = Array(line.utf8)
@@ -143,7 +143,7 @@ struct AuthorityDirectory {
     }
   }
 
-  /// Two commands at once would lose what one of them adds. The lock ends with the descriptor (flock(2)).
+  /// Locks the directory against lost updates by concurrent commands. Closing the descriptor unlocks it (flock(2)).
   private func lock() throws(CommandFailure) -> Int32 {
     let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {

@@ -3,7 +3,7 @@ import SupervisorClient
 import TLS
 import Terminal
 
-/// The client's errors as a person at a prompt needs them: what failed, where, what to do.
+/// Translates client errors into messages for the user: what failed, where, and what to do.
 extension CommandFailure {
   /// - Parameter endpoints: all that were tried.
   init(_ error: ClientError, calling method: String, endpoints: [String], hasKey: Bool) {
@@ -17,7 +17,7 @@ extension CommandFailure {
     case .notSecured(_, let reason): self.init(message: "\(error)", hints: reason.hints, status: .unreachable)
     case .rpc(let code, let message, let data):
       self.init(refused: method, code: code, message: message, data: data, hasKey: hasKey)
-    // A proxy says by the last two that it reached no node, or lost it.
+    // 502 and 504 mean that a proxy could not reach a node, or lost its connection.
     case .connectionLost, .timedOut, .httpStatus(_, status: 502, _), .httpStatus(_, status: 504, _):
       self.init(
         message: "\(method): \(error)", hints: ["the node may have carried it out, or still be at it"],
@@ -27,7 +27,7 @@ extension CommandFailure {
     }
   }
 
-  /// A JSON-RPC error of the node, with what `data` says beside it.
+  /// Describes a node's JSON-RPC error, listing the members of `data` as hints.
   init(refused method: String, code: Int, message: String, data: JSON?, hasKey: Bool) {
     var hints: [String] = []
     if case .object(let members)? = data {
@@ -51,7 +51,7 @@ extension CommandFailure {
 
   private static let seeMembers = "`hero-supervisor cluster members` shows the nodes and their states"
 
-  /// An answer that is not what the contract promises.
+  /// The failure for a response that violates the API contract.
   static func unexpected(_ method: String, _ answer: JSON) -> CommandFailure {
     CommandFailure(
       message: "\(method) answered something unexpected: \(answer.text.prefix(200))", status: .failed)

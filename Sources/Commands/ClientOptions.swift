@@ -39,7 +39,7 @@ struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.")
   var json = false
 
-  /// Where a node listens unless it is told otherwise.
+  /// The default API address, used when no endpoint is given.
   private static let unnamed = "\(HostPort.defaultAPI)"
 
   private func namedEndpoints(_ environment: [String: String]) -> [String] {
@@ -47,8 +47,8 @@ struct ClientOptions: ParsableArguments {
     return (environment["HERO_ENDPOINTS"] ?? "").split(separator: ",").map { trimmed($0) }.filter { !$0.isEmpty }
   }
 
-  /// The nodes to call, as the user wrote them; at least one. Else the local node by its socket; without a sign of one in
-  /// the data directory, whoever listens at the default address.
+  /// Returns the endpoints that the user gave. Without any, returns the local node's socket, or the default address if
+  /// the data directory shows no sign of a node.
   func endpoints(_ environment: [String: String]) -> [String] {
     let named = namedEndpoints(environment)
     if !named.isEmpty { return named }
@@ -59,8 +59,8 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// The key to send, if there is one.
-  /// - Parameter provesNode: whether all endpoints prove to be nodes of ours before anything is sent. The local node's own
-  ///   key goes to such only, and any other to where the user said: on a port of this machine any user may listen.
+  /// - Parameter provesNode: whether all endpoints are verified as our nodes before anything is sent. The local node's
+  ///   key goes only to those. No key goes to the implicit default address, because any local user could listen there.
   func secret(_ environment: [String: String], provesNode: Bool) throws(CommandFailure) -> Secret? {
     guard let secret = try givenSecret(environment) else {
       guard provesNode else { return nil }

@@ -3,9 +3,9 @@ import SupervisorClient
 import TLS
 import Terminal
 
-/// What the command line uses for `https://` endpoints: the authorities that it believes, and its own certificate.
+/// TLS settings for `https://` endpoints: the trusted authorities and the client certificate.
 extension ClientOptions {
-  /// - Returns: `nil` without an endpoint by TLS, or when the system's authorities will do.
+  /// - Returns: `nil` if no endpoint uses TLS, or if neither authorities nor a certificate were given.
   func tls(_ environment: [String: String], _ endpoints: [Endpoint]) throws(CommandFailure) -> TLSContext? {
     guard endpoints.contains(where: \.isSecure) else { return nil }
     let authorities = try NamedFile(caFile, "--ca-file", "HERO_CA_FILE", environment)
@@ -36,7 +36,7 @@ extension ClientOptions {
   /// A file that was named by a flag or a variable.
   private struct NamedFile {
     let bytes: [UInt8]
-    /// `--ca-file: PATH`.
+    /// The prefix for error messages, e.g. `--ca-file: PATH`.
     let place: String
 
     init?(
@@ -52,7 +52,7 @@ extension ClientOptions {
 }
 
 extension TLSError {
-  /// What to do about it at a client.
+  /// Suggested remedies for the client's user.
   var hints: [String] {
     switch self {
     case .untrusted(.wrongName):

@@ -5,7 +5,7 @@ import JSONRPC
 import TLS
 import Terminal
 
-/// `hero-supervisor cluster certs …`: an authority of one's own. These commands ask no node.
+/// `hero-supervisor cluster certs …`: manages a private certificate authority, without contacting a node.
 struct ClusterCerts: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "certs", abstract: "Make an authority, and certificates for nodes and clients.",
@@ -25,7 +25,7 @@ struct ClusterCerts: ParsableCommand {
       """,
     subcommands: [ClusterCertsInit.self, ClusterCertsIssue.self, ClusterCertsRevoke.self])
 
-  /// What `--days` takes.
+  /// Validates `--days`.
   static func check(days: Int) throws(ValidationError) {
     guard (1...36_500).contains(days) else {
       throw ValidationError("--days must be a number from 1 to 36500, got \(days)")
@@ -64,7 +64,7 @@ struct ClusterCertsInit: ParsableCommand {
 
   func run() throws {
     let directory = AuthorityDirectory(path: out)
-    // So that no two have the same name, which is how the issuer of a certificate is found.
+    // Keep authority names unique, because a certificate's issuer is looked up by name.
     let digits = ClusterKey.random().written().prefix(8)
     let authority = try directory.create(named: name ?? "Hero Supervisor authority \(digits)", days: days)
     let end = CertificateValidity.date(authority.notAfter)

@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor cluster …`: the nodes and what they see of each other, through any of them.
+/// `hero-supervisor cluster …`: inspects and manages the cluster through any of its nodes.
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "cluster", abstract: "Look at the nodes, empty one, make keys and certificates.",
@@ -68,7 +68,7 @@ struct ClusterMembers: AsyncParsableCommand {
       table.add(
         Self.columns.map { key, _ in
           let cell = member[key]?.cell ?? ""
-          // One that is gone takes no runners anyway.
+          // Draining is irrelevant for a member that has failed or left.
           if key == "state", cell == "alive" || cell == "suspect" {
             let state = member["draining"] == .bool(true) ? "\(cell),draining" : cell
             return ([state] + (member["problems"]?.elements.map(\.cell) ?? [])).joined(separator: ", ")

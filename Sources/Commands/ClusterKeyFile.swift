@@ -6,12 +6,12 @@ import Terminal
 enum ClusterKeyFile {
   struct Failure: Error {
     let reason: String
-    /// Whether the file that was named is not one to write to.
+    /// Whether this is a usage error: the given file is unreadable or not a key file.
     var isOfUsage = false
   }
 
-  /// Puts a key at the end of the file, or makes the file; on disk (fsync) when it returns. A file that is there keeps
-  /// its owner and mode, since the node that reads it may run as another user than whoever changes its keys.
+  /// Appends a key, creating the file if needed, and syncs it to disk. An existing file keeps its owner and mode,
+  /// because the node may run as a different user than this command.
   /// - Returns: how many keys the file has now.
   static func add(_ key: ClusterKey, to path: String) throws(Failure) -> Int {
     let present: FileBytes?
@@ -37,9 +37,9 @@ enum ClusterKeyFile {
     return count + 1
   }
 
-  /// By one write(2), so that a node which reads the file meanwhile sees the line or does not. A part of a line that the
-  /// disk had room for is taken back.
-  /// - Parameter end: where the file ends before.
+  /// Appends with a single write(2), so that a concurrent reader sees the whole line or none of it. Rolls back a
+  /// partial write.
+  /// - Parameter end: the file's size before the write.
   private static func write(_ text: String, to path: String, flags: Int32, at end: Int) throws(Failure) {
     let descriptor = open(path, O_WRONLY | O_CLOEXEC | flags, 0o600)
     guard descriptor >= 0 else { throw Failure(reason: errorText(errno)) }

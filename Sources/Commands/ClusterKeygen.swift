@@ -3,7 +3,7 @@ import Configuration
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor cluster keygen`: a new key for `cluster.keys`. It asks no node.
+/// `hero-supervisor cluster keygen`: generates a key for `cluster.keys`, without contacting a node.
 struct ClusterKeygen: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "keygen", abstract: "Make a key for cluster.keys.",

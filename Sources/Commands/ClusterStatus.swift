@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor cluster status`: how the cluster is, as one node sees it.
+/// `hero-supervisor cluster status`: the state of the cluster, as one node sees it.
 struct ClusterStatus: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "status", abstract: "Show how the cluster is, as one node sees it.",
@@ -26,7 +26,7 @@ struct ClusterStatus: AsyncParsableCommand {
     StandardStreams.out(table: table.rendered)
   }
 
-  /// What is said of each part; a part that the node does not tell of is a dash.
+  /// Returns the table's rows, with a dash for each value that the node did not report.
   static func rows(_ status: JSON) -> [(String, String)] {
     let members = status["members"]
     let counts = ["alive", "suspect", "failed", "left"].map { "\(members?[$0]?.cell ?? "-") \($0)" }

@@ -3,7 +3,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// `hero-supervisor cluster top`: which nodes have how much to do.
+/// `hero-supervisor cluster top`: the load of each node.
 struct ClusterTop: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "top", abstract: "Show the nodes by how busy they are, again and again.",
@@ -43,11 +43,11 @@ struct ClusterTop: AsyncParsableCommand {
   }
 }
 
-/// The jobs that did not complete, of the last minute.
+/// The jobs that failed or timed out in the last minute.
 struct RecentFailures {
   private var all: [(node: String, at: Timestamp)] = []
 
-  /// - Parameter events: as `events.list` has them.
+  /// - Parameter events: events from `events.list`.
   mutating func add(_ events: [JSON]) {
     for event in events where event["event"] == "job.failed" || event["event"] == "job.timeout" {
       guard let node = event["node"]?.stringValue, let at = event["at"]?.stringValue.flatMap(Timestamp.init(rfc3339:))
@@ -56,14 +56,14 @@ struct RecentFailures {
     }
   }
 
-  /// By node.
+  /// Discards failures older than a minute and counts the rest by node.
   mutating func count(now: Timestamp) -> [String: Int] {
     all.removeAll { $0.at.milliseconds <= now.milliseconds - 60_000 }
     return all.reduce(into: [:]) { $0[$1.node, default: 0] += 1 }
   }
 }
 
-/// What one node has to do.
+/// One node's workload: a row of `cluster top`.
 struct NodeLoad: Equatable {
   let node: String
   let state: String
@@ -76,8 +76,8 @@ struct NodeLoad: Equatable {
   var load: Double { slots == 0 ? 0 : Double(running) / Double(slots) }
 
   /// - Parameters:
-  ///   - members: of `cluster.members`.
-  ///   - runners: of `get_all_runner_status`.
+  ///   - members: the result of `cluster.members`.
+  ///   - runners: the result of `get_all_runner_status`.
   static func list(members: JSON, runners: JSON, failures: [String: Int]) -> [NodeLoad] {
     var nodes: [String: NodeLoad] = [:]
     for member in members.elements {
@@ -85,7 +85,7 @@ struct NodeLoad: Equatable {
       let isDraining = member["draining"] == .bool(true) && member["state"] == "alive"
       nodes[name] = NodeLoad(node: name, state: isDraining ? "draining" : member["state"]?.cell ?? "-")
     }
-    // All runners of a queue say the same of it.
+    // All runners of a queue report the same backlog, so count it once.
     var queues: Set<[String]> = []
     for runner in runners.elements {
       func number(_ name: String) -> Int { Int(runner[name]?.intValue ?? 0) }
@@ -115,7 +115,7 @@ struct NodeLoad: Equatable {
     ]
   }
 
-  /// For a terminal of 80 columns, whatever the names.
+  /// Renders the table for 80 columns, truncating long node names.
   static func table(_ nodes: [NodeLoad]) -> String {
     var table = Table([
       ("NODE", .left), ("STATE", .left), ("LOAD", .right), ("RUNNING", .right), ("SLOTS", .right), ("QUEUED", .right),

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Terminal
 
-/// The command line as a whole; each group of commands has its own file under `Commands/`.
+/// The root command; each group of subcommands has its own file under `Commands/`.
 package struct HeroSupervisor: AsyncParsableCommand {
   package static let configuration = CommandConfiguration(
     commandName: "hero-supervisor",

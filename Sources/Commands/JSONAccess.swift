@@ -1,6 +1,6 @@
 import JSONRPC
 
-/// Looking into what a node answered. What is missing or of another sort is empty, not a crash.
+/// Lenient accessors for responses: a missing value or an unexpected type never traps.
 extension JSON {
   /// The elements of an array; none for anything else.
   var elements: [JSON] { arrayValue ?? [] }

@@ -2,21 +2,21 @@ import Configuration
 import Supervisor
 import Terminal
 
-/// What a command does to each of several jobs, and to which it can.
+/// An operation that a command applies to several jobs, and the states in which it is allowed.
 struct JobAction: Sendable {
   let method: String
   /// Completes "there is nothing to …".
   let verb: String
-  /// What has then become of a job.
+  /// The word that reports success, e.g. "stopped".
   let done: String
   /// The states in which the method takes a job.
   let possible: [JobStatus]
-  /// Of those, the ones that filters choose unless `--status` says otherwise, in the order in which they are dealt with.
+  /// The states that filters select without `--status`, in processing order.
   let usual: [JobStatus]
 
   static let start = JobAction(
     method: "job.start", verb: "start", done: "queued", possible: [.created], usual: [.created])
-  /// Those that wait come first, so that none of them starts in the place of one that was stopped.
+  /// Stops queued jobs first, so that none of them starts in the slot of a stopped one.
   static let stop = JobAction(
     method: "job.stop", verb: "stop", done: "stopped", possible: [.created, .queued, .running],
     usual: [.queued, .running])
@@ -42,15 +42,15 @@ struct JobAction: Sendable {
   }
 }
 
-/// What became of several jobs.
+/// Counts the outcomes of a bulk action.
 struct JobTally: Equatable {
   var asked = 0
   var done = 0
-  /// Chosen by a filter, and no longer in a state that the method takes, or no longer there.
+  /// Jobs that matched the filter but were deleted or changed state before the call.
   var changed = 0
   var refused = 0
 
-  /// For one job its own line says it all.
+  /// Returns the summary line, or `nil` for a single job, whose own line is enough.
   func summary(_ action: JobAction) -> String? {
     guard asked != 1 else { return nil }
     guard asked > 0 else { return "no job matches" }
@@ -59,7 +59,7 @@ struct JobTally: Equatable {
     return "\(action.done) \(count)\(rest)"
   }
 
-  /// The end of the command, if not all was done that was asked for.
+  /// Returns the command's failure if any call was refused.
   /// - Parameter last: the last refusal.
   func failure(_ action: JobAction, last: CommandFailure?) -> CommandFailure? {
     guard let last, refused > 0 else { return nil }

@@ -2,7 +2,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// Calls about many jobs, some at a time. What became of each is said in the order of the jobs.
+/// Calls a method for many jobs with bounded concurrency, and reports the results in job order.
 struct JobCalls {
   let node: NodeConnection
   let printsJSON: Bool
@@ -22,7 +22,7 @@ struct JobCalls {
     }
   }
 
-  /// Enough for a store to write the steps of several jobs at once; few enough for any node.
+  /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
   private static let atATime = 16
 
   static func table(_ jobs: [Subject]) -> String {
@@ -31,7 +31,7 @@ struct JobCalls {
     return table.rendered
   }
 
-  /// All jobs that match, those of each state together.
+  /// Returns all matching jobs, grouped by state.
   func matching(
     _ filter: JobFilter, in states: [JobStatus]
   ) async throws(CommandFailure) -> (jobs: [Subject], missing: MissingMembers) {
@@ -54,7 +54,7 @@ struct JobCalls {
     return (jobs, missing)
   }
 
-  /// What is known of jobs by their ids.
+  /// Looks up jobs by id.
   func described(_ ids: [String]) async throws(CommandFailure) -> [Subject] {
     var jobs: [Subject] = []
     var refusal: CommandFailure?
@@ -68,8 +68,8 @@ struct JobCalls {
     return jobs
   }
 
-  /// Calls a method for each job, also when it is refused for one; says what was done, and fails in the end.
-  /// - Parameter isChosen: by a filter: one that has changed since then is none of those that were meant.
+  /// Applies `action` to each job and prints the outcomes. Continues after a refusal, and throws at the end.
+  /// - Parameter isChosen: whether a filter selected the jobs; if so, one that has changed since is not an error.
   func make(_ action: JobAction, for ids: [String], isChosen: Bool = false) async throws(CommandFailure) {
     var tally = JobTally(asked: ids.count)
     var (last, lost): (CommandFailure?, CommandFailure?)
@@ -92,11 +92,11 @@ struct JobCalls {
     if let failure = tally.failure(action, last: last) { throw failure }
   }
 
-  /// Codes of the contract for a job that is not there, and for one whose state forbids the call.
+  /// The API error codes for an unknown job, and for a job whose state forbids the call.
   private static let (notFound, wrongState) = (-32002, -32003)
 
-  /// - Parameter body: gets the answers in the order of the jobs. Without a node no more calls are made, as it is the same
-  ///   for all others.
+  /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
+  ///   they would fail too.
   private func forEach(
     _ ids: [String], _ method: String, _ body: (String, Result<JSON, CommandFailure>) -> Void
   ) async {

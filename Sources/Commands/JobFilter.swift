@@ -26,7 +26,7 @@ struct JobFilter: ParsableArguments {
       "Only jobs that were started at least so often: with --status failed, those that further attempts did not help.")
   var minAttempts: Int?
 
-  /// Whether every job matches.
+  /// Whether no filter is set, so that every job matches.
   var isEmpty: Bool { minAttempts == nil && [status, runner, callerID, contextID, olderThan].allSatisfy { $0 == nil } }
 
   func validate() throws {
@@ -40,14 +40,14 @@ struct JobFilter: ParsableArguments {
     }
   }
 
-  /// In milliseconds; `nil` for what is no span of time, or one of more than a century.
+  /// Parses a duration into milliseconds; returns `nil` if it is invalid or longer than a century.
   private func age(_ text: String) -> Int64? {
     guard let seconds = TimeSpan(argument: text)?.seconds, seconds <= 36_525 * 86_400 else { return nil }
     return Int64((seconds * 1000).rounded())
   }
 
-  /// The parameters of `jobs.query` that say the same.
-  /// - Parameter now: by this machine's clock.
+  /// Returns the equivalent `jobs.query` parameters.
+  /// - Parameter now: the local time from which `--older-than` counts back.
   func members(now: Timestamp = .now) -> [(String, JSON)] {
     var members: [(String, JSON)] = []
     for (key, value) in [("status", status), ("runner", runner), ("caller_id", callerID), ("context_id", contextID)] {

@@ -34,7 +34,7 @@ struct JobList: AsyncParsableCommand {
     let node = try NodeConnection.open(client)
     if redraw.watch {
       return try await Watch(node: node, runner: filter.runner).run { (_) throws(CommandFailure) in
-        // Below the time and the titles.
+        // Leave two rows for the time and the table header.
         let (jobs, missing, _) = try await list(node.silent, limit: min(limit, max(1, Screen.size.rows - 2)))
         return (missing.text() ?? "") + table(jobs)
       }
@@ -67,7 +67,7 @@ struct JobList: AsyncParsableCommand {
     wide || lists.isWide ? Self.wideTable(jobs) : Self.narrowTable(jobs)
   }
 
-  /// For a terminal of 80 columns.
+  /// Renders the compact table, meant for 80 columns.
   private static func narrowTable(_ jobs: [JSON]) -> String {
     var table = Table([("JOB", .left), ("RUNNER", .left), ("STATUS", .left), ("AGE", .right), ("TOOK", .right)])
     for job in jobs {

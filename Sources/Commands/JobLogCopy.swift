@@ -4,13 +4,13 @@ import Supervisor
 import Synchronization
 import Terminal
 
-/// Prints what a job wrote, each stream to its own, and goes on until the job has ended, if wanted.
+/// Copies a job's stdout and stderr to the matching local streams, optionally following until the job ends.
 struct JobLogCopy: Sendable {
   let node: NodeConnection
   /// `stdout`, `stderr`, or both.
   let streams: [String]
   let follows: Bool
-  /// Whether each line shows when it came.
+  /// Whether each line shows when it was received.
   let showsTimes: Bool
   let printsJSON: Bool
   private let output = LogOutput()
@@ -24,8 +24,8 @@ struct JobLogCopy: Sendable {
   }
 
   /// - Parameters:
-  ///   - label: stands before each line, where several jobs are followed.
-  ///   - tail: begins with so many last lines.
+  ///   - label: the prefix of each line when several jobs are followed.
+  ///   - tail: the number of trailing lines to start with.
   ///   - attempt: prints the output of this attempt only.
   /// - Returns: the last attempt whose output was printed.
   func run(
@@ -55,7 +55,7 @@ struct JobLogCopy: Sendable {
     _ stream: JobLogStream, by printer: LogPrinter, _ attempts: Attempts
   ) async throws(CommandFailure) {
     var (stream, printer) = (stream, printer)
-    // What was there before is read without waiting: when it came, nobody knows.
+    // Read existing output without waiting; it gets no timestamps, because its times are unknown.
     var isCatchingUp = showsTimes
     while !stream.isAtEnd {
       let bytes = try await stream.next(from: node, waits: follows && !isCatchingUp)
@@ -80,23 +80,23 @@ struct JobLogCopy: Sendable {
     }
   }
 
-  /// A line that is here already.
+  /// Prints a line that has already been fetched.
   func print(_ line: [UInt8], of job: String, label: String, stream: String) {
     var printer = LogPrinter(
       job: job, stream: stream, label: label, showsTimes: false, printsJSON: printsJSON, output: output)
     printer.print(line, at: nil)
   }
 
-  /// Something of the program's own, beside what jobs wrote.
+  /// Prints one of the program's own messages to standard error.
   func say(_ text: String) { output.say(text) }
 
-  /// The last attempt that was seen of a job, by whichever stream.
+  /// Tracks the latest attempt seen on any of a job's streams.
   private final class Attempts: Sendable {
     private let seen = Mutex<Int64>(0)
 
     var last: Int64 { seen.withLock(\.self) }
 
-    /// Whether another one went before it.
+    /// Records `attempt`, and returns whether it supersedes one seen earlier.
     func isNew(_ attempt: Int64) -> Bool {
       seen.withLock { last in
         defer { last = max(last, attempt) }
@@ -114,11 +114,11 @@ struct JobLogStream {
   private(set) var isAtEnd = false
   /// Which attempt of the job wrote it; 0 before the first.
   private(set) var attempt: Int64 = 0
-  /// How many bytes before the last piece the node did not keep.
+  /// The number of bytes that the node dropped just before the latest chunk.
   private(set) var leap: Int64 = 0
-  /// The same, of all pieces.
+  /// The total number of dropped bytes so far.
   private(set) var missing: Int64 = 0
-  /// Begins with so many last lines.
+  /// The number of trailing lines to start with.
   private var tail: Int?
   /// The attempt whose output is wanted; `nil` for the last.
   private let wanted: Int64?
@@ -133,7 +133,7 @@ struct JobLogStream {
   /// The next bytes; none when there are none yet, or when the stream is at its end.
   ///
   /// A new attempt is read from its beginning.
-  /// - Parameter waits: for up to 10 s, if there is nothing yet.
+  /// - Parameter waits: whether to wait up to 10 s for new output.
   mutating func next(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> [UInt8] {
     var answer = try await part(from: node, waits: waits)
     if let now = answer["attempt"]?.intValue, now != attempt {

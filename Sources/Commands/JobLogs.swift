@@ -3,7 +3,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// `hero-supervisor job logs`: what a job wrote, each stream to its own; or what all jobs of a runner write.
+/// `hero-supervisor job logs`: prints the stdout and stderr of one job, or of all jobs of a runner.
 struct JobLogs: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "logs", abstract: "Print what jobs wrote to standard output and standard error.",

@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor job run`: creates a job, starts it, waits for it, and ends as it ended.
+/// `hero-supervisor job run`: creates and starts a job, waits for it, and exits according to its outcome.
 struct JobRun: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run", abstract: "Run a job, wait for it, and print what it wrote.",
@@ -71,7 +71,7 @@ extension JobFields {
     let (id, job) = try job()
     _ = try await node.call("jobs.create", ["job": job])
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
-      // The same job again, which has ended by now.
+      // Resubmitting a job that has already ended is not an error.
       guard let status = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !status.isNull else {
         throw error
       }

@@ -19,7 +19,7 @@ struct JobSelection: ParsableArguments {
         : "name the jobs, or choose them by filters, such as --status failed")
   }
 
-  /// Does it to each, or shows what would be done.
+  /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
   func act(_ action: JobAction, _ client: ClientOptions) async throws {
     let states = try action.states(filter.status)
     let isConfirmed = !ids.isEmpty || all || dryRun

@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor job show`: one job with all that is known of it, for a person.
+/// `hero-supervisor job show`: a human-readable report on one job.
 struct JobShow: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "show", abstract: "Show a job: its state, why it waits, its attempts, how it ended.",
@@ -46,7 +46,7 @@ struct JobShow: AsyncParsableCommand {
     return table.rendered + "\n" + list.rendered(dropping: ["ENDED", "STARTED"])
   }
 
-  /// The first line, and how much more there is.
+  /// Returns the first line and a count of the remaining ones.
   private static func summary(_ text: String) -> String {
     let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     let rest = lines.dropFirst().filter { !$0.isEmpty }.count

@@ -77,7 +77,7 @@ struct JobTiming: ParsableArguments {
     return Int64(bound).map { ["key": key, "concurrency": .int($0)] }
   }
 
-  /// So many starts in a time: `10/1m`.
+  /// Parses a start rate such as `10/1m`.
   static func rate(_ text: String) -> JSON? {
     let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { Substring($0) }
     guard parts.count == 2, let starts = Int64(parts[0]), let span = TimeSpan(argument: String(parts[1])) else {
@@ -86,7 +86,7 @@ struct JobTiming: ParsableArguments {
     return ["starts": .int(starts), "seconds": .double(span.seconds)]
   }
 
-  /// An instant, or how long from now.
+  /// Parses an RFC 3339 time, or an offset from now such as `+5m`.
   private static func time(_ text: String) -> Timestamp? {
     if let time = Timestamp(rfc3339: text) { return time }
     guard text.utf8.first == UInt8(ascii: "+"), let span = TimeSpan(argument: String(text.dropFirst())) else {
@@ -95,7 +95,7 @@ struct JobTiming: ParsableArguments {
     return Timestamp(milliseconds: Timestamp.now.milliseconds + Int64(span.seconds * 1000))
   }
 
-  /// The fields of the job that they make.
+  /// The job fields that these options set.
   var members: [(key: String, value: JSON)] {
     var members: [(key: String, value: JSON)] = []
     if let priority { members.append(("priority", .int(Int64(priority)))) }
@@ -117,7 +117,7 @@ struct JobTiming: ParsableArguments {
     return members
   }
 
-  /// Words and numbers, with commas between.
+  /// Parses comma-separated retry conditions: names and exit statuses.
   static func conditions(_ text: String) -> JSON {
     .array(
       text.utf8.split(separator: UInt8(ascii: ",")).map { part in

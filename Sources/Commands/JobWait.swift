@@ -5,8 +5,7 @@ import JSONRPC
 import Synchronization
 import Terminal
 
-/// Waiting for a job: the call that answers with its result, a progress line beside it, Ctrl-C, and the end of the
-/// program as the job ended.
+/// Waits for a job's result while showing progress and handling Ctrl-C, then maps the outcome to an exit status.
 struct JobWait {
   let node: NodeConnection
   let id: String
@@ -33,8 +32,8 @@ struct JobWait {
   }
 
   /// - Parameters:
-  ///   - signal: the one that had the job stopped, if one did.
-  ///   - isPrinted: whether its output was printed as it came.
+  ///   - signal: the signal that made this command stop the job, if any.
+  ///   - isPrinted: whether the output has already been streamed.
   private func end(_ result: JSON, after signal: Int32?, isPrinted: Bool) async throws {
     if case .string(let output)? = result["success"] {
       if printsJSON {
@@ -50,7 +49,7 @@ struct JobWait {
     if printsJSON {
       printJSON(status: status, key: "error", error)
     } else {
-      // What it wrote before it failed says more than its end.
+      // The output often explains the failure better than the error does.
       if !isPrinted { await printOutput() }
       let text = status == "timeout" ? "job \(id) ran into its timeout: \(error)" : "job \(id) failed: \(error)"
       StandardStreams.error("hero-supervisor: \(text.printableBelow)\n")
@@ -68,10 +67,10 @@ struct JobWait {
     }
   }
 
-  /// The code of an answer that exceeds `max_response_bytes`.
+  /// The error code for a response that exceeds `max_response_bytes`.
   static let responseTooBig = -32008
 
-  /// Fetches an output piece by piece that is too long for one answer.
+  /// Prints, in chunks, output that is too long for one response.
   private func printLongOutput(_ refusal: CommandFailure) async throws {
     let status = try await node.call("job.status", ["job_id": .string(id)])["status"]
     guard status == "completed", !printsJSON else { throw refusal }
@@ -79,7 +78,7 @@ struct JobWait {
     while !log.isAtEnd { StandardStreams.out(try await log.next(from: node)) }
   }
 
-  /// The user may not know the job's id, which the program chose.
+  /// Adds a hint on how to resume waiting, because the user may not know the generated job id.
   private func withWayBack(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
     if !failure.message.hasPrefix("cannot reach") {
@@ -88,8 +87,8 @@ struct JobWait {
     return failure
   }
 
-  /// The output as the job wrote it. A result is text; where it holds replacement characters, the job may have written
-  /// bytes that are none, which `job.logs` still has.
+  /// Returns the job's exact output. Replacement characters in the result may stand for invalid UTF-8, so in that case
+  /// this fetches the original bytes from `job.logs`.
   private func exactBytes(_ output: String) async throws -> [UInt8] {
     let text = Array(output.utf8)
     guard output.unicodeScalars.contains("\u{FFFD}") else { return text }
@@ -130,13 +129,13 @@ struct JobWait {
   }
 }
 
-/// Signals while a job is waited for. Ctrl-C stops waiting; with `--stop-on-interrupt` it stops the job, and so do the
-/// signals by which a terminal that is closed or a service manager ends a program. The second ends the program at once.
+/// Handles signals while waiting for a job. Ctrl-C stops waiting; with `--stop-on-interrupt` it stops the job, as do
+/// SIGHUP (closed terminal) and SIGTERM (service manager). A second signal exits immediately.
 private final class Interrupt: Sendable {
   private let job: String
   private let node: NodeConnection
   private let stopsJob: Bool
-  /// The first; 0 while there was none.
+  /// The first signal received, or 0.
   private let first = Atomic<Int32>(0)
 
   init(job: String, node: NodeConnection, stopsJob: Bool) {

@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor job wait`: until all of several jobs have ended.
+/// `hero-supervisor job wait`: waits until all given jobs have ended.
 struct JobWaitCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "wait", abstract: "Wait until jobs have ended, and print how.",
@@ -21,7 +21,7 @@ struct JobWaitCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The jobs.", completion: .jobID) var ids: [String]
 
-  /// Calls that wait at a time.
+  /// The maximum number of concurrent calls.
   private static let atATime = 32
 
   func run() async throws {
@@ -43,7 +43,7 @@ struct JobWaitCommand: AsyncParsableCommand {
     if !haveCompleted { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 
-  /// The state in which a job has ended, once it has.
+  /// Waits for a job to end and returns its final state.
   private static func end(of id: String, _ node: NodeConnection) async throws(CommandFailure) -> String {
     do throws(CommandFailure) {
       if try await node.call("job.result", ["job_id": .string(id)])["success"] != nil { return "completed" }

@@ -59,9 +59,9 @@ struct KeyCreate: AsyncParsableCommand {
     }
   }
 
-  /// - Returns: `nil` for what is no duration, or one of more than a hundred years.
+  /// - Returns: `nil` if the duration is invalid or longer than a century.
   static func milliseconds(_ duration: String) -> Int64? {
-    // Of a number alone nobody knows whether days are meant.
+    // Require a unit: a bare number could be meant as days or as seconds.
     guard let last = duration.utf8.last, !(UInt8(ascii: "0")...UInt8(ascii: "9")).contains(last),
       let seconds = TimeSpan(argument: duration)?.seconds, seconds > 0, seconds <= 36_525 * 86_400
     else { return nil }

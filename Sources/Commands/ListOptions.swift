@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// How a list is printed: as a table, or as programs want it.
+/// The output format of a list: a table, or a machine-readable form.
 struct ListOptions: ParsableArguments {
   enum Form: String, ExpressibleByArgument, CaseIterable { case wide, json, jsonl, name }
 
@@ -22,7 +22,7 @@ struct ListOptions: ParsableArguments {
   func isJSON(_ client: ClientOptions) -> Bool { client.json || form == .json || form == .jsonl }
 
   /// Prints a list, unless a table is wanted.
-  /// - Parameter name: of an element.
+  /// - Parameter name: extracts an element's name.
   /// - Returns: whether it was printed.
   func print(
     _ list: JSON, _ client: ClientOptions, name: (JSON) -> JSON? = { $0["name"] }

@@ -1,15 +1,15 @@
 import Synchronization
 import Terminal
 
-/// Prints what a job writes to standard output while it is waited for. A job that ends soon has ended before this begins,
-/// and its result is printed instead.
+/// Streams a job's standard output while the command waits for it. Streaming starts after 300 ms; for a shorter job the
+/// caller prints the result instead.
 final class LiveCopy: Sendable {
   private let task: Task<Bool, Never>
   private let hasPrinted: HasPrinted
 
   private final class HasPrinted: Sendable { let value = Atomic(false) }
 
-  /// - Parameter willPrint: called before each piece, for whoever draws on the same terminal.
+  /// - Parameter willPrint: called before each chunk, e.g. to erase a progress line.
   init(_ job: String, from node: NodeConnection, willPrint: @escaping @Sendable () -> Void) {
     let hasPrinted = HasPrinted()
     self.hasPrinted = hasPrinted
@@ -35,8 +35,8 @@ final class LiveCopy: Sendable {
     }
   }
 
-  /// The job has ended.
-  /// - Returns: whether all that it wrote is printed; if not, nothing is, or the rest cannot be had.
+  /// Finishes streaming; call it once the job has ended.
+  /// - Returns: whether all output was printed; otherwise nothing was, or the rest could not be fetched.
   func finish() async -> Bool {
     if hasPrinted.value.load(ordering: .relaxed) { return await task.value }
     task.cancel()

@@ -3,10 +3,10 @@ import Supervisor
 import Synchronization
 import Terminal
 
-/// Prints pieces of one stream of a job: as they are; or line by line, where something is to stand before each line.
+/// Prints chunks of one stream of a job: unchanged, or line by line if lines need a prefix.
 struct LogPrinter {
   let job: String
-  /// `stdout` or `stderr`, to which it goes.
+  /// The destination: `stdout` or `stderr`.
   let stream: String
   let label: String?
   let showsTimes: Bool
@@ -23,7 +23,7 @@ struct LogPrinter {
     self.output = output
   }
 
-  /// - Parameter time: when it came; `nil` if nobody knows.
+  /// - Parameter time: when the chunk was received; `nil` if unknown.
   mutating func print(_ bytes: [UInt8], at time: Timestamp?) {
     if printsJSON {
       var piece: JSONObject = ["stream": .string(stream), "data": .string(String(decoding: bytes, as: UTF8.self))]
@@ -37,7 +37,7 @@ struct LogPrinter {
     }
   }
 
-  /// The stream is at its end, and so is its last line.
+  /// Flushes an unterminated last line at the end of the stream.
   mutating func end() { if let rest = line.end() { write([rest], at: showsTimes ? .now : nil) } }
 
   private func write(_ lines: [[UInt8]], at time: Timestamp?) {
@@ -45,22 +45,22 @@ struct LogPrinter {
     output.write(Self.marked(lines, label: label, time: showsTimes ? .some(time) : nil), toError: stream == "stderr")
   }
 
-  /// - Parameter time: `nil` where none is shown, and a dash for one that nobody knows.
+  /// - Parameter time: `nil` omits the timestamp; `.some(nil)` prints a dash for an unknown one.
   static func marked(_ lines: [[UInt8]], label: String?, time: Timestamp??) -> [UInt8] {
-    // As wide as a time.
+    // Pad the dash to the width of a timestamp.
     let times = time.map { $0.map { "\($0)" } ?? "-" + String(repeating: " ", count: 23) }
     let start = Array([times, label?.printable()].compactMap { $0.map { "\($0)  " } }.joined().utf8)
     return lines.reduce(into: []) { $0 += start + $1 + [UInt8(ascii: "\n")] }
   }
 }
 
-/// Lines that come in pieces.
+/// Reassembles lines from chunks of bytes.
 struct LineAssembly {
   private var rest: [UInt8] = []
-  /// What has no line breaks, such as a bar that shows progress, is cut there.
+  /// The size at which output without line breaks, such as a progress bar, is flushed as a line.
   static let maximumBytes = 65_536
 
-  /// - Returns: the lines that are whole now, without their ends.
+  /// - Returns: the lines completed by `bytes`, without their newlines.
   mutating func add(_ bytes: [UInt8]) -> [[UInt8]] {
     var lines: [[UInt8]] = []
     var pieces = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
@@ -77,14 +77,14 @@ struct LineAssembly {
     return lines
   }
 
-  /// - Returns: what came behind the last line break.
+  /// - Returns: the bytes after the last newline, if any.
   mutating func end() -> [UInt8]? {
     defer { rest = [] }
     return rest.isEmpty ? nil : rest
   }
 }
 
-/// Where several streams are printed at once: none breaks into what another one writes.
+/// Serializes writes from concurrent streams so that they do not interleave.
 final class LogOutput: Sendable {
   private let turn = Mutex(())
 
@@ -92,6 +92,6 @@ final class LogOutput: Sendable {
     turn.withLock { _ in toError ? StandardStreams.error(bytes) : StandardStreams.out(bytes) }
   }
 
-  /// Something of the program's own, on standard error.
+  /// Prints one of the program's own messages to standard error.
   func say(_ text: String) { turn.withLock { _ in StandardStreams.error(text) } }
 }

@@ -1,8 +1,8 @@
 import JSONRPC
 import Terminal
 
-/// A page of section 1 in the language of man(7), made of what a command says of itself by `--help`. The page of a group has
-/// all of its commands.
+/// A section 1 manual page in man(7) format, generated from a command's `--help`. A group's page covers all of its
+/// subcommands.
 struct ManualPage {
   /// `hero-supervisor-job`
   let name: String
@@ -13,7 +13,7 @@ struct ManualPage {
 
   /// The pages of a program: its own, and one for each of its commands.
   /// - Parameters:
-  ///   - root: what `--experimental-dump-help` says.
+  ///   - root: the output of `--experimental-dump-help`.
   ///   - date: as `2026-12-21`.
   static func all(of root: JSON, date: String) -> [ManualPage] {
     let command = root["command"] ?? .null
@@ -30,7 +30,7 @@ struct ManualPage {
     (self.name, self.command, self.path, self.date) = (name, command, path, date)
   }
 
-  /// Those that `--help` shows.
+  /// Returns the subcommands that `--help` lists.
   private static func commands(of command: JSON) -> [JSON] {
     (command["subcommands"]?.elements ?? []).filter {
       $0["shouldDisplay"] != .bool(false) && $0["commandName"] != "help"
@@ -68,7 +68,7 @@ struct ManualPage {
     return page + ".SH SEE ALSO\n\(others)\n"
   }
 
-  /// The commands of a group, each below a heading of its own, and what options they all have.
+  /// Renders a subsection for each command of a group, followed by their common options.
   private func group(_ commands: [JSON]) -> String {
     let sets = commands.map(Self.arguments)
     let common = sets[0].filter { argument in sets.allSatisfy { $0.contains(argument) } }
@@ -92,7 +92,7 @@ struct ManualPage {
 
   // MARK: Parts
 
-  /// What `--help` begins with, and what it says beside the options.
+  /// Renders the DESCRIPTION section from the command's abstract and discussion.
   private static func description(_ command: JSON) -> String {
     let prose = prose(command, heading: ".SH")
     let start = ".SH DESCRIPTION\n\(escaped(command["abstract"]?.stringValue ?? ""))\n"
@@ -125,7 +125,7 @@ struct ManualPage {
   }
 
   /// `--runner, -r runner`
-  /// - Parameter isShort: one name is enough.
+  /// - Parameter isShort: whether to show only the first name.
   private static func title(_ argument: JSON, isShort: Bool = false) -> String {
     let names = (argument["names"]?.elements ?? []).prefix(isShort ? 1 : .max).map { name in
       "\\fB\(escaped((name["kind"] == "short" ? "-" : "--") + (name["name"]?.stringValue ?? "")))\\fR"
@@ -148,7 +148,7 @@ struct ManualPage {
     return text
   }
 
-  /// A discussion: paragraphs, lines in capitals as headings, and what is set in as it stands.
+  /// Renders a discussion: uppercase lines become headings, indented lines verbatim blocks, and the rest paragraphs.
   /// - Parameter heading: the macro for headings; `nil` for bold words.
   private static func prose(_ command: JSON, heading: String?) -> String {
     var text = heading == nil && command["discussion"]?.stringValue != nil ? ".PP\n" : ""
@@ -180,7 +180,7 @@ struct ManualPage {
     return text
   }
 
-  /// Text as it is, whatever roff would make of it (groff_char(7)).
+  /// Escapes text so that roff prints it literally (groff_char(7)).
   static func escaped(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {

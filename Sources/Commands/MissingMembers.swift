@@ -1,13 +1,13 @@
 import SupervisorClient
 import Terminal
 
-/// What a person must know beside an answer about the whole cluster: whose part is not in it. On standard error, so that
-/// scripts that read standard output get what there is.
+/// Collects the unreachable members whose data is missing from a cluster-wide response. The warning goes to standard
+/// error, so that scripts still get the partial result on standard output.
 struct MissingMembers {
   private var names: [String] = []
   var isEmpty: Bool { names.isEmpty }
 
-  /// Notes what an answer is missing; each member is told of once.
+  /// Records the response's unreachable members, without duplicates.
   mutating func add(_ answer: SupervisorClient.Answer) {
     for name in answer.unreachable where !names.contains(name) { names.append(name) }
   }
@@ -19,7 +19,7 @@ struct MissingMembers {
     if let text = text(one: one, several: several) { StandardStreams.error("warning: \(text)") }
   }
 
-  /// The same as a line; `nil` when nothing is missing.
+  /// Returns the warning as a line, or `nil` if no member is missing.
   func text(one: String = "what it has is missing", several: String = "what they have is missing") -> String? {
     guard !names.isEmpty else { return nil }
     let list = names.joined(separator: ", ").printable()
@@ -28,7 +28,7 @@ struct MissingMembers {
 }
 
 extension SupervisorClient.Answer {
-  /// The result of a list, once the user was told what is missing in it.
+  /// Warns about unreachable members and returns the response unchanged.
   func warningOfMissing() -> SupervisorClient.Answer {
     var missing = MissingMembers()
     missing.add(self)

@@ -5,12 +5,12 @@ import JSONRPC
 import SupervisorClient
 import Terminal
 
-/// The command line's way to a node: a client of `SupervisorClient` on a loop of its own, whose errors are said the way
-/// a person at a prompt needs them. It lasts as long as the program.
+/// The command line's connection to a node: a `SupervisorClient` on its own event loop, with errors translated into
+/// `CommandFailure`. It lives until the program exits.
 struct NodeConnection: Sendable {
   let loop: EventLoop
   let client: SupervisorClient
-  /// For calls beside others, of whose troubles nobody needs to hear twice.
+  /// A client for auxiliary calls; it prints no warnings, which would duplicate those of `client`.
   private let aside: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
@@ -43,7 +43,8 @@ struct NodeConnection: Sendable {
     return NodeConnection(loop: loop, client: client, aside: aside, endpoints: endpoints, hasKey: secret != nil)
   }
 
-  /// Whether a socket lies in a directory of whoever owns the local key: root's own key is not for another user's node.
+  /// Whether the socket's directory and the local key have the same owner: root's key must not reach another user's
+  /// node.
   private static func isOfKeysOwner(_ socket: String, in dataDirectory: String) -> Bool {
     var key = stat()
     return stat(AdminSecretFile.path(in: dataDirectory), &key) == 0
@@ -60,7 +61,7 @@ struct NodeConnection: Sendable {
     try await answer(to: method, params, timeout: timeout).result
   }
 
-  /// As `call`, with the members that an answer about the whole cluster is missing.
+  /// Like `call`, but also returns the members missing from a cluster-wide response.
   func answer(
     to method: String, _ params: JSON, timeout: Duration? = nil
   ) async throws(CommandFailure) -> SupervisorClient.Answer {
@@ -69,20 +70,20 @@ struct NodeConnection: Sendable {
     }
   }
 
-  /// An error of the client as the user needs it.
+  /// Translates a client error into a message for the user.
   func failure(_ error: ClientError, calling method: String) -> CommandFailure {
     CommandFailure(error, calling: method, endpoints: endpoints.map { "\($0)" }, hasKey: hasKey)
   }
 
-  /// Has a signal call `handler`, on the loop, instead of ending the program. One that is ignored, as SIGHUP is under
-  /// nohup(1), stays so.
+  /// Runs `handler` on the loop when `signal` arrives, instead of terminating. An ignored signal, such as SIGHUP under
+  /// nohup(1), stays ignored.
   func onSignal(_ signal: Int32, _ handler: @escaping @Sendable () -> Void) async {
     var action = sigaction()
     sigaction(signal, nil, &action)
     guard unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) != Self.ignored else { return }
     await withCheckedContinuation { continuation in
       loop.execute { [loop] in
-        // The loop keeps the source alive; it lasts as long as the program. Without it the signal ends the program as ever.
+        // The loop retains the source until exit. If creating it fails, the signal keeps its default action.
         _ = try? SignalSource(signal, on: loop, handler)
         continuation.resume()
       }
@@ -94,7 +95,7 @@ struct NodeConnection: Sendable {
 }
 
 extension ClientOptions {
-  /// Calls a method about one thing by its name, and says that it is done.
+  /// Calls a method whose only parameter is `name`, and prints a confirmation.
   func change(_ name: String, by method: String, _ done: String) async throws {
     let answer = try await NodeConnection.open(self).call(method, ["name": .string(name)])
     StandardStreams.out(json ? answer.pretty() : "\(done) \(name)\n")

@@ -46,7 +46,7 @@ struct NodeOptions: ParsableArguments {
   var logFormat: String?
 
   /// Reads all layers.
-  /// - Throws: `CommandFailure` with every problem there is.
+  /// - Throws: `CommandFailure` with all problems found.
   func load(missingSecrets: ConfigurationLoader.MissingSecrets = .areProblems) throws -> ConfigurationLoader.Loaded {
     let environment = processEnvironment()
     func setting(_ flag: String, _ path: String, _ value: String?) -> FlagSetting {

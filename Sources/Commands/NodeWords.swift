@@ -2,8 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-// Words that only a node knows, for the completion of the shells. Who presses a key waits for them: a node that is away, or
-// does not answer at once, has none to offer, and nothing is said of it.
+// Shell completions fetched from a node. The user is waiting, so an unreachable or slow node silently yields none.
 
 extension CompletionKind {
   /// The names of the runners.
@@ -39,7 +38,7 @@ enum NodeWords {
   private static let patience = Duration.seconds(1)
 
   /// - Parameter words: the command line as far as it was typed.
-  /// - Returns: `nil` without an answer in time.
+  /// - Returns: `nil` on failure or timeout.
   static func ask(_ method: String, _ params: JSON, as words: [String]) async -> JSON? {
     guard let node = try? NodeConnection.open(options(in: words)).silent else { return nil }
     return await withTaskGroup(of: JSON?.self) { group in
@@ -53,7 +52,7 @@ enum NodeWords {
     }
   }
 
-  /// The options among the words that say which node, and with which key.
+  /// Extracts the endpoint and credential options from a partial command line.
   static func options(in words: [String]) -> ClientOptions {
     let names = ["--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key"]
     var found: [String] = []
@@ -64,7 +63,7 @@ enum NodeWords {
         found += [word, words[index + 1]]
       }
     }
-    // What is wrong with them the command will say.
+    // The command itself reports invalid options when it runs.
     return (try? ClientOptions.parse(found)) ?? ClientOptions()
   }
 }

@@ -3,12 +3,11 @@ import Configuration
 import Glibc
 import Terminal
 
-// What the program was started with, looked at as bytes before anything of it is a `String`: there, bytes that are no UTF-8
-// would become other characters without a word, and two names would be one.
-
+/// Validates arguments and environment variables as raw bytes. Conversion to `String` would silently replace invalid
+/// UTF-8, so that two different names could become equal.
 package enum ProgramArguments {
   /// Refuses arguments, and variables that every command may read, which are not UTF-8.
-  /// - Throws: with the place of the first.
+  /// - Throws: a usage failure that identifies the first invalid one.
   package static func check() throws(CommandFailure) {
     for index in 1..<max(1, Int(CommandLine.argc)) {
       guard let pointer = CommandLine.unsafeArgv[index] else { continue }
@@ -40,7 +39,7 @@ package enum ProgramArguments {
     Array(UnsafeRawBufferPointer(start: text, count: strlen(text)))
   }
 
-  /// The beginning as a shell's `$'…'` has it.
+  /// Quotes the first 60 bytes in the shell's `$'…'` syntax.
   private static func shown(_ bytes: [UInt8]) -> String {
     let text = bytes.prefix(60).map { byte -> String in
       switch byte {
@@ -53,19 +52,19 @@ package enum ProgramArguments {
   }
 }
 
-/// A word where a command is expected that is none.
+/// An argument in subcommand position that names no subcommand.
 package struct UnknownCommand {
   private let word: String
   private let group: [String]
   private let known: [String]
 
-  /// - Returns: `nil` when the arguments lead to a command, or say nothing where one is expected.
+  /// Finds the first unknown subcommand; returns `nil` if the arguments name a valid command or omit it.
   package init?(_ arguments: [String], of root: any ParsableCommand.Type) {
     var command = root
     var group: [String] = [Self.name(root)]
     for argument in arguments {
       let commands = command.configuration.subcommands
-      // Behind a command come its own arguments, and options are the parser's.
+      // Leave options, and the arguments of a leaf command, to the parser.
       guard !commands.isEmpty, !argument.hasPrefix("-"), argument != "help" else { return nil }
       guard let next = commands.first(where: { Self.name($0) == argument }) else {
         word = argument
@@ -81,6 +80,7 @@ package struct UnknownCommand {
 
   private static func name(_ command: any ParsableCommand.Type) -> String { command._commandName }
 
+  /// The usage error, which lists the valid commands and suggests a close match.
   package var failure: CommandFailure {
     let near = suggestion(for: word, among: known).map { "did you mean \"\($0)\"? " } ?? ""
     return CommandFailure(

@@ -3,18 +3,18 @@ import Supervisor
 import Synchronization
 import Terminal
 
-/// `job logs --runner NAME`: what all jobs of a runner write, each line with its job's short id. The events of the cluster say
-/// which jobs start.
+/// `job logs --runner NAME`: prints the output of all jobs of a runner, prefixing each line with the job's short id. It
+/// discovers new jobs through cluster events.
 struct RunnerLogs {
   let runner: String
   let copy: JobLogCopy
-  /// Of the jobs that run already.
+  /// The number of trailing lines to print of jobs that have already started.
   let tail: Int?
   let since: Duration?
 
-  /// Jobs that are followed at a time, each by two calls that wait. The output of the others is kept, and comes later.
+  /// The maximum number of jobs followed at once, each with two long polls. The others' output is printed later.
   private static let atATime = 32
-  /// The code of the contract for events that are not kept any more.
+  /// The API error code for events that are no longer retained.
   private static let eventsAreGone = -32003
 
   /// Prints the last lines of the jobs that were created last.
@@ -30,9 +30,9 @@ struct RunnerLogs {
     }
   }
 
-  /// Goes on until the program is ended.
+  /// Follows the runner's jobs until the program is terminated.
   func run() async throws {
-    // One that does not exist would have no events for ever.
+    // Fail early for an unknown runner, which would never produce events.
     _ = try await copy.node.call("get_runner_status", ["actor_id": .string(runner)])
     let followed = FollowedJobs(atATime: Self.atATime)
     try await withThrowingDiscardingTaskGroup { group in
@@ -49,7 +49,7 @@ struct RunnerLogs {
       }
       while true {
         do throws(CommandFailure) {
-          // Events from here on; what runs already is asked for behind that, so that no start falls between.
+          // Take the event cursor before listing the running jobs, so that no start is missed.
           var cursor = try await events(after: nil)["cursor"]
           for job in try await present() { begin(job.id, attempt: job.attempt, byEvent: false) }
           while true {
@@ -96,8 +96,8 @@ struct RunnerLogs {
     return jobs.sorted { ($0.value.created, $0.key) < ($1.value.created, $1.key) }.map { ($0.key, $0.value.attempt) }
   }
 
-  /// Follows one job to its end. What is refused for one, such as one that was deleted, ends none of the others.
-  /// - Returns: the last attempt whose output was printed; `nil` if nobody knows.
+  /// Follows one job to its end. A refusal, e.g. for a deleted job, is printed and does not affect the others.
+  /// - Returns: the last attempt whose output was printed; `nil` if unknown.
   private func follow(_ job: String, _ label: String, _ tail: Int?) async throws -> Int64? {
     do {
       let attempt = try await copy.run(job, label: label, tail: tail)
@@ -114,7 +114,7 @@ final class FollowedJobs: Sendable {
   private struct Job {
     /// The last attempt that is known to have started.
     var attempt: Int64
-    /// The last one that an event has told of.
+    /// The last attempt reported by an event.
     var told: Int64
   }
 
@@ -131,9 +131,9 @@ final class FollowedJobs: Sendable {
 
   init(atATime: Int) { self.atATime = atATime }
 
-  /// A job has started.
-  /// - Parameter byEvent: an event says so, each once; else it was found to run.
-  /// - Returns: whether somebody new is to follow it.
+  /// Records that a job has started.
+  /// - Parameter byEvent: whether an event reported the start (once per attempt), rather than a query.
+  /// - Returns: whether the caller should start a new task to follow the job.
   func begins(_ job: String, attempt: Int64, byEvent: Bool) -> Bool {
     state.withLock { state in
       if let printed = state.printed[job], byEvent {
@@ -151,9 +151,9 @@ final class FollowedJobs: Sendable {
     }
   }
 
-  /// What a job wrote is printed.
-  /// - Parameter attempt: up to this one; `nil` for all that is known of.
-  /// - Returns: whom to follow then: the same one if it was started again meanwhile, or one that waits.
+  /// Records that a job's output has been printed.
+  /// - Parameter attempt: the last attempt printed; `nil` for all known attempts.
+  /// - Returns: the job to follow next: the same one if it has restarted, otherwise a waiting one, if any.
   func next(after job: String, attempt: Int64?) -> String? {
     state.withLock { state in
       guard let known = state.active[job] else { return nil }
@@ -166,7 +166,7 @@ final class FollowedJobs: Sendable {
     }
   }
 
-  /// What stands before the lines of a job: the beginning of its id if that is a UUID, unless it is another one's too.
+  /// Returns a job's line prefix: its id, shortened to 8 characters if it is a UUID and that is unambiguous.
   func label(of job: String) -> String {
     state.withLock { state in
       let short = Self.isUUID(job) ? String(job.prefix(8)) : job

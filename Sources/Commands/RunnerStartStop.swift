@@ -47,7 +47,7 @@ struct WhichRunners: ParsableArguments {
     if name == nil && !all { throw ValidationError("name a runner, or say --all") }
   }
 
-  /// Calls the method for one or for all, and says what became of each.
+  /// Calls the method for one runner or for all, and prints each outcome.
   func act(
     _ client: ClientOptions, one: String, all method: String, extra: (key: String, value: JSON)?, done: String
   ) async throws {

@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor schedule …`: jobs that run again and again.
+/// `hero-supervisor schedule …`: manages recurring jobs.
 struct ScheduleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "schedule", abstract: "Run jobs again and again.",

@@ -3,7 +3,7 @@ import Supervisor
 
 /// Spans of time in a column of a table: `0.3s`, `42s`, `12m`, `5h`, `3d`.
 enum ShortTime {
-  /// - Parameter milliseconds: a span that is not negative; what clocks that differ make of one counts as 0.
+  /// - Parameter milliseconds: the duration; a negative one, caused by clock skew, counts as 0.
   static func text(_ milliseconds: Int64) -> String {
     let tenths = max(0, milliseconds) / 100
     if tenths < 100 { return "\(tenths / 10).\(tenths % 10)s" }
@@ -16,13 +16,13 @@ enum ShortTime {
     }
   }
 
-  /// Between two times of an answer; a dash if one is missing, or is none.
+  /// Formats the time between two JSON timestamps; returns a dash if either is missing or invalid.
   static func between(_ start: JSON?, _ end: JSON?) -> String {
     guard let start = time(start), let end = time(end) else { return "-" }
     return text(end.milliseconds - start.milliseconds)
   }
 
-  /// Since a time of an answer.
+  /// Formats the time elapsed since a JSON timestamp.
   static func since(_ start: JSON?) -> String {
     time(start).map { text(Timestamp.now.milliseconds - $0.milliseconds) } ?? "-"
   }

@@ -6,7 +6,7 @@ import Node
 import StoreTransfer
 import Terminal
 
-/// `hero-supervisor store …`: the jobs of a store as a file, without asking a node; and its clock, by asking one.
+/// `hero-supervisor store …`: exports and imports a store directly, and confirms its clock through a node.
 struct StoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "store", abstract: "Back a store up, or move its jobs to another one.",
@@ -50,7 +50,7 @@ struct StoreOptions: ParsableArguments {
     return loaded.configuration
   }
 
-  /// Opens the store on a loop of its own, and closes it in the end.
+  /// Opens the store on its own event loop, runs `body`, and closes the store.
   func withStore<Value>(
     _ open: (NodeConfiguration, EventLoop, Logger) async throws -> MovableStore,
     _ body: (MovableStore) async throws -> Value

@@ -69,7 +69,7 @@ extension ImportSummary {
     return .object(object)
   }
 
-  /// Why not all of the export is in the store; `nil` when it is.
+  /// Returns why the import is incomplete, or `nil` if it is complete.
   fileprivate func failure(of file: String) -> CommandFailure? {
     var hints: [String] = []
     if conflicts > 0 {

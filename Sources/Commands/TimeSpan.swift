@@ -1,9 +1,9 @@
 import ArgumentParser
 import ExactText
 
-/// How long, as people write it at a prompt: `90`, `2.5`, `30s`, `5m`, `1h30m`, `500ms`, `90d`. Without a unit it is seconds.
+/// A duration argument: `90`, `2.5`, `30s`, `5m`, `1h30m`, `500ms`, `90d`. The default unit is seconds.
 struct TimeSpan: ExpressibleByArgument, Sendable {
-  /// What an option that takes one says of a text that is none.
+  /// Describes the accepted syntax in error messages.
   static let expectation = "a number of seconds, or numbers with d, h, m, s or ms, such as 5m or 1h30m"
 
   let seconds: Double
@@ -15,7 +15,7 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
     self.seconds = seconds
   }
 
-  /// The larger unit stands first, and each once.
+  /// Units must appear in this order, each at most once.
   private static let units: [(name: String, seconds: Double)] = [
     ("d", 86_400), ("h", 3600), ("m", 60), ("s", 1), ("ms", 0.001),
   ]

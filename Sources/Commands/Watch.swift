@@ -8,24 +8,23 @@ import Terminal
 struct WatchFlag: ParsableArguments {
   @Flag(help: "Draw it again when something happens, and every 2 s, until Ctrl-C.") var watch = false
 
-  /// - Parameter isForScripts: whether another option asks for what scripts read.
+  /// - Parameter isForScripts: whether another option requests machine-readable output.
   func check(besides isForScripts: Bool) throws(ValidationError) {
     if watch, isForScripts { throw ValidationError("--watch draws a table, without --json and --quiet") }
   }
 }
 
-/// `--watch`: draws what a command shows again when something happens to jobs or nodes, and every two seconds in any case,
-/// until Ctrl-C.
+/// `--watch`: redraws a command's output on job or node events, and otherwise every two seconds, until Ctrl-C.
 struct Watch {
   let node: NodeConnection
-  /// Whose events count; all without it.
+  /// The runner whose events trigger a redraw; `nil` for all.
   var runner: String?
 
-  /// Of a busy cluster, events of so long are drawn at once.
+  /// The minimum interval between redraws, which batches the events of a busy cluster.
   private static let pause = Duration.milliseconds(500)
 
-  /// - Parameter picture: gets the events since it was drawn last, and the last ones at the beginning. It is asked again
-  ///   after an error, which is shown with the picture before it.
+  /// - Parameter picture: renders a frame from the events since the last one (initially, the most recent events). If a
+  ///   redraw throws, the error is shown above the previous frame, and the call is retried.
   func run(_ picture: (_ events: [JSON]) async throws(CommandFailure) -> String) async throws {
     guard Screen.isThere else {
       throw CommandFailure(
@@ -34,7 +33,7 @@ struct Watch {
     }
     let silent = node.silent
     var cursor: JSON?
-    // Whatever the first calls say, such as that there is no node, is said as ever.
+    // Render once before switching screens, so that an initial error is reported normally.
     var text = try await picture(events(silent, after: &cursor))
     let screen = Screen()
     for signal in [SIGINT, SIGTERM, SIGHUP] {
@@ -53,7 +52,8 @@ struct Watch {
     }
   }
 
-  /// Waits for events, two seconds at most. A key that may see none, and a node that is away, are waited for as long.
+  /// Waits up to two seconds for events. Returns none on failure (a key without access, an unreachable node), after the
+  /// same delay if there was a cursor.
   private func events(_ node: NodeConnection, after cursor: inout JSON?) async -> [JSON] {
     var params: JSONObject = ["limit": 1000]
     if let cursor { (params["after"], params["wait_seconds"]) = (cursor, 2) }
@@ -64,7 +64,7 @@ struct Watch {
       return page["events"]?.elements ?? []
     } catch {
       if cursor != nil { try? await Task.sleep(for: .seconds(2)) }
-      // It may be too old.
+      // The cursor may have expired.
       cursor = nil
       return []
     }

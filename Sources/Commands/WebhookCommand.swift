@@ -2,7 +2,7 @@ import ArgumentParser
 import JSONRPC
 import Terminal
 
-/// `hero-supervisor webhook …`: servers that are told of the ends of jobs.
+/// `hero-supervisor webhook …`: the servers that are notified when jobs end.
 struct WebhookCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "webhook", abstract: "See whether webhooks take their messages.",

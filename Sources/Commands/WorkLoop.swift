@@ -6,8 +6,9 @@ import Supervisor
 import SupervisorClient
 import Terminal
 
-/// Fetches jobs of a runner, keeps their leases while they run, and tells how they ended. A lease is counted from before the
-/// node was asked, by a clock that nobody sets; a tenth before its end its job is killed.
+/// Fetches a runner's jobs, renews their leases while they run, and reports their outcomes.
+///
+/// A lease is timed on a monotonic clock from before the request was sent. Its job is killed once 90% has elapsed.
 actor WorkLoop {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -20,26 +21,26 @@ actor WorkLoop {
   private let logger: Logger
   private var leases: [WorkLease: Lease] = [:]
   private var stopRequests = 0
-  /// This machine was short of something: it takes no jobs for a moment.
+  /// Whether a job could not start for lack of resources, which pauses fetching briefly.
   private var isShort = false
-  /// Whoever waits for jobs to end, or for the end of the worker.
+  /// The tasks waiting for a job to end or for a stop request.
   private let changes: Waiters
 
   private struct Lease {
     let length: Duration
-    /// When the node was asked that answered last.
+    /// When the last successful fetch or renewal request was sent.
     var since: ContinuousClock.Instant
     var isLost = false
 
-    /// From when on the job must not run any more.
+    /// The deadline after which the job must not run.
     var end: ContinuousClock.Instant { since + length * 0.9 }
-    /// When the guard process ends it, if this process has not.
+    /// When the guard process kills the job, if this process has not.
     var lastEnd: ContinuousClock.Instant { since + length * 0.97 }
   }
 
-  /// How long a node waits for jobs at a time. A worker that is told to stop waits for that answer, which may bring jobs.
+  /// The long-poll timeout of `work.fetch`, in seconds. A stopping worker awaits the response, which may contain jobs.
   private static let patience = 5
-  /// Between two tries of what no node could answer.
+  /// The delay before retrying a failed request.
   private static var pause: Duration { .seconds(1) }
 
   init(
@@ -57,7 +58,7 @@ actor WorkLoop {
     changes = Waiters(on: node.loop)
   }
 
-  /// Takes no more jobs; the second time, those that run are killed and given back.
+  /// Stops fetching jobs. A second call kills the running jobs and releases their leases.
   func stop() {
     stopRequests += 1
     if stopRequests == 1 {
@@ -72,7 +73,7 @@ actor WorkLoop {
   }
 
   /// Works until it is stopped and its jobs have ended.
-  /// - Returns: why it could not go on, if nodes refuse it.
+  /// - Returns: a failure if a node refused `work.fetch` with a permanent error.
   func serve() async -> Result<Void, CommandFailure> {
     logger.info(
       "worker ready",
@@ -139,7 +140,7 @@ actor WorkLoop {
   }
 
   private func carryOut(_ job: Job, _ lease: WorkLease) async {
-    // It was long on its way.
+    // The fetch took so long that the lease must be renewed before the job starts.
     if leases[lease]!.end <= .now { await renew(lease) }
     guard let held = leases[lease], !held.isLost else { return }
     if stopRequests > 0 { return await tell("work.release", lease, [:]) }
@@ -149,7 +150,7 @@ actor WorkLoop {
         (pieces) async throws(JobStoreError) in try await self.send(pieces, of: lease)
       }
       guard let outcome else {
-        // Without a word the lease ends by itself, as that of a worker that was lost.
+        // Report nothing: the lease expires, as it would for a lost worker.
         leases[lease]!.isLost = true
         return logger.warning("a job was ended, as this worker stood still", metadata: ["job": "\(job.id)"])
       }
@@ -204,7 +205,7 @@ actor WorkLoop {
     }
   }
 
-  /// Hands over what a job has written, so that others can read it while it runs.
+  /// Uploads a job's output, so that clients can read it while the job runs.
   private func send(_ pieces: [OutputPiece], of lease: WorkLease) async throws(JobStoreError) {
     for piece in pieces where leases[lease]?.isLost == false {
       let output = piece.output
@@ -220,7 +221,7 @@ actor WorkLoop {
     }
   }
 
-  /// Says what became of a job, for as long as it is this worker's.
+  /// Reports a job's outcome, retrying transient errors while this worker holds the lease.
   private func tell(_ method: String, _ lease: WorkLease, _ members: JSONObject) async {
     var params = members
     params["lease"] = .string(lease.text)
@@ -234,7 +235,7 @@ actor WorkLoop {
         if case .rpc(code: -32003, _, _) = error { return }
         if !error.isPassing {
           guard params["success"] != nil else { return }
-          // Such as a result that is too big: without a word the job would run again.
+          // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
           params = ["lease": .string(lease.text), "error": .string("its result was refused: \(error)")]
         }
       }
@@ -244,19 +245,19 @@ actor WorkLoop {
 }
 
 extension ClientError {
-  /// Whether it may be over soon: no node is there, or none that can do it now.
+  /// Whether the error is transient: no node is reachable, or none can serve the request now.
   fileprivate var isPassing: Bool {
     switch self {
     case .rpc(let code, _, _): code == -32005 || code == -32009
     case .httpStatus(_, let status, _): status >= 500
-    // A node that is killed may leave half an answer.
+    // A killed node may leave a truncated response.
     case .cannotConnect, .notSecured, .connectionLost, .invalidAnswer, .timedOut, .cancelled: true
     }
   }
 }
 
 extension WorkOutcome {
-  /// As `work.finish` takes it.
+  /// The outcome as parameters of `work.finish`.
   fileprivate var members: JSONObject {
     var members: JSONObject =
       switch result {
@@ -270,7 +271,7 @@ extension WorkOutcome {
 }
 
 extension Job {
-  /// Reads what a node has checked.
+  /// Decodes a leased job, trusting the node's validation of its names.
   fileprivate init?(leased json: JSON) {
     func text(_ name: String) -> String? { json[name]?.stringValue }
     guard let id = text("id"), let caller = text("caller_id"), let context = text("context_id"),

@@ -49,9 +49,9 @@ struct WorkerCommand: AsyncParsableCommand {
   func run() async throws {
     let runner: RunnerName = try Self.parsed("--runner", self.runner)
     let worker: WorkerName = try Self.parsed("--name", name ?? "\(Self.hostName):\(getpid())")
-    // Of the worker alone: a node on this machine removes what it does not know from its own.
+    // Use a private directory: a node on this machine removes unknown workspaces from its own.
     let directory = try Self.makeDirectory()
-    // What cannot be removed of jobs was logged, and stays.
+    // Workspaces that could not be removed have been logged, and are left in place.
     defer {
       rmdir("\(directory)/work")
       rmdir(directory)
@@ -119,7 +119,7 @@ struct WorkerCommand: AsyncParsableCommand {
     return String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// What the file says of executors and jobs. The rest is a node's, and its keys need not be here.
+  /// Loads the executor and job settings. The rest applies only to nodes, so its secrets may be missing.
   private func load(name: WorkerName, directory: String) throws(CommandFailure) -> ConfigurationLoader.Loaded {
     let environment = processEnvironment()
     let variable = environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }

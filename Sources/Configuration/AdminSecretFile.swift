@@ -1,18 +1,20 @@
 import Glibc
 import Terminal
 
-/// `admin.secret` in the data directory: the key of a node that was given none, readable by its owner only (0600).
+/// `admin.secret` in the data directory: the generated key of a node with no configured key (mode 0600).
 package enum AdminSecretFile {
+  /// Returns the file's path, whether or not it exists.
   package static func path(in dataDirectory: String) -> String { "\(dataDirectory)/admin.secret" }
 
-  /// The key of the local node, `nil` when there is none or it belongs to another user.
+  /// Returns the local node's key, or `nil` if the file is missing, empty or unreadable (e.g. another user's).
   package static func load(from dataDirectory: String) -> Secret? {
     guard let file = try? FileBytes.read(path(in: dataDirectory), limit: 4096) else { return nil }
     let text = trimmed(String(decoding: file.bytes, as: UTF8.self))
     return text.isEmpty ? nil : Secret(text)
   }
 
-  /// The key of this node, made at its first start.
+  /// Returns this node's key, generating it on the first start.
+  /// - Throws: if `SecretFile.loadOrCreate` fails or the stored key is too short.
   package static func loadOrCreate(in dataDirectory: String) throws(FileBytes.Failure) -> Secret {
     let path = path(in: dataDirectory)
     let secret = try SecretFile.loadOrCreate(path, bytes: 32)
@@ -26,7 +28,9 @@ package enum AdminSecretFile {
 
 /// A file of random bits in hexadecimal, readable by its owner only.
 package enum SecretFile {
-  /// What the file says, made now if it is not there. It is complete on disk (fsync) under its name or not there at all.
+  /// Returns the file's secret, creating the file atomically (fsync, then rename) if it is missing.
+  /// - Parameter bytes: the number of random bytes in a new secret.
+  /// - Throws: on an I/O error, or if the file is empty or writable by other users.
   package static func loadOrCreate(_ path: String, bytes: Int) throws(FileBytes.Failure) -> Secret {
     do throws(FileBytes.Failure) {
       let file = try FileBytes.read(path, limit: 4096)

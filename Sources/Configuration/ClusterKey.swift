@@ -1,10 +1,11 @@
-/// One key: 256 bits, written as 64 hexadecimal digits. No way of printing shows it.
+/// A 256-bit cluster key, written as 64 hexadecimal digits. Printing and reflection never show it.
 package struct ClusterKey: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable
 {
+  /// The number of hexadecimal digits in a written key.
   package static let digits = 64
   private let bytes: [UInt8]
 
-  /// Reads a key; `nil` when it is none.
+  /// Parses a key; fails unless `text` is exactly 64 hexadecimal digits.
   package init?(_ text: some StringProtocol) {
     let values = text.utf8.compactMap(Self.value)
     guard text.utf8.count == Self.digits, values.count == Self.digits else { return nil }
@@ -13,16 +14,16 @@ package struct ClusterKey: Hashable, Sendable, CustomStringConvertible, CustomDe
 
   private init(bytes: [UInt8]) { self.bytes = bytes }
 
-  /// A new key, of the system's random numbers.
+  /// Generates a key with the system's random number generator.
   package static func random() -> ClusterKey {
     var random = SystemRandomNumberGenerator()
     return ClusterKey(bytes: (0..<digits / 2).map { _ in random.next() })
   }
 
-  /// The key itself, for what seals and opens packets.
+  /// Returns the raw 32 bytes, for encrypting and decrypting packets.
   package func reveal() -> [UInt8] { bytes }
 
-  /// The key as a file holds it.
+  /// Returns the key in lowercase hexadecimal, as a key file stores it.
   package func written() -> String {
     let digits = Array("0123456789abcdef")
     return String(bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] })

@@ -1,19 +1,20 @@
-// The keys that seal what the members say to each other: where they come from, how they are written, and how they are
-// read again while the node runs, so that a key can be changed without a pause.
-
-/// The keys of `cluster.keys`, in order, each once: the first seals, all open.
+/// The keys of `cluster.keys`, in order and without duplicates: the first encrypts, all decrypt.
+///
+/// They protect the traffic between members. A running node can reload them, so keys rotate without downtime.
 package struct ClusterKeys: Hashable, Sendable {
-  /// What is wrong with one of the references; `reason` never repeats a key.
+  /// An error or warning about one of the references.
   package struct Problem: Hashable, Sendable {
-    /// Its place in `cluster.keys`.
+    /// The index of the reference in `cluster.keys`.
     package var index: Int
+    /// The message for the operator; it never contains a key.
     package var reason: String
-    /// Whether the file or the variable is not there, as on another machine than the one that will use it.
+    /// Whether the file or variable is missing, which is expected when checking another machine's configuration.
     var isAbsence = false
   }
 
-  /// Why there are no keys.
+  /// The error thrown when the keys cannot be loaded.
   package struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
+    /// All problems found, in the order of the references.
     package var problems: [Problem]
     package var description: String {
       problems.map { "cluster.keys[\($0.index)]: \($0.reason)" }.joined(separator: "; ")
@@ -26,17 +27,18 @@ package struct ClusterKeys: Hashable, Sendable {
   package let references: [SecretReference]
   private let keys: [ClusterKey]
 
+  /// Whether no key is configured.
   package var isEmpty: Bool { keys.isEmpty }
 
-  /// The keys themselves, of 32 bytes each.
+  /// Returns the raw keys, 32 bytes each.
   package func reveal() -> [[UInt8]] { keys.map { $0.reveal() } }
 
-  /// Reads keys: at the start, and again when the node is told to (SIGHUP).
+  /// Loads the keys, at startup and on reload (SIGHUP).
   /// - Parameters:
-  ///   - references: with absolute paths.
+  ///   - references: where to read the keys; paths must be absolute.
   ///   - environment: the variables of this process.
-  /// - Returns: the keys, and what an operator should change though it works.
-  /// - Throws: every problem there is; the keys in use stay what they are then.
+  /// - Returns: the keys, and warnings for the operator.
+  /// - Throws: all problems found; the keys in use then stay unchanged.
   package static func load(
     _ references: [SecretReference], environment: [String: String]
   ) throws(Failure) -> (keys: ClusterKeys, warnings: [Problem]) {
@@ -64,13 +66,13 @@ package struct ClusterKeys: Hashable, Sendable {
     return (ClusterKeys(references: references, keys: keys), warnings)
   }
 
-  /// What was probably meant by a literal that is no key.
+  /// The hint for a literal that is not a key, and was probably meant as a path.
   private static let wayOut = " (a file of keys is named as \"file:PATH\")"
 
-  /// Why a text is none of keys: a sentence for each line that is wrong.
+  /// The error for text that is not a list of keys; `reasons` has one message per invalid line.
   package struct InvalidKeys: Error, Hashable, Sendable { package var reasons: [String] }
 
-  /// Reads the keys of a text: one a line; what follows `#` is a comment, and blank lines do not count.
+  /// Parses one key per line, ignoring blank lines and `#` comments.
   package static func parse(_ text: String) throws(InvalidKeys) -> [ClusterKey] {
     let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
     var keys: [ClusterKey] = []
@@ -92,7 +94,7 @@ package struct ClusterKeys: Hashable, Sendable {
 }
 
 extension SecretReference {
-  /// Where a key is wrong, to stand before what is wrong with it.
+  /// The error message prefix that names the key's source.
   fileprivate var place: String {
     switch self {
     case .literal: ""

@@ -2,21 +2,28 @@ import Cluster
 import Glibc
 import TLS
 
-/// The files of `cluster.tls`, by absolute paths: read at the start, and again when the node is told to (SIGHUP).
+/// The absolute paths of the `cluster.tls` files, which are read at startup and on reload (SIGHUP).
 package struct ClusterTLSFiles: Hashable, Sendable {
+  /// The PEM file with this node's certificate.
   package var certificate: String
+  /// The PEM file with the certificate's private key.
   package var privateKey: String
+  /// The PEM file with the authorities trusted to sign peers' certificates.
   package var ca: String
+  /// The PEM file with certificate revocation lists, if any.
   package var crl: String?
 
-  /// What was made of the files.
+  /// The parsed and validated contents of the files.
   package struct Loaded: Sendable {
     fileprivate var parts: Parts
+    /// The credentials with which peer links authenticate.
     package let certificates: LinkCertificates
-    /// What an operator should change though it works.
+    /// Non-fatal problems that the operator should fix.
     package var warnings: [TLSFileProblem]
 
+    /// The validity period of this node's certificate.
     package var validity: CertificateValidity { CertificateValidity(parts.identity) }
+    /// The revocation lists in effect; `nil` without `crl`.
     package var revocations: RevocationLists? { parts.revocations }
   }
 
@@ -25,15 +32,15 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     var authorities: TrustedAuthorities
     var revocations: RevocationLists?
 
-    /// Why peers that read the same files would refuse this node, if so: the files do not belong together.
+    /// Why peers with the same files would reject this node, or `nil` if the files are consistent.
     var refusal: String? { authorities.with(revocations).refusal(of: identity) }
   }
 
-  /// Reads all files, and makes of them what links need.
+  /// Reads all files and builds the credentials for peer links.
   /// - Parameters:
-  ///   - name: of this node, which its certificate must be for.
+  ///   - name: this node's name, which the certificate must match.
   ///   - now: in seconds since 1970.
-  /// - Throws: every problem there is.
+  /// - Throws: all problems found.
   package func load(for name: String, at now: Int64 = Int64(time(nil))) throws(TLSFileFailure) -> Loaded {
     var files = TLSFileReader(section: "cluster.tls")
     let (identity, authorities, revocations) = read(&files, for: name)
@@ -47,9 +54,9 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     return Loaded(parts: parts, certificates: certificates, warnings: files.warnings)
   }
 
-  /// Reads all files again. Of each that is of no use, what was in force stays in force, and the others count all the same:
-  /// a mistake with one must neither end the links nor hold back what another takes back.
-  /// - Returns: what is in force from now on, and what is wrong with the files.
+  /// Reloads all files. An unusable file keeps its previous contents while the others still take effect, so that one
+  /// mistake neither closes the links nor delays a revocation.
+  /// - Returns: the contents now in effect, and the problems found.
   package func reload(
     for name: String, after present: Loaded, at now: Int64 = Int64(time(nil))
   ) -> (Loaded, problems: [TLSFileProblem]) {
@@ -63,7 +70,7 @@ package struct ClusterTLSFiles: Hashable, Sendable {
       files.note(.revocations, reason)
       revocations = nil
     }
-    // The newest that go together. A revocation comes before all else, then whom to believe, then who this node is.
+    // Pick the newest consistent combination. New revocations take priority, then authorities, then the identity.
     var mismatch: String?
     for kept in 0..<8 {
       var parts = present.parts

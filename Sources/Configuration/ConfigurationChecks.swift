@@ -2,7 +2,7 @@ import Glibc
 import Supervisor
 import Terminal
 
-/// What no key can be judged for alone: settings that contradict each other, and what this machine cannot do.
+/// Validation beyond single values: settings that contradict each other, or that this machine cannot satisfy.
 enum ConfigurationChecks {
   static func run(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     checkKeys(reading, findings)
@@ -27,7 +27,7 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Each is known by its name where its place in the log is kept.
+  /// Requires unique names, because a webhook's position in the event log is stored under its name.
   private static func checkWebhooks(_ webhooks: [WebhookReading], _ findings: ConfigurationFindings) {
     for (index, hook) in webhooks.enumerated() where webhooks[..<index].contains(where: { $0.name == hook.name }) {
       let path = "\(hook.path + "name")"
@@ -51,7 +51,7 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Whoever may read the file has the keys that stand in it, and whoever may write it can put his own there.
+  /// Reports literal keys in a configuration file where other users could read or replace them.
   static func checkLiteralKeys(
     _ reading: ConfigurationSchema.Reading, in file: FileBytes, _ findings: ConfigurationFindings
   ) {
@@ -72,7 +72,7 @@ enum ConfigurationChecks {
     }
   }
 
-  /// A request or an answer of the largest size needs room, or it would be refused for ever.
+  /// Requires buffer space for a request or response of the maximum size, which would otherwise always be rejected.
   private static func checkBuffers(_ api: APIConfiguration, _ findings: ConfigurationFindings) {
     for (name, bytes) in [("max_request_bytes", api.maxRequestBytes), ("max_response_bytes", api.maxResponseBytes)]
     where 2 * bytes > api.maxBufferedBytes {
@@ -88,7 +88,7 @@ enum ConfigurationChecks {
     guard reading.cluster.isConfigured, reading.clusterKeys.isEmpty else { return }
     guard !findings.problems.contains(where: { $0.path.hasPrefix("cluster") }) else { return }
     if listen.isLoopback {
-      // Its jobs reach the port, and a member may have others run what it likes.
+      // Jobs can reach the loopback port and join, and a member can make other nodes run anything.
       let strangers = reading.executors.map(\.configuration).first { $0.user != nil || $0.sandbox?.hasNetwork == true }
       guard let strangers else { return }
       findings.problem(
@@ -125,7 +125,7 @@ enum ConfigurationChecks {
     }
   }
 
-  /// A queue lives on one node.
+  /// Rejects runners that assign the same queue to different nodes.
   private static func checkRunnerNodes(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     var seen: [QueueName: (node: NodeName, path: SettingPath)] = [:]
     for runner in reading.runners {
@@ -142,7 +142,7 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Hints only: the file may be checked on another machine than the one that will use it.
+  /// Warns of missing users and paths. These are not errors, because the file may be meant for another machine.
   private static func checkMachine(_ executor: ExecutorConfiguration, _ findings: ConfigurationFindings) {
     let path = "\(SettingPath.root + "executors" + executor.name.rawValue)"
     if let user = executor.user {

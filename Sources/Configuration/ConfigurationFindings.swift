@@ -1,8 +1,10 @@
-/// One thing that is wrong, or that an operator should look at: where, what, and which layer said it.
+/// An error or warning about the configuration, with its location.
 package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible {
   /// The JSON path, e.g. `runners[0].concurrency`; empty for the file as a whole.
   package var path: String
+  /// What is wrong, without the path or the source.
   package var message: String
+  /// The layer that supplied the offending value.
   package var source: SettingSource
 
   package var description: String {
@@ -11,11 +13,14 @@ package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible
   }
 }
 
-/// All problems of a configuration at once, so that an operator mends a file in one go.
+/// All problems of a configuration, so that an operator can fix them in one pass.
 package struct ConfigurationError: Error, Sendable {
+  /// The errors that make the configuration unusable.
   package var problems: [ConfigurationProblem]
+  /// Non-fatal problems found in the same pass.
   package var warnings: [ConfigurationProblem]
 
+  /// Creates an error from the findings of one validation pass.
   package init(problems: [ConfigurationProblem], warnings: [ConfigurationProblem] = []) {
     self.problems = problems
     self.warnings = warnings
@@ -26,7 +31,7 @@ package struct ConfigurationError: Error, Sendable {
 struct KnownSetting: Sendable {
   /// The path with `[]` for each list and `*` for each name that the user chooses: `executors.*.command`.
   var pattern: String
-  /// What it takes, e.g. "a number from 0 to 3600".
+  /// The accepted values, e.g. "a number from 0 to 3600".
   var expected: String
 
   /// The environment variable that sets it, by one rule: `HERO_`, then the path in capitals with `_` between its
@@ -37,17 +42,17 @@ struct KnownSetting: Sendable {
   }
 }
 
-/// A setting as it is in force.
+/// A setting's effective value and the layer that supplied it.
 struct EffectiveSetting: Sendable {
   var path: SettingPath
-  /// Never a secret.
+  /// The value to display, with secrets redacted.
   var shown: SettingNode.Value
   var source: SettingSource
 }
 
-/// What reading a configuration gathers beside its values. A class, since all readers of one pass write into it.
+/// Collects diagnostics and setting metadata while a configuration is read. All readers of a pass share one instance.
 final class ConfigurationFindings {
-  /// With `true` every list has one element and no value is missed: what remains is the schema.
+  /// Whether this pass only collects the schema: every list gets one element, and no problems are reported.
   let describesSchema: Bool
   private(set) var problems: [ConfigurationProblem] = []
   private(set) var warnings: [ConfigurationProblem] = []

@@ -14,6 +14,7 @@ package struct FlagSetting: Sendable {
   /// Whether the key is a list.
   var isList: Bool
 
+  /// Maps `flag` to the key at `path`. Unless `isList`, the last value wins; without values the flag has no effect.
   package init(flag: String, path: String, values: [String], isList: Bool = false) {
     self.flag = flag
     self.path = path
@@ -22,24 +23,25 @@ package struct FlagSetting: Sendable {
   }
 }
 
-/// Makes a `Configuration` from its layers: default < file < environment < flag.
+/// Builds a `NodeConfiguration` from its layers: default < file < environment < flag.
 package struct ConfigurationLoader {
-  /// What becomes of `env:` and `file:` secrets that are not there.
+  /// How to report `env:` and `file:` secrets that are missing.
   package enum MissingSecrets { case areProblems, areWarnings }
 
   /// The file, `nil` for none.
   var file: String?
   /// The variables of this process, for `HERO_…` and `env:NAME`.
   var environment: [String: String]
-  /// Those of them that are not UTF-8, and cannot be passed on as they are.
+  /// The names of the variables that are not valid UTF-8 and so cannot be passed on unchanged.
   var unreadableVariables: Set<String>
-  /// Whether `HERO_…` variables count; `config check` looks at the file alone.
+  /// Whether to apply `HERO_…` variables; `config check` validates the file alone.
   var appliesEnvironment: Bool
   var flags: [FlagSetting]
   var nodeName: String?
   var dataDirectory: String?
   var missingSecrets: MissingSecrets
 
+  /// Creates a loader; nothing is read before `load()`. `nodeName` and `dataDirectory` override the environment.
   package init(
     file: String? = nil, environment: [String: String], unreadableVariables: Set<String> = [],
     appliesEnvironment: Bool = true, flags: [FlagSetting] = [], nodeName: String? = nil, dataDirectory: String? = nil,
@@ -55,16 +57,18 @@ package struct ConfigurationLoader {
     self.missingSecrets = missingSecrets
   }
 
-  /// A valid configuration and what else is worth knowing of it.
+  /// A valid configuration, with its warnings and the source of each setting.
   package struct Loaded: Sendable {
+    /// The merged settings, with secret references resolved.
     package var configuration: NodeConfiguration
+    /// Non-fatal problems that the operator should fix.
     package var warnings: [ConfigurationProblem]
-    /// Every setting as it is in force, in the order of the schema.
+    /// The effective value of every setting, in schema order.
     var effective: [EffectiveSetting]
   }
 
-  /// Reads and judges all layers.
-  /// - Throws: every problem there is.
+  /// Reads, merges and validates all layers.
+  /// - Throws: all problems found.
   package func load() throws(ConfigurationError) -> Loaded {
     let findings = ConfigurationFindings()
     let contents = try fileContents()
@@ -158,7 +162,7 @@ package struct ConfigurationLoader {
       setting.environmentName.map { (name: $0, path: setting.pattern.split(separator: ".").map(String.init)) }
     }
     for (name, path) in known {
-      // An empty variable is as good as none: compose files and units pass variables on that way.
+      // Treat an empty variable as unset: Compose files and systemd units forward unset variables that way.
       guard let text = environment[name], !text.isEmpty else { continue }
       tree.put(SettingNode(.text(text), source: .environment(name)), at: path[...])
     }
@@ -174,7 +178,7 @@ package struct ConfigurationLoader {
   private static let otherVariables = [
     "HERO_CONFIG", "HERO_DATA_DIR", "HERO_NODE_NAME", "HERO_ENDPOINTS", "HERO_SECRET", "HERO_ADMIN",
     "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY",
-    // What a node sets for its jobs, in which this program may run as well.
+    // A node sets these for its jobs, which may run this program too.
     "HERO_JOB_ID", "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID",
   ]
 
@@ -249,7 +253,7 @@ package struct ConfigurationLoader {
     }
   }
 
-  /// The connection string of the database, empty after a problem, which shows nothing of it.
+  /// Returns the database connection string, empty if it cannot be resolved. Error messages never include it.
   private func databaseURL(
     _ reference: SecretReference, _ source: SettingSource, _ findings: ConfigurationFindings
   ) -> Secret {
@@ -261,7 +265,7 @@ package struct ConfigurationLoader {
     return url
   }
 
-  /// The keys of the cluster, none after a problem.
+  /// Loads the cluster keys; on failure, reports the problems and returns no keys.
   private func loadKeys(_ references: [SecretReference], _ findings: ConfigurationFindings) -> ClusterKeys {
     let source = findings.source(of: "cluster.keys")
     let directory = directory(of: source)
@@ -283,7 +287,7 @@ package struct ConfigurationLoader {
     }
   }
 
-  /// The files of `cluster.tls` by absolute paths, after a look at what is in them.
+  /// Validates the `cluster.tls` files and returns their absolute paths.
   private func checkClusterTLS(
     _ files: ClusterTLSFiles?, _ name: NodeName?, _ findings: ConfigurationFindings
   ) -> ClusterTLSFiles? {
@@ -299,13 +303,13 @@ package struct ConfigurationLoader {
       let loaded = try files.load(for: name.rawValue)
       warn(loaded.warnings, loaded.validity, of: files.certificate, "cluster.tls.certificate", findings)
     } catch {
-      // Each node has its own, and a check on another machine cannot know whose it looks at.
+      // Each node has its own certificate, and a check on another machine cannot know which node it is for.
       refuse(error, areOfOtherMachines: missingSecrets == .areWarnings, findings)
     }
     return files
   }
 
-  /// The files of `api.tls` by absolute paths, after a look at what is in them.
+  /// Validates the `api.tls` files and returns their absolute paths.
   private func checkTLS(_ files: TLSFiles?, _ findings: ConfigurationFindings) -> TLSFiles? {
     guard var files else { return nil }
     func absolute(_ path: String, _ setting: String) -> String {
@@ -337,7 +341,7 @@ package struct ConfigurationLoader {
     }
   }
 
-  /// - Parameter areOfOtherMachines: whether the files may be meant for another one.
+  /// - Parameter areOfOtherMachines: whether the files may be meant for another machine.
   private func refuse(
     _ failure: TLSFileFailure, areOfOtherMachines: Bool = false, _ findings: ConfigurationFindings
   ) {
@@ -370,7 +374,7 @@ package struct ConfigurationLoader {
 }
 
 extension ConfigurationSchema.Reading {
-  /// Each runner of a queue that a node is named for, with that node.
+  /// The node of each runner whose queue the configuration assigns to a node.
   fileprivate var runnerNodes: [RunnerName: NodeName] {
     var nodes: [QueueName: NodeName] = [:]
     for runner in runners {
@@ -381,7 +385,7 @@ extension ConfigurationSchema.Reading {
 }
 
 extension ExecutorReading {
-  /// The executor with the variables it passes on; what it sets itself wins.
+  /// Returns the executor with its `pass_env` variables added; its own `env` takes precedence.
   func resolved(_ environment: [String: String]) -> ExecutorConfiguration {
     var result = configuration
     for name in passedVariables where result.environment[name] == nil {

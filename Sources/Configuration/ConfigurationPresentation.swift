@@ -1,14 +1,14 @@
 import JSONRPC
 import Terminal
 
-/// The configuration in force, as `config show` prints it. It is made from what the kinds of the settings allow to be
-/// shown, so no secret can be in it.
+/// The effective configuration, as `config show` prints it. Values come from `SettingKind.show`, which redacts secrets.
 package struct ConfigurationPresentation {
   private let loaded: ConfigurationLoader.Loaded
 
+  /// Creates a presentation of the settings in `loaded`.
   package init(_ loaded: ConfigurationLoader.Loaded) { self.loaded = loaded }
 
-  /// One line a setting: path, value, source.
+  /// A table with one row per setting: path, value and source.
   package var table: String {
     var table = Table([("SETTING", .left), ("VALUE", .left), ("SOURCE", .left)])
     for (path, value, source) in rows { table.add([path, value.text, source]) }
@@ -37,7 +37,7 @@ package struct ConfigurationPresentation {
     ] + settings.map { ("\($0.path)", JSON($0.shown), "\($0.source)") }
   }
 
-  /// Settings in force; of the two stores only the chosen one.
+  /// The effective settings, without those of the unused store.
   private var settings: [EffectiveSetting] {
     let unused: SettingPath
     switch loaded.configuration.store {
@@ -47,7 +47,7 @@ package struct ConfigurationPresentation {
     return loaded.effective.filter { !$0.path.components.starts(with: unused.components) }
   }
 
-  /// The settings as one document; those with a common beginning stand beside each other.
+  /// Nests the settings into one document. Settings with a common path prefix must be adjacent.
   private static func tree(_ settings: [(path: ArraySlice<SettingPath.Component>, value: JSON)]) -> JSON {
     guard let first = settings.first?.path.first else { return settings.first?.value ?? .null }
     var groups: [(SettingPath.Component, [(path: ArraySlice<SettingPath.Component>, value: JSON)])] = []

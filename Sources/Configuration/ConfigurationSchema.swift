@@ -15,7 +15,7 @@ struct ConfigurationSchema {
     var path: SettingPath
   }
 
-  /// What the file, the environment and the flags say, with references to secrets not yet followed.
+  /// The merged settings of file, environment and flags, with secret references still unresolved.
   struct Reading {
     var cluster: ClusterConfiguration
     var clusterKeys: [SecretReference]
@@ -41,7 +41,7 @@ struct ConfigurationSchema {
     return findings.known
   }
 
-  /// Reads a merged tree; all that is wrong goes to `findings`, and the default stands in for it.
+  /// Reads a merged tree. An invalid value is reported to `findings` and replaced by its default.
   static func read(_ tree: SettingNode, findings: ConfigurationFindings) -> Reading {
     var root = SettingReader(tree, findings: findings)
     let (cluster, clusterKeys) = readCluster(root.section("cluster"))
@@ -111,7 +111,7 @@ struct ConfigurationSchema {
     return api
   }
 
-  /// Paths as they are written; all of it or nothing, but for the revocation list.
+  /// Reads the paths of `cluster.tls`, unresolved. If any is set, all but the revocation list are required.
   private static func readClusterTLS(_ section: SettingReader) -> ClusterTLSFiles? {
     var section = section
     defer { section.finish() }
@@ -132,7 +132,7 @@ struct ConfigurationSchema {
     return nil
   }
 
-  /// Paths as they are written.
+  /// Reads the paths of `api.tls`, unresolved.
   private static func readTLS(_ section: SettingReader) -> TLSFiles? {
     var section = section
     defer { section.finish() }
@@ -243,7 +243,7 @@ struct ConfigurationSchema {
 }
 
 extension HostPort {
-  /// Where a node serves its API, and where the command line looks for the local one.
+  /// The default API address, where the command line also looks for the local node.
   package static let defaultAPI = HostPort(host: "127.0.0.1", port: 8082)
 }
 
@@ -254,7 +254,7 @@ extension SettingKind<AddressRange> {
 }
 
 extension SettingKind<NodeTerm> {
-  /// What a runner wants of its node.
+  /// A label condition that a runner places on its node.
   static let nodeTerm = simple(
     "a label, such as \"gpu\", \"!spot\", \"arch=arm64\" or \"zone!=east\"", show: { .string($0.text) },
     parse: { node in node.asString.flatMap { NodeTerm($0) } })
@@ -292,7 +292,7 @@ extension SettingKind<Logger.Level> {
 }
 
 extension SettingKind<String> {
-  /// Of a file, relative to the file of the configuration.
+  /// A file path, absolute or relative to the configuration file.
   static let path = string("the path of a file")
 
   /// A name or an address as `Host` carries it, with or without a port.
@@ -300,7 +300,7 @@ extension SettingKind<String> {
     "a host name such as \"hero.example\" or \"hero.example:8082\", or \"*\"", show: { .string($0) },
     parse: { node in node.asString.flatMap { $0 == "*" || HostAuthority($0) != nil ? $0 : nil } })
 
-  /// Of a node.
+  /// A node label, as `name` or `name=value`.
   static let nodeLabel = simple(
     "a label such as \"gpu\" or \"arch=arm64\"", show: { .string($0) },
     parse: { node in node.asString.flatMap { NodeLabels.isLabel($0) ? $0 : nil } })

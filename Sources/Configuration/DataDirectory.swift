@@ -1,7 +1,7 @@
 import Glibc
 import Terminal
 
-/// Where a node keeps its state when nobody says so. The command line looks in the same place for the local node's key.
+/// Locates and prepares a node's state directory. The command line looks there for the local node's key.
 package enum DataDirectory {
   /// `HERO_DATA_DIR`; else for root `/var/lib/hero-supervisor` (hier(7)), and for others
   /// `$XDG_STATE_HOME/hero-supervisor` or `~/.local/state/hero-supervisor` (XDG Base Directory Specification).
@@ -13,22 +13,23 @@ package enum DataDirectory {
     return "/tmp/hero-supervisor-\(getuid())"
   }
 
-  /// Where the node listens for the command line of its machine (unix(7)).
+  /// Returns the path of the socket on which the node serves the local command line (unix(7)).
   package static func socket(in directory: String) -> String { "\(directory)/api.sock" }
 
-  /// A path made absolute by the working directory.
+  /// Resolves `path` against the working directory.
   package static func absolute(_ path: String) -> String { absolutePath(path, relativeTo: workingDirectory) }
 
+  /// The process's current directory, or `/` if getcwd(3) fails.
   package static var workingDirectory: String {
     guard let path = getcwd(nil, 0) else { return "/" }
     defer { free(path) }
     return String(cString: path)
   }
 
-  /// Makes the directory if it is missing, and looks whose it is: who else may write it could put another store, another
-  /// key, or links in the place of the node's own files.
-  /// - Throws: for a directory of another user than the node's own or root, and for one that group or others may write;
-  ///   the reason says what to do.
+  /// Creates the directory if it is missing, and checks its owner and mode. Anyone with write access could replace the
+  /// store or the key, or plant symbolic links.
+  /// - Throws: if the owner is neither the node's user nor root, or if group or others have write access; the reason
+  ///   includes the remedy.
   package static func prepare(_ path: String) throws(FileBytes.Failure) {
     try create(path)
     var status = stat()
@@ -47,7 +48,7 @@ package enum DataDirectory {
     }
   }
 
-  /// Makes the directory and those above it that are missing, for the owner alone (0700).
+  /// Creates the directory and any missing parents with mode 0700.
   private static func create(_ path: String) throws(FileBytes.Failure) {
     var status = stat()
     if stat(path, &status) == 0 {
@@ -63,7 +64,7 @@ package enum DataDirectory {
   }
 }
 
-/// The variables of this process.
+/// Returns this process's environment variables.
 package func processEnvironment() -> [String: String] {
   var result: [String: String] = [:]
   var entry = environ

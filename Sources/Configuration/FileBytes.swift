@@ -1,8 +1,9 @@
 import Glibc
 import Terminal
 
-/// A whole file as bytes, and who may read it; Glibc only, since Foundation would cost start-up time and memory.
+/// A file's contents and permissions. Uses only Glibc, because Foundation would cost startup time and memory.
 package struct FileBytes {
+  /// The complete contents.
   package var bytes: [UInt8]
   /// `st_mode` of the file.
   package var mode: mode_t
@@ -16,22 +17,26 @@ package struct FileBytes {
   /// The permissions as chmod(1) takes them.
   var permissions: String { String(mode & 0o777, radix: 8) }
 
-  /// A pipe or a device says nothing by its mode.
+  /// Whether any of `bits` is set on a regular file; the mode of a pipe or device is ignored.
   private func lets(_ bits: mode_t) -> Bool { mode & bits != 0 && mode & mode_t(S_IFMT) == mode_t(S_IFREG) }
 
-  /// What an operator should change about a secret's file, if others may read it.
+  /// Returns a warning if other users can read this secret file.
   func exposure(at path: String) -> String? {
     guard isReadableByOthers else { return nil }
     let mode = String(mode & 0o777, radix: 8)
     return "\(path) is readable by other users (mode \(mode)); do `chmod 600 \(path)`"
   }
 
-  /// Why a file cannot be read; `reason` is strerror(3)'s text or a sentence of ours.
+  /// A failed file operation.
   package struct Failure: Error, Equatable {
+    /// The file's path, or a name such as "standard input".
     package let path: String
+    /// The strerror(3) text or a custom message.
     package let reason: String
+    /// The errno(3) value.
     package let code: Int32
 
+    /// Creates a failure for `path` with an errno(3) code.
     package init(path: String, reason: String, code: Int32) {
       self.path = path
       self.reason = reason
@@ -40,7 +45,7 @@ package struct FileBytes {
   }
 
   /// Reads a file to its end.
-  /// - Parameter limit: the most bytes it may hold.
+  /// - Parameter limit: the maximum size in bytes; a larger file fails with `EFBIG`.
   package static func read(_ path: String, limit: Int = 64 << 20) throws(Failure) -> FileBytes {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw Failure(path: path, reason: errorText(errno), code: errno) }

@@ -5,6 +5,7 @@ import Glibc
 package struct HostPort: Hashable, Sendable, CustomStringConvertible {
   /// A name or a numeric address, IPv6 without its brackets.
   package let host: String
+  /// The port number; in a listen address, 0 means any free port.
   package let port: UInt16
 
   init(host: String, port: UInt16) {
@@ -37,7 +38,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
     return host.hasPrefix("127.") && Self.isIPv4(host)
   }
 
-  /// The address itself.
+  /// The numeric socket address, obtained without a DNS lookup.
   /// - Throws: for a name other than `localhost`.
   package var socketAddress: SocketAddress {
     get throws(UVError) { try SocketAddress(host: host == "localhost" ? "127.0.0.1" : host, port: port) }

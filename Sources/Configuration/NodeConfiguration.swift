@@ -3,8 +3,8 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// What one node was told, valid by construction: `ConfigurationLoader` is the only place that makes one, from the
-/// file, the environment and the flags. docs/configuration.md explains every key.
+/// One node's configuration, valid by construction: only `ConfigurationLoader` creates it, from the file, the
+/// environment and the flags. docs/configuration.md explains every key.
 package struct NodeConfiguration: Sendable {
   /// This node's name: `--name`, `HERO_NODE_NAME`, or the host's name.
   package var nodeName: NodeName
@@ -12,26 +12,35 @@ package struct NodeConfiguration: Sendable {
   package var dataDirectory: String
   /// The file that was read, `nil` when there was none.
   package var file: String?
+  /// Membership and peer link settings.
   package var cluster: ClusterConfiguration
+  /// The API listener and its limits.
   package var api: APIConfiguration
+  /// API keys and rate limits.
   package var auth: AuthConfiguration
+  /// The database that holds the jobs.
   package var store: StoreConfiguration
   /// Configured executors beside the built-in ones, in the order of their names in the file.
   package var executors: [ExecutorConfiguration]
   /// Runners that exist from the start.
   package var runners: [RunnerSettings]
-  /// Which node is to own a configured runner, where the configuration says so. A queue lives on one node, so what is
-  /// said of one of its runners is said of all.
+  /// The configured owner of each runner that has one. A queue lives on one node, so assigning one of its runners
+  /// assigns all of them.
   package var runnerNodes: [RunnerName: NodeName]
+  /// Execution settings and per-caller limits.
   package var jobs: JobsConfiguration
+  /// When finished jobs and events are deleted.
   package var retention: RetentionConfiguration
+  /// The log level, format and audit file.
   package var log: LogConfiguration
+  /// The servers to notify when jobs end.
   package var webhooks: [WebhookConfiguration]
+  /// The recurring jobs that the configuration defines.
   package var schedules: [Schedule]
-  /// Files that hold keys, by absolute paths: what the configuration names as `file:`.
+  /// The absolute paths of all secrets referenced as `file:`.
   package var keyFiles: [String]
 
-  /// What is the node's alone, and no job in a sandbox may see.
+  /// The paths that must be hidden from sandboxed jobs.
   package var privatePaths: [String] {
     var paths = [dataDirectory] + keyFiles
     if let file { paths.append(DataDirectory.absolute(file)) }
@@ -48,57 +57,69 @@ package struct ClusterConfiguration: Sendable {
   /// Timing of membership, chosen by the network between the nodes.
   package enum Profile: String, CaseIterable, Sendable { case lan, wan, local }
 
+  /// The cluster's name; nodes with a different one are ignored.
   package var name: String
+  /// The local address for gossip and peer links.
   package var listen: HostPort
-  /// What peers are told to use; `nil` is the address of `listen`.
+  /// The address announced to peers; `nil` means that of `listen`.
   package var advertise: HostPort?
+  /// The peers to contact in order to join the cluster.
   package var seeds: [HostPort]
-  /// Where the node stands, for people; gossiped.
+  /// The node's location, gossiped to its peers.
   package var zone: String
-  /// What runners may want of the node.
+  /// The labels that runners can require or prefer.
   package var labels: [String]
+  /// The preset for membership timing.
   package var profile: Profile
   /// The first encrypts, all decrypt. Without any the node listens for its cluster on loopback only.
   package var keys: ClusterKeys
-  /// With it, peer links are made by certificates.
+  /// If set, peer links authenticate with certificates.
   package var tls: ClusterTLSFiles?
+  /// How long to wait for a seed before continuing alone; the node keeps trying to join afterwards.
   package var joinTimeoutSeconds: Double
-  /// How long no other member may be able to call a node before it gives its runners away.
+  /// How long a node may be unreachable by all peers before it releases its runners.
   package var isolationSeconds: Double
-  /// Whether anyone set a key of this section; a node of which nobody said so is alone.
+  /// Whether any key of this section is set; otherwise the node runs standalone.
   package var isConfigured: Bool
 }
 
 /// The section `api`.
 package struct APIConfiguration: Sendable {
+  /// The local address of the HTTP server.
   package var listen: HostPort
-  /// Names accepted in `Host` beside those of the listener; against DNS rebinding.
+  /// Names accepted in `Host` besides the listener's own; the check prevents DNS rebinding.
   package var allowedHosts: [String]
   /// Origins that browsers may call from; `*` is any.
   package var corsOrigins: [String]
-  /// Proxies whose `X-Forwarded-For` is believed.
+  /// Proxies whose `X-Forwarded-For` header is trusted.
   package var trustedProxies: [AddressRange]
+  /// The maximum size of a request body; a larger one gets HTTP 413.
   package var maxRequestBytes: Int
+  /// The maximum size of a response; a larger one becomes error -32008.
   package var maxResponseBytes: Int
-  /// Bytes held for requests under way, and as many for answers.
+  /// The buffer budget for requests in flight; responses have a budget of the same size.
   package var maxBufferedBytes: Int
-  /// Calls in one batch.
+  /// The maximum number of calls in one JSON-RPC batch.
   package var maxBatch: Int
+  /// The maximum number of open connections; further ones get HTTP 503.
   package var maxConnections: Int
-  /// With it the API speaks HTTPS only.
+  /// If set, the API accepts only HTTPS.
   package var tls: TLSFiles?
 }
 
 /// The section `auth`: keys by scope. With no key at all the node makes one (`AdminSecretFile`).
 package struct AuthConfiguration: Sendable {
+  /// Keys that may call every method.
   package var adminSecrets: [Secret]
+  /// Keys for working with jobs.
   package var userSecrets: [Secret]
+  /// Keys for registering runners.
   package var registerSecrets: [Secret]
   /// Whether methods whose contract has no `secret` may be called without a key.
   package var openMethods: OpenMethods.Setting
-  /// Of each key but those of the scope admin.
+  /// The rate limit per key at this node, `nil` for none. Admin keys are exempt.
   package var maxCallsPerSecond: Int?
-  /// Bounds the calls that create jobs of one `caller_id`.
+  /// The rate limit per `caller_id` on calls that create jobs, `nil` for none.
   package var maxCallsPerSecondPerCaller: Int?
 
   /// Whether a key of any scope is configured.
@@ -116,11 +137,11 @@ package enum StoreConfiguration: Sendable {
 package struct PostgresConfiguration: Sendable {
   /// A connection string, which may hold a password.
   package var url: Secret
-  /// Where it comes from, by an absolute path: a file may have another password later.
+  /// Where `url` came from, with an absolute path, so that a rotated password can be read later.
   package var source: SecretReference
   /// For how long a node may work without reaching the database.
   package var leaseSeconds: Double
-  /// How many connections a node has.
+  /// The number of database connections per node.
   package var connections: Int
 }
 
@@ -128,53 +149,66 @@ package struct PostgresConfiguration: Sendable {
 package struct JobsConfiguration: Sendable {
   /// How much of each of stdout and stderr is kept.
   package var maxOutputBytes: Int
-  /// Between SIGTERM and SIGKILL.
+  /// The delay between SIGTERM and SIGKILL.
   package var killGraceSeconds: Double
   /// How long a stopping node lets its running jobs run.
   package var drainSeconds: Double
   /// Whether each job gets a control group.
   package var controlGroups: ControlGroups
-  /// One start in so many goes to the job that has waited longest, whatever its priority; 0 for none.
+  /// Every nth start goes to the longest-waiting job, regardless of priority; 0 disables aging.
   package var priorityAging: Int
-  /// Of each `caller_id`, in the store of a node, or in the shared one.
+  /// The maximum number of created or queued jobs per `caller_id` in a store (local or shared); `nil` for no limit.
   package var maxWaitingPerCaller: Int?
+  /// The maximum total payload size of one caller's waiting jobs; `nil` for no limit.
   package var maxWaitingBytesPerCaller: Int?
+  /// The maximum number of running jobs per `caller_id` in a queue; `nil` for no limit.
   package var maxRunningPerCaller: Int?
 
+  /// The values of `jobs.control_groups`: `true`, `false` and `"auto"`.
   package enum ControlGroups: String, Sendable { case always, never, whereAvailable }
 }
 
 /// The section `retention`: how long finished jobs are kept.
 package struct RetentionConfiguration: Sendable {
+  /// How long a job is kept after it ends; 0 means no age limit.
   package var days: Double
+  /// The maximum number of finished jobs; those that ended first are deleted first.
   package var maxJobs: Int
+  /// The number of entries kept in this node's event log.
   package var events: Int
 }
 
 /// The section `log`.
 package struct LogConfiguration: Sendable {
+  /// The encoding of a log line.
   package enum Format: String, CaseIterable, Sendable { case text, json }
 
+  /// The lowest severity that is logged.
   package var level: Logger.Level
+  /// Whether lines are written as text or JSON.
   package var format: Format
-  /// Where each call that changes something is written as well, an absolute path; `nil` for nowhere.
+  /// The absolute path of a file that also records every mutating call; `nil` for none.
   package var auditFile: String?
 }
 
 /// An entry of `webhooks`.
 package struct WebhookConfiguration: Sendable {
+  /// The unique name under which the webhook's position in the event log is stored.
   package var name: String
+  /// The HTTP or HTTPS URL that receives the messages.
   package var url: String
-  /// Each signs what is sent.
+  /// The signing secrets; every message is signed with each of them.
   package var secrets: [Secret]
+  /// Selects the events to deliver.
   package var filter: EventFilter
+  /// Whether the server may have an address outside the public internet.
   package var allowsPrivate: Bool
-  /// An absolute path; `nil` for the system's authorities.
+  /// The absolute path of a file of trusted certificate authorities; `nil` for the system's.
   package var authorities: String?
 }
 
 extension NodeConfiguration {
-  /// What it says that lets others in. Where the node listens, and as whom its jobs run, is known when it starts.
+  /// The settings that indicate access by others. The listen address and the jobs' users are only known at startup.
   package var openings: OpenMethods.Openings {
     var openings = OpenMethods.Openings()
     openings.keySettings = [

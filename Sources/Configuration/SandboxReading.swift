@@ -1,7 +1,7 @@
 import Supervisor
 
 extension SettingKind<SandboxSettings?> {
-  /// `true` for a sandbox as it is by default, or an object that says what is different; `false` for none.
+  /// `true` for the default sandbox, an object to override its defaults, or `false` for none.
   static let sandbox = SettingKind<SandboxSettings?>(
     expected: expectation,
     read: { node, path, findings in
@@ -45,7 +45,7 @@ extension SettingKind<SandboxSettings?> {
 }
 
 extension SettingKind<String> {
-  /// Without `..`, `.` or a second slash, so that it says by itself where it is.
+  /// A normalized absolute path: no `.`, `..` or empty components.
   fileprivate static let absolutePath = simple(
     "an absolute path such as \"/opt/tool\"", show: { .string($0) },
     parse: { node in

@@ -3,7 +3,7 @@ import Supervisor
 import SupervisorAPI
 
 extension SettingKind<[Schedule]> {
-  /// Each with the fields of `schedule.create`, which judges them.
+  /// A list of schedules, each validated like the parameters of `schedule.create`.
   static let schedules = SettingKind(
     expected: "a list of schedules, each as schedule.create takes it",
     read: { node, path, findings in

@@ -4,9 +4,10 @@ import ExactText
 package struct Secret: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
   private let value: String
 
+  /// Wraps `value` without validating it.
   package init(_ value: String) { self.value = value }
 
-  /// A key of the API has at least so many bytes: 64 bits, if it is random and in hexadecimal.
+  /// The minimum length of an API key: 64 bits of entropy if it is random hexadecimal.
   static let minimumKeyBytes = 16
 
   var isShorterThanKeys: Bool { value.utf8.count < Self.minimumKeyBytes }
@@ -44,18 +45,19 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// What resolving found.
+  /// The result of resolving a reference.
   package struct Resolution {
-    /// One for a literal or a variable; one a line for a file.
+    /// One secret for a literal or a variable; one per non-blank line for a file.
     package var secrets: [Secret]
-    /// What an operator should change, though it works.
+    /// A non-fatal problem that the operator should fix.
     package var warning: String?
   }
 
-  /// Why a secret is not to be had; `reason` completes "<path>: …".
+  /// The error thrown when a reference cannot be resolved.
   package struct Failure: Error, Equatable {
+    /// The message; it completes "<path>: …".
     package let reason: String
-    /// Whether it may well be there on another machine, which is the one that will use it.
+    /// Whether the secret is merely unavailable here, and may exist on the machine that will use it.
     var isAbsence = true
   }
 
@@ -73,7 +75,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
     return Resolution(secrets: secrets, warning: warning)
   }
 
-  /// Fetches the text that is referred to, as it stands there.
+  /// Returns the referenced text verbatim, and a warning if other users can read its file.
   func read(
     relativeTo directory: String, environment: [String: String]
   ) throws(Failure) -> (text: String, warning: String?) {
@@ -95,7 +97,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
       guard let text = String(validating: file.bytes, as: UTF8.self) else {
         throw Failure(reason: "\(path) is not UTF-8 text")
       }
-      // Unseen in an editor, it would be a part of the first secret.
+      // A byte order mark is invisible in an editor but would become part of the first secret.
       guard !file.bytes.beginsWithByteOrderMark else {
         throw Failure(reason: "\(path) begins with a byte order mark; write it as UTF-8 without one", isAbsence: false)
       }
@@ -114,7 +116,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
     return false
   }
 
-  /// The same reference from wherever it is followed.
+  /// Returns the reference with its `file:` path made absolute.
   func absolute(relativeTo directory: String) -> SecretReference {
     guard case .file(let path) = self else { return self }
     return .file(absolutePath(path, relativeTo: directory))

@@ -1,21 +1,20 @@
 import Supervisor
 import Terminal
 
-/// What a setting takes: how to say it, how to read it, and how to show it. The kinds are the only places where a
-/// value of the configuration is judged by itself.
+/// The type of a setting: how to describe, parse and display its values. Single values are validated only here.
 struct SettingKind<Value: Sendable>: Sendable {
   /// Completes "expected …".
   let expected: String
   /// Whether values must not be shown, neither in errors nor by `config show`.
   var isSecret = false
-  /// Reads a value; reports what is wrong at `path` and answers `nil`.
+  /// Parses a value; if it is invalid, reports the problem at `path` and returns `nil`.
   let read: @Sendable (SettingNode, _ path: String, ConfigurationFindings) -> Value?
   /// The value as `config show` prints it.
   let show: @Sendable (Value) -> SettingNode.Value
 }
 
 extension SettingKind {
-  /// A kind whose wrong values all get the same answer: "expected …, got …".
+  /// A kind that reports every invalid value as "expected …, got …".
   static func simple(
     _ expected: String, show: @escaping @Sendable (Value) -> SettingNode.Value,
     parse: @escaping @Sendable (SettingNode) -> Value?
@@ -72,7 +71,7 @@ extension SettingKind<String> {
     simple(what, show: { .string($0) }, parse: { node in node.asString.flatMap { $0.isEmpty ? nil : $0 } })
   }
 
-  /// A text on one line that travels in every packet, of so many bytes.
+  /// A string without control characters, with a bounded size because it may be sent in every packet.
   static func label(_ bytes: ClosedRange<Int>) -> SettingKind {
     simple(
       "a string of \(bytes.lowerBound) to \(bytes.upperBound) bytes without control characters", show: { .string($0) },
@@ -139,7 +138,7 @@ extension SettingKind<HostPort> {
 }
 
 extension SettingKind where Value: Name {
-  /// A name of the domain.
+  /// A validated domain type that conforms to `Name`, such as `RunnerName`.
   static var name: SettingKind {
     SettingKind(
       expected: "a name of 1 to \(Value.maximumBytes) bytes",
@@ -220,7 +219,7 @@ extension SettingKind<SecretReference> {
 }
 
 extension SettingKind<RetryCondition> {
-  /// After what a job runs again.
+  /// An outcome after which a job is retried.
   static let retryCondition = simple(
     "\"failed\", \"timeout\", \"signal\" or an exit status from 1 to 255",
     show: { condition in

@@ -1,8 +1,8 @@
 import JSONRPC
 import Terminal
 
-/// A value of the configuration before it is understood, and where it came from. The layers are merged into one tree
-/// of these, so that whoever reads it can say which layer was wrong.
+/// An unvalidated configuration value and its source. All layers merge into one tree of these, so that an error can
+/// name the layer that caused it.
 struct SettingNode: Sendable {
   enum Value: Sendable {
     case object([(key: String, node: SettingNode)])
@@ -12,7 +12,7 @@ struct SettingNode: Sendable {
     case double(Double)
     case bool(Bool)
     case null
-    /// From the environment or a flag, which have no types: each kind reads it in its own way.
+    /// Untyped text from the environment or a flag, which each `SettingKind` parses in its own way.
     case text(String)
   }
 
@@ -56,7 +56,7 @@ struct SettingNode: Sendable {
     return node
   }
 
-  /// Puts a value of a higher layer at a path of keys, making the objects on the way.
+  /// Sets a value from a higher layer at a key path, creating intermediate objects.
   mutating func put(_ node: SettingNode, at keys: ArraySlice<String>) {
     guard let key = keys.first else {
       self = node

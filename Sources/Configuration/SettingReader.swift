@@ -78,7 +78,7 @@ struct SettingReader {
     }
   }
 
-  /// Reports the keys that nobody asked for.
+  /// Reports every key that was not read as unknown.
   func finish() {
     guard case .object(let members) = node.value else { return }
     for (key, member) in members where !keys.contains(key) {
@@ -94,7 +94,7 @@ struct SettingReader {
     return node[key].flatMap { kind.read($0, "\(path + key)", findings) }
   }
 
-  /// A list or an object of the user's, empty when it is absent; in a layer without types it is written as JSON.
+  /// Returns a user-defined list or object, empty if absent. Untyped layers supply it as JSON text.
   private mutating func structure(
     _ key: String, expected: String, empty: SettingNode.Value, schema: (SettingNode) -> SettingNode.Value
   ) -> SettingNode {

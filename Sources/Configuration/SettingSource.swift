@@ -14,7 +14,7 @@ package enum SettingSource: Hashable, Comparable, Sendable, CustomStringConverti
     }
   }
 
-  /// Higher beats lower.
+  /// The layer's precedence; a higher rank wins.
   var rank: Int {
     switch self {
     case .builtIn: 0

@@ -7,7 +7,7 @@ struct StoreReading {
   }
 
   let choice: Choice
-  /// The layer that chose.
+  /// The layer that selected the store.
   let source: SettingSource
 
   init(_ section: SettingReader) {

@@ -3,22 +3,24 @@ import Glibc
 import Logging
 import TLS
 
-/// What is wrong with a file of `api.tls` or `cluster.tls`; `reason` never repeats what is in it.
+/// An error or warning about a file of `api.tls` or `cluster.tls`.
 package struct TLSFileProblem: Hashable, Sendable, CustomStringConvertible {
-  /// With its section: `api.tls.key`.
+  /// The setting's full path, e.g. `api.tls.key`.
   package var setting: String
+  /// The message for the operator; it never quotes the file's contents.
   package var reason: String
-  /// Whether the file is not there, as on another machine than the one that will use it.
+  /// Whether the file is missing, which is expected when checking another machine's configuration.
   var isAbsence = false
 
   package var description: String { "\(setting): \(reason)" }
 
-  /// What a node says of a file that it reads again and cannot use.
+  /// The message that a node logs when a reloaded file is unusable.
   package static let notTaken: Logger.Message = "a file is of no use; what was in force before it stays as it is"
 }
 
-/// Every problem of a section; what is in use stays as it is then.
+/// The error thrown when a TLS section cannot be loaded; certificates in use stay unchanged.
 package struct TLSFileFailure: Error, Hashable, Sendable, CustomStringConvertible {
+  /// All problems found in the section.
   package var problems: [TLSFileProblem]
   package var description: String { problems.map(\.description).joined(separator: "; ") }
 }
@@ -27,15 +29,15 @@ package struct TLSFileFailure: Error, Hashable, Sendable, CustomStringConvertibl
 struct TLSFileReader {
   /// `api.tls` or `cluster.tls`.
   let section: String
-  /// What an operator should change though it works.
+  /// Non-fatal problems that the operator should fix.
   private(set) var warnings: [TLSFileProblem] = []
   private(set) var problems: [TLSFileProblem] = []
-  /// What each part of a pair of PEM texts came from.
+  /// The setting and file that each PEM part came from.
   private var sources: [InvalidPEM.Part: (setting: String, path: String)] = [:]
 
   init(section: String) { self.section = section }
 
-  /// The bytes of a file; `nil` when it cannot be read, which `failure` tells.
+  /// Returns a file's contents, or records a problem and returns `nil`.
   mutating func read(_ path: String, _ setting: String, as part: InvalidPEM.Part) -> [UInt8]? {
     let setting = "\(section).\(setting)"
     sources[part] = (setting, path)
@@ -44,7 +46,7 @@ struct TLSFileReader {
       if part == .key, let warning = file.exposure(at: path) {
         warnings.append(TLSFileProblem(setting: setting, reason: warning))
       }
-      // What stands before the first boundary is no part of it (RFC 7468, section 2), and a mark there hides it.
+      // Text before the first boundary is ignored (RFC 7468, section 2), but a byte order mark would hide the boundary.
       return file.bytes.beginsWithByteOrderMark ? Array(file.bytes.dropFirst(3)) : file.bytes
     } catch {
       problems.append(
@@ -54,13 +56,13 @@ struct TLSFileReader {
     }
   }
 
-  /// The certificate and the key of an end; `nil` when either is of no use.
+  /// Parses a certificate and its private key; returns `nil` if either is unusable.
   mutating func identity(_ certificate: [UInt8]?, _ key: [UInt8]?) -> TLSIdentity? {
     guard let certificate, let key else { return nil }
     return using { () throws(InvalidPEM) in try TLSIdentity(certificate: certificate, key: key) }
   }
 
-  /// Authorities, without what they have taken back.
+  /// Reads trusted authorities, without revocation lists.
   mutating func authorities(_ path: String, _ setting: String) -> TrustedAuthorities? {
     guard let pem = read(path, setting, as: .authorities) else { return nil }
     return using { () throws(InvalidPEM) in try TrustedAuthorities(pem: pem) }
@@ -71,7 +73,7 @@ struct TLSFileReader {
     return using { () throws(InvalidPEM) in try RevocationLists(pem: pem) }
   }
 
-  /// What is made of files that were read; `nil` when they are not what they should be, which `failure` tells.
+  /// Returns the result of `make`, or records its error and returns `nil`.
   mutating func using<Value>(_ make: () throws(InvalidPEM) -> Value) -> Value? {
     do throws(InvalidPEM) { return try make() } catch {
       note(error.part, error.reason)
@@ -79,10 +81,10 @@ struct TLSFileReader {
     }
   }
 
-  /// A file that was read is not what it should be.
+  /// Records an error in a file that was read.
   mutating func note(_ part: InvalidPEM.Part, _ reason: String) { problems.append(problem(part, reason)) }
 
-  /// What an operator should change though it works.
+  /// Records a non-fatal problem in a file that was read.
   mutating func warn(_ part: InvalidPEM.Part, _ reason: String) { warnings.append(problem(part, reason)) }
 
   private func problem(_ part: InvalidPEM.Part, _ reason: String) -> TLSFileProblem {

@@ -2,28 +2,35 @@ import Glibc
 import Supervisor
 import TLS
 
-/// The files of `api.tls`, by absolute paths: read at the start, and again when the node is told to (SIGHUP).
+/// The absolute paths of the `api.tls` files, which are read at startup and on reload (SIGHUP).
 package struct TLSFiles: Hashable, Sendable {
+  /// The PEM file with the server's certificate.
   package var certificate: String
+  /// The PEM file with the certificate's private key.
   package var key: String
+  /// The PEM file with the authorities trusted to sign client certificates, if any.
   package var clientCA: String?
+  /// The PEM file with revocation lists for client certificates; requires `clientCA`.
   package var clientCRL: String?
 
-  /// What was made of the files.
+  /// The parsed and validated contents of the files.
   package struct Loaded: Sendable {
     fileprivate let identity: TLSIdentity
     fileprivate let clients: TrustedAuthorities?
+    /// The revocation lists in effect; `nil` without `client_crl`.
     package let revocations: RevocationLists?
+    /// The server context for new connections.
     package let context: TLSContext
-    /// What an operator should change though it works.
+    /// Non-fatal problems that the operator should fix.
     package let warnings: [TLSFileProblem]
 
+    /// The validity period of the server's certificate.
     package var validity: CertificateValidity { CertificateValidity(identity) }
   }
 
-  /// Reads all files, and makes of them what connections need.
+  /// Reads all files and builds the server's TLS context.
   /// - Parameter now: in seconds since 1970.
-  /// - Throws: every problem there is.
+  /// - Throws: all problems found.
   package func load(at now: Int64 = Int64(time(nil))) throws(TLSFileFailure) -> Loaded {
     var files = TLSFileReader(section: "api.tls")
     let (identity, clients, revocations) = read(&files)
@@ -34,8 +41,8 @@ package struct TLSFiles: Hashable, Sendable {
     return loaded
   }
 
-  /// Reads all files again. Of each that is of no use, what was in force stays in force, and the others count all the same.
-  /// - Returns: what is in force from now on, and what is wrong with the files.
+  /// Reloads all files. An unusable file keeps its previous contents while the others still take effect.
+  /// - Returns: the contents now in effect, and the problems found.
   package func reload(after present: Loaded, at now: Int64 = Int64(time(nil))) -> (Loaded, problems: [TLSFileProblem]) {
     var files = TLSFileReader(section: "api.tls")
     var (identity, clients, revocations) = read(&files)
@@ -46,13 +53,13 @@ package struct TLSFiles: Hashable, Sendable {
     clients = clients ?? present.clients
     revocations = revocations ?? present.revocations
     if let believed = clients, let lists = revocations, !lists.areSigned(by: believed) {
-      // Whichever goes with what was in force is the right one.
+      // Keep the previous authorities, and accept the new lists only if those authorities signed them.
       let isOfPresent = present.clients.map { lists.areSigned(by: $0) } ?? false
       files.note(isOfPresent ? .authorities : .revocations, "the lists of client_crl are of no authority in client_ca")
       if !isOfPresent { revocations = present.revocations }
       clients = present.clients
     }
-    // A certificate may be too weak for TLS, which shows only here.
+    // Only building the context reveals that a certificate is too weak for TLS.
     let loaded =
       identity.flatMap { files.loaded($0, clients, revocations) }
       ?? files.loaded(present.identity, clients, revocations)
@@ -82,16 +89,19 @@ extension TLSFileReader {
   }
 }
 
-/// When a certificate counts, in seconds since 1970.
+/// The period in which a certificate is valid.
 package struct CertificateValidity: Hashable, Sendable {
+  /// The start of the period, in seconds since 1970.
   package var notBefore: Int64
+  /// The end of the period, in seconds since 1970.
   package var notAfter: Int64
 
-  /// How long before the end it is warned of.
+  /// How long before expiry the warnings begin.
   private static let warningSeconds: Int64 = 30 * 86_400
 
-  /// What to tell an operator at a time; `nil` while all is well. A certificate that has expired is no error: a node that
-  /// did not start would help nobody, and clients say by themselves what is wrong.
+  /// Returns a warning if the certificate is not valid at `now` or expires within 30 days.
+  ///
+  /// Expiry is not an error: refusing to start would not help, and clients report the cause themselves.
   package func warning(at now: Int64) -> String? {
     if now > notAfter { return "the certificate expired on \(Self.date(notAfter)), clients refuse it; renew it" }
     if now < notBefore {
@@ -106,7 +116,9 @@ package struct CertificateValidity: Hashable, Sendable {
     self.notAfter = notAfter
   }
 
+  /// Takes the period from the identity's certificate.
   package init(_ identity: TLSIdentity) { self.init(notBefore: identity.notBefore, notAfter: identity.notAfter) }
 
+  /// Formats seconds since 1970 as an RFC 3339 timestamp.
   package static func date(_ seconds: Int64) -> String { "\(Timestamp(milliseconds: seconds * 1000))" }
 }

@@ -1,6 +1,6 @@
 import Supervisor
 
-/// A webhook as the configuration has it, with references to secrets not yet followed.
+/// A configured webhook, with its secret reference still unresolved.
 struct WebhookReading {
   let name: String
   let url: String
@@ -35,7 +35,7 @@ struct WebhookReading {
 }
 
 extension SettingKind<String> {
-  /// Of a server that is called.
+  /// The HTTP or HTTPS URL of a server to call.
   static let webAddress = simple(
     "an address such as \"https://example.com/hook\"", show: { .string($0) },
     parse: { node in

@@ -1,6 +1,6 @@
 import CEmbeddedFiles
 
-/// The page that browsers get from a node: HTML, style and modules of JavaScript, as the binary carries them.
+/// The web dashboard that a node serves: HTML, CSS and JavaScript modules embedded in the binary.
 ///
 /// It is a client of the API like any other, and is served without a key, since it holds no data by itself.
 /// `docs/dashboard.md` tells what it shows, `Page/app.js` how its modules fit together.
@@ -9,6 +9,7 @@ public enum Dashboard {
   public struct File: Sendable {
     /// Its media type, as `Content-Type` names it.
     public let contentType: String
+    /// The contents, as embedded at build time.
     public let bytes: [UInt8]
   }
 

@@ -1,13 +1,13 @@
-/// A block of addresses as CIDR notation writes it (RFC 4632; RFC 4291, section 2.3): `10.0.0.0/8`, `fd00::/8`, or one
-/// address alone.
+/// An address block in CIDR notation (RFC 4632; RFC 4291, section 2.3): `10.0.0.0/8`, `fd00::/8`, or a single address.
 public struct AddressRange: Hashable, Sendable, CustomStringConvertible {
   private let address: SocketAddress
-  /// Of the address: 4 or 16.
+  /// The 4 or 16 bytes of the address.
   private let bytes: [UInt8]
-  /// How many of the first bits count.
+  /// The prefix length in bits.
   private let length: Int
 
-  /// - Returns: `nil` for what is none, and for a block whose address has bits behind its length.
+  /// Parses CIDR notation or a single address.
+  /// - Returns: `nil` if the text is malformed or the address has bits set beyond the prefix.
   public init?(_ text: String) {
     let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
     guard parts.count <= 2, let address = try? SocketAddress(host: String(Substring(parts[0])), port: 0) else {
@@ -27,7 +27,7 @@ public struct AddressRange: Hashable, Sendable, CustomStringConvertible {
     guard Self.masked(bytes, length) == bytes else { return nil }
   }
 
-  /// Whether an address lies in it, whatever its port; an IPv4 address also where an IPv6 socket writes it.
+  /// Returns whether the block contains an address, ignoring its port. An IPv4-mapped address counts as IPv4.
   public func contains(_ other: SocketAddress) -> Bool {
     let other = other.unmapped.bytes
     return other.count == bytes.count && Self.masked(other, length) == bytes
@@ -35,7 +35,7 @@ public struct AddressRange: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String { length == bytes.count * 8 ? address.host : "\(address.host)/\(length)" }
 
-  /// With all bits behind the first `length` set to 0.
+  /// Clears all bits after the first `length`.
   private static func masked(_ bytes: [UInt8], _ length: Int) -> [UInt8] {
     bytes.enumerated().map { index, byte in
       let kept = min(max(length - index * 8, 0), 8)

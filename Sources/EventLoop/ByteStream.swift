@@ -1,26 +1,27 @@
 import CLibUV
 import Glibc
 
-// A connected stream of bytes: TCP, a unix socket, a pipe. Reading delivers to a handler, whole buffers, without a copy. Writing
-// tries the socket first and queues what does not fit; a writer that cares waits in `drained()`.
-
+/// A connected byte stream: TCP, a unix socket or a pipe.
+///
+/// Reading passes whole buffers to a handler without copying. Writing tries the socket first and queues what does not
+/// fit; a writer applies backpressure by awaiting `drained()`.
 public class ByteStream: LoopHandle, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
   /// What reading delivers.
   // @unchecked: the bytes are borrowed from the loop, and used on its thread only, before the handler returns.
   public enum ReadEvent: @unchecked Sendable {
-    /// Valid during the call.
+    /// Received data, valid only until the handler returns.
     case bytes(UnsafeRawBufferPointer)
-    /// The peer sends no more.
+    /// The peer has closed its sending half.
     case end
-    /// Nothing more comes, and nothing more can be written.
+    /// The connection failed; it can no longer be read or written.
     case failed(UVError)
   }
 
   private var handler: ((ReadEvent) -> Void)?
   private var isReading = false
-  /// Why nothing can be written any more.
+  /// The first error; once it is set, writes are dropped.
   private var failure: UVError?
   /// Writers that wait in `drained`.
   private lazy var writers = Waiters(on: loop)
@@ -67,7 +68,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     }
   }
 
-  /// Delivers nothing until `startReading`; the peer is slowed down once the system's buffers are full.
+  /// Pauses delivery until `startReading`. The peer sees backpressure once the kernel's buffers are full.
   public func stopReading() {
     loop.preconditionCurrent()
     guard isReading else { return }
@@ -80,8 +81,8 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   /// Bytes accepted by `write` that the system has not taken yet.
   public var queuedBytes: Int { isClosed ? 0 : uv_stream_get_write_queue_size(stream) }
 
-  /// Whether the other end has closed its sending half. Known even while reading is stopped, unless what it sent before
-  /// fills the system's buffers (poll(2), `POLLRDHUP`).
+  /// Whether the peer has closed its sending half. This works even while reading is paused, unless unread data fills
+  /// the kernel's buffers (poll(2), `POLLRDHUP`).
   public var peerHasEnded: Bool {
     var descriptor: Int32 = -1
     guard !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return true }
@@ -90,7 +91,8 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     return poll(&state, 1, 0) > 0
   }
 
-  /// Sends, in order; never waits. An error comes as `.failed` and in `drained()`; what is written after it is dropped.
+  /// Sends bytes in order without blocking. An error surfaces as `.failed` and in `drained()`; later writes are
+  /// dropped.
   public func write(_ bytes: [UInt8]) {
     loop.preconditionCurrent()
     guard !isClosed, failure == nil, !bytes.isEmpty else { return }
@@ -108,7 +110,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     uv_buf_init(UnsafeMutablePointer(mutating: raw.baseAddress!.assumingMemoryBound(to: CChar.self)), UInt32(raw.count))
   }
 
-  /// Bytes that wait for the peer, held until libuv is done with them.
+  /// Keeps queued bytes alive until libuv has written them.
   private final class PendingWrite {
     let bytes: [UInt8]
     init(_ bytes: [UInt8]) { self.bytes = bytes }
@@ -146,15 +148,15 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     guard failure == nil else { return }
     failure = error
     writers.resumeAll()
-    // Not from within `write`: its caller does not expect to be called.
+    // Report later: the caller of `write` does not expect a reentrant callback.
     loop.execute { self.deliverFailure() }
   }
 
-  /// What the peer sent before it went away, such as the reason why, is delivered first.
+  /// Delivers any unread data, which may explain why the peer disconnected, and then the error.
   private func deliverFailure() {
     var descriptor: Int32 = -1
     guard let failure, !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return }
-    // A peer that is gone has sent little; one that goes on sending is cut off.
+    // Bound the reads in case the peer keeps sending.
     for _ in 0..<64 where isReading {
       let count = Glibc.read(descriptor, loop.readBuffer.baseAddress!, loop.readBuffer.count)
       guard count > 0 else { break }
@@ -164,8 +166,8 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     handler?(.failed(failure))
   }
 
-  /// Returns when little is queued, so that a writer faster than its peer does not fill the memory.
-  /// - Throws: what the connection failed with; `UVError.cancelled` when it is closed.
+  /// Waits until at most `lowWater` bytes are queued, so that a fast writer cannot exhaust memory.
+  /// - Throws: the connection's error, or `UVError.cancelled` if the stream is closed.
   public func drained() async throws(UVError) { try await drained(to: Self.lowWater) }
 
   /// Returns when at most `limit` bytes are queued.
@@ -179,8 +181,8 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     failure ?? (isClosed ? UVError(code: UVError.cancelled, operation: "write") : nil)
   }
 
-  /// Tells the peer, after what is queued, that nothing more comes. Reading goes on. At most once.
-  /// - Throws: what the connection failed with; `UVError.cancelled` when it is closed before all is sent.
+  /// Flushes the write queue and closes the sending half; reading continues. Call it at most once.
+  /// - Throws: the connection's error, or `UVError.cancelled` if the stream is closed before the flush ends.
   public func shutdownWrite() async throws(UVError) {
     loop.preconditionCurrent()
     if let error = currentError { throw error }
@@ -201,7 +203,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     if let error { throw error }
   }
 
-  /// Closes at once; what is queued is lost, and the peer is told so where the family has a way to.
+  /// Closes immediately and discards queued bytes. The peer sees a reset if the transport supports one.
   public func reset() { close() }
 
   private func endShutdown(_ status: Int32) {

@@ -8,19 +8,20 @@ public struct ExitStatus: Hashable, Sendable {
   /// The signal that ended it, or 0.
   public let signal: Int32
 
+  /// Creates a status; pass 0 as `signal` for a normal exit.
   public init(code: Int64, signal: Int32) {
     self.code = code
     self.signal = signal
   }
 
-  /// From the status of wait(2), as its WIFSIGNALED and the like read it.
+  /// Decodes a wait(2) status, as `WTERMSIG` and `WEXITSTATUS` do.
   public init(waitStatus status: Int32) {
     signal = status & 0x7F
     code = signal == 0 ? Int64(status >> 8 & 0xFF) : 0
   }
 }
 
-/// A child process, from its start until it is reaped. Its end is seen on a descriptor of the process (pidfd_open(2)).
+/// A child process, from its start until it is reaped. The loop detects its exit by polling a pidfd (pidfd_open(2)).
 public final class ChildProcess: LoopHandle, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
@@ -31,25 +32,32 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     case inherit
   }
 
+  /// The program to run and the context it starts in.
   public struct Options: Sendable {
     /// A path, or a name to be looked up in the child's `PATH`.
     public var executable: String
-    /// What the list of processes shows as its name; `nil` for the executable.
+    /// The name shown in process listings (`argv[0]`); `nil` uses `executable`.
     public var name: String?
-    /// Without the program's name.
+    /// The arguments after `argv[0]`.
     public var arguments: [String]
-    /// `NAME=value`; nothing is inherited.
+    /// The complete environment as `NAME=value` entries; nothing is inherited.
     public var environment: [String]
+    /// The directory the child starts in; `nil` keeps the parent's.
     public var workingDirectory: String?
+    /// The source of the child's standard input.
     public var stdin: Stream
+    /// The destination of the child's standard output.
     public var stdout: Stream
+    /// The destination of the child's standard error.
     public var stderr: Stream
-    /// Its own session and process group, both numbered by its pid (setsid(2)).
+    /// Whether the child leads a new session and process group, both identified by its pid (setsid(2)).
     public var newSession: Bool
-    /// Descriptors of this process that the child gets as 3, 4, and so on; -1 for one that stays free. None of them may
-    /// have a number that is used up before its turn: use 16 or more (fcntl(2), F_DUPFD_CLOEXEC), except for the first.
+    /// Descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null. They are duplicated in
+    /// order, so none may have the number of an earlier slot: use 16 or higher (fcntl(2), F_DUPFD_CLOEXEC) for all but
+    /// the first.
     public var inherited: [Int32]
 
+    /// Creates options that default to an empty environment and /dev/null for all standard streams.
     public init(
       executable: String, name: String? = nil, arguments: [String] = [], environment: [String] = [],
       workingDirectory: String? = nil,
@@ -69,11 +77,13 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     }
   }
 
-  /// The process's number, its own until `exit` has answered.
+  /// The process ID. The system may reuse it once the child is reaped, which is when `exit` returns.
   public let pid: Int32
-  /// The node's ends of the pipes; each is closed by its user.
+  /// The pipe to the child's standard input, if requested. The caller must close it.
   public private(set) var stdin: PipeStream?
+  /// The pipe from the child's standard output, if requested. The caller must close it.
   public private(set) var stdout: PipeStream?
+  /// The pipe from the child's standard error, if requested. The caller must close it.
   public private(set) var stderr: PipeStream?
   private let descriptor: Int32
   private let leadsGroup: Bool
@@ -88,10 +98,10 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     super.init(uv_poll_t.self, kind: "process", on: loop)
   }
 
-  /// Starts a program. It gets the default action for every signal, an empty signal mask, and no descriptor but the
-  /// three and those that are to be inherited.
-  /// - Throws: what execve(2), clone(2) or chdir(2) refused; `UVError.invalid` for a string with a zero byte in it. No
-  ///   process and no handle is left then.
+  /// Starts a program with default signal actions, an empty signal mask, and no descriptors other than the standard
+  /// streams and `Options.inherited`.
+  /// - Throws: the error of execve(2), clone(2) or chdir(2), or `UVError.invalid` if a string contains a zero byte. A
+  ///   failure leaves no process or handle behind.
   public static func spawn(_ options: Options, on loop: EventLoop) throws(UVError) -> ChildProcess {
     loop.preconditionCurrent()
     let operation = "run \(options.executable)"
@@ -126,7 +136,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     }
   }
 
-  /// The node's end of a stream if it is a pipe, and the child's; -1 stands for /dev/null.
+  /// Returns the parent's end of a stream, if it is a pipe, and the child's descriptor; -1 stands for /dev/null.
   private static func connect(
     _ stream: Stream, _ number: Int32, on loop: EventLoop
   ) throws(UVError) -> (ours: PipeStream?, theirs: Int32) {
@@ -139,14 +149,14 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     }
   }
 
-  /// Waits for the end of a process that has just started.
+  /// Starts watching a newly spawned process for its exit.
   private static func watch(
     _ pid: Int32, leadsGroup: Bool, _ operation: String, on loop: EventLoop
   ) throws(UVError) -> ChildProcess {
     let descriptor = pidfd_open(pid, 0)
     guard descriptor >= 0 else {
       let error = UVError(errno: errno, operation: operation)
-      // Without a descriptor nobody would see its end.
+      // Without a pidfd the exit would go unnoticed.
       Glibc.kill(pid, SIGKILL)
       waitpid(pid, nil, 0)
       throw error
@@ -175,7 +185,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     if isClosed { closeHandle() }
   }
 
-  /// Waits for the end. Any number of tasks may wait, also after `close`.
+  /// Waits for the process to exit. Any number of tasks may wait, even after `close`.
   public func exit() async -> ExitStatus { await end.value() }
 
   /// Sends a signal to the process, unless it has ended.
@@ -184,7 +194,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     if status == nil { Glibc.kill(pid, signal) }
   }
 
-  /// Sends a signal to all of its process group, unless it has ended. It must have a session of its own.
+  /// Signals the child's process group, unless the child has ended. Requires `Options.newSession`.
   public func killGroup(_ signal: Int32) {
     loop.preconditionCurrent()
     precondition(leadsGroup, "the child shares the group of this process")
@@ -195,23 +205,23 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   override func closeHandle() {
     guard status != nil else { return }
     super.closeHandle()
-    // Not before: uv_close takes the number out of epoll once more, whoever has it by then.
+    // Close after uv_close, which removes this descriptor number from epoll even if it has been reused.
     Glibc.close(descriptor)
   }
 }
 
 extension EventLoop {
-  /// From now on descendants whose parent has ended become children of this process instead of pid 1's (prctl(2),
-  /// PR_SET_CHILD_SUBREAPER); it has to reap them (`reapOrphan`).
+  /// Makes orphaned descendants children of this process instead of pid 1 (prctl(2), PR_SET_CHILD_SUBREAPER). The
+  /// caller must reap them with `reapOrphan`.
   public func adoptOrphans() { _ = hero_adopt_orphans() }
 
-  /// Whether this child of the process came to it by `adoptOrphans`, not by `ChildProcess`. On the loop.
+  /// Returns whether a child was adopted (`adoptOrphans`) rather than spawned by `ChildProcess`. Call it on the loop.
   public func isOrphan(_ pid: Int32) -> Bool {
     preconditionCurrent()
     return !children.contains(pid)
   }
 
-  /// Reaps an adopted child that has ended. On the loop.
+  /// Reaps an adopted child that has exited. Call it on the loop.
   public func reapOrphan(_ pid: Int32) {
     if isOrphan(pid) { waitpid(pid, nil, WNOHANG) }
   }

@@ -6,16 +6,20 @@ import CLibUV
 public final class DescriptorWatch: LoopHandle, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
+  /// The kinds of readiness to watch for or report.
   public struct Events: OptionSet, Sendable {
     public let rawValue: Int32
     public init(rawValue: Int32) { self.rawValue = rawValue }
+    /// A read would not block.
     public static let readable = Events(rawValue: Int32(UV_READABLE.rawValue))
+    /// A write would not block.
     public static let writable = Events(rawValue: Int32(UV_WRITABLE.rawValue))
   }
 
   private var handler: ((Events) -> Void)?
 
-  /// - Throws: what the system refused, such as a descriptor that cannot be watched (a file).
+  /// Registers a descriptor without taking ownership of it. Call `watch` to start receiving events.
+  /// - Throws: the system's error, for example for a regular file, which cannot be polled.
   public static func open(_ descriptor: Int32, on loop: EventLoop) throws(UVError) -> DescriptorWatch {
     let watch = DescriptorWatch(uv_poll_t.self, kind: "descriptor", on: loop)
     try UVError.check(uv_poll_init(loop.uv, watch.pointer(), descriptor), "watch descriptor \(descriptor)")
@@ -23,8 +27,8 @@ public final class DescriptorWatch: LoopHandle, @unchecked Sendable {
     return watch
   }
 
-  /// Replaces what is watched for. The handler is called again as long as an event holds; on an error of the socket with
-  /// all events, so that the library finds it.
+  /// Replaces the watched events and the handler. Events are level-triggered. A socket error reports all events, so
+  /// that the library's next read or write finds it.
   public func watch(_ events: Events, _ handler: @escaping (Events) -> Void) throws(UVError) {
     loop.preconditionCurrent()
     guard !isClosed else { throw UVError(code: UVError.cancelled, operation: "watch a descriptor") }

@@ -3,13 +3,13 @@ import DequeModule
 import Glibc
 import Synchronization
 
-// One uv_loop_t on one thread, as an executor of Swift's actors and tasks: an actor that returns it from
-// `unownedExecutor` runs where the sockets are, so that a call between two actors of a node never changes threads.
-//
-// What is enqueued on the loop's own thread runs right after the libuv callback that enqueued it. What comes from other
-// threads goes through a locked queue, and wakes the loop once, not once a job. Both run in the order of arrival.
-
 /// Runs libuv's callbacks and Swift's jobs on one thread.
+///
+/// It wraps one `uv_loop_t` as an executor. An actor that returns it from `unownedExecutor` runs on the same thread as
+/// the sockets, so a call between two actors of a node never switches threads.
+///
+/// Work enqueued on the loop's thread runs right after the current libuv callback. Work from other threads goes through
+/// a locked queue and wakes the loop once per batch. Both queues are FIFO.
 ///
 ///     let loop = try EventLoop()
 ///     loop.start()
@@ -17,7 +17,7 @@ import Synchronization
 ///     await loop.stop()
 public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
   // @unchecked: everything but `remote`, `wakesUnderWay`, `thread` and `wake` (to which libuv lets any thread send) is
-  // touched on the loop's thread only; `preconditionCurrent()` stands at each entrance.
+  // accessed on the loop's thread only; each entry point calls `preconditionCurrent()`.
 
   private enum Work: Sendable {
     case job(UnownedJob)
@@ -38,7 +38,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private let idle: UnsafeMutablePointer<uv_idle_t>
 
   private let remote = Mutex(Remote())
-  /// Threads between adding to `remote` and waking the loop; `wake` must outlive them.
+  /// Counts threads that have added to `remote` but not yet woken the loop; `wake` must stay open until they have.
   private let wakesUnderWay = Atomic<Int>(0)
   /// The thread in `run`, or 0.
   private let thread = Atomic<UInt>(0)
@@ -46,32 +46,33 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private var ready = Deque<Work>()
   /// Work that becomes ready in libuv's next turn.
   private var deferred: [Work] = []
-  /// The job in `run`, by its address, and whether it has enqueued itself.
+  /// The address of the running job. `isSwitching` records whether that job has re-enqueued itself.
   private var running: UInt?
   private var isSwitching = false
   /// Processes that `ChildProcess` started and has not reaped yet.
   var children: Set<Int32> = []
-  /// In a libuv callback or in a job: what is enqueued now is run before libuv is called again.
+  /// True during a libuv callback or a job; work enqueued then needs no wake-up.
   private var isInside = false
   private var isIdling = false
   private var isStopping = false
-  /// Of names to addresses.
+  /// The host name resolver.
   private(set) var lookups: NameLookups!
-  /// Where all streams and sockets of the loop read; its bytes are consumed before the callback returns.
+  /// The read buffer shared by all streams and sockets. Handlers must consume its bytes before they return.
   let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 65_536, alignment: 16)
 
-  /// For whoever makes something else of bytes that were read, such as the plain text of TLS: valid until the handler that
-  /// gets it returns. On the loop.
+  /// Scratch space for transformed input, such as decrypted TLS data. Its contents are valid until the handler that
+  /// receives them returns. Use it on the loop only.
   public let workBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 16_384, alignment: 16)
 
-  /// Jobs run in a row before libuv looks for events again.
+  /// The maximum number of jobs to run before libuv polls for events again.
   private static let jobsInARow = 4096
 
+  /// Creates a loop without starting it, and makes the process ignore `SIGPIPE`.
   /// - Parameter name: the thread's name, at most 15 bytes (prctl(2), PR_SET_NAME).
-  /// - Throws: what the system refused, mostly `UVError.tooManyFiles`.
+  /// - Throws: the system's error, usually `UVError.tooManyFiles`.
   public init(name: String = "hero-loop") throws(UVError) {
     self.name = name
-    // A peer that went away is an error of write(2), not the end of the process. Children start with the default.
+    // Writing to a disconnected peer must fail, not kill the process. Children start with the default action.
     signal(SIGPIPE, SIG_IGN)
     uv = .allocate(capacity: 1)
     wake = .allocate(capacity: 1)
@@ -148,7 +149,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     for waiter in waiters { waiter.resume() }
   }
 
-  /// Whether nothing is left to run; from then on, what arrives is dropped.
+  /// Whether nothing is left to run. If so, it marks the loop as stopped, and later work is dropped.
   private var isDone: Bool {
     remote.withLock {
       if $0.work.isEmpty && ready.isEmpty && uv_loop_alive(uv) == 0 { $0.isStopped = true }
@@ -158,7 +159,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   private func closeLoop() {
     isStopping = true
-    // Whoever found the queue empty before it was shut may still be about to wake the loop.
+    // A thread that enqueued just before the stop may still be about to wake the loop.
     while wakesUnderWay.load(ordering: .acquiring) != 0 { sched_yield() }
     uv_close(UnsafeMutableRawPointer(wake).assumingMemoryBound(to: uv_handle_t.self), nil)
     uv_close(UnsafeMutableRawPointer(idle).assumingMemoryBound(to: uv_handle_t.self), nil)
@@ -166,8 +167,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     precondition(uv_loop_close(uv) == 0, "an event loop ended with open handles: \(kinds { _ in true })")
   }
 
-  /// Ends `run` once what is enqueued has run, and returns when its thread is no more. Every handle must be closed
-  /// before; work on the thread pool is waited for. What is enqueued after the end is dropped.
+  /// Stops the loop once enqueued work and thread pool work have finished, and joins the thread that `start` created.
+  /// Close every handle first. Work enqueued after the stop is dropped.
   ///
   /// Not to be called by a task that itself runs on this loop.
   public func stop() async {
@@ -192,21 +193,21 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     let open = kinds { !$0.isClosed }
     precondition(open.isEmpty, "handles are open at the end of an event loop: \(open)")
     isStopping = true
-    // Now uv_run returns as soon as nothing is under way any more; until then the loop can still be woken.
+    // This lets uv_run return once no request is pending; until then the loop can still be woken.
     uv_unref(UnsafeMutableRawPointer(wake).assumingMemoryBound(to: uv_handle_t.self))
   }
 
   /// Whether the caller is on the loop's thread.
   public var isCurrent: Bool { thread.load(ordering: .relaxed) == UInt(pthread_self()) }
 
-  /// Stops the program when the caller is not on the loop's thread.
+  /// Traps unless the caller is on the loop's thread.
   @inline(__always)
   public func preconditionCurrent() { precondition(isCurrent, "not on the event loop's thread") }
 
   /// Milliseconds of the monotonic clock at the start of this turn of the loop.
   public var nowMilliseconds: UInt64 { uv_now(uv) }
 
-  /// The kinds of the handles that libuv still knows, those of the loop itself left out.
+  /// The sorted kinds of all handles still registered with libuv, excluding the loop's own.
   public var liveHandles: [String] {
     preconditionCurrent()
     return kinds { _ in true }
@@ -232,10 +233,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     if isCurrent && running == Self.address(job) { isSwitching = true } else { enqueue(.job(job)) }
   }
 
-  /// Runs a body on the loop, soon, but not within the call. From any thread.
+  /// Schedules `body` on the loop; it never runs synchronously. Safe to call from any thread.
   public func execute(_ body: @escaping @Sendable () -> Void) { enqueue(.body(body)) }
 
-  /// Runs a body in libuv's next turn, so that input is read between two such bodies. On the loop.
+  /// Runs `body` in libuv's next iteration, so that repeated calls do not starve I/O. Call it on the loop.
   func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
     deferred.append(.body(body))
     setIdling(true)
@@ -261,7 +262,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     wakesUnderWay.subtract(1, ordering: .releasing)
   }
 
-  /// Around every libuv callback: runs `body`, then what it enqueued.
+  /// Runs `body`, then the work it enqueued. Every libuv callback must go through this.
   @inline(__always)
   func inside(_ body: (EventLoop) -> Void) {
     isInside = true
@@ -273,7 +274,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private func takeRemote() {
     remote.withLock {
       ready.append(contentsOf: $0.work)
-      // One burst does not hold on to its memory.
+      // Release the capacity after a large burst.
       $0.work.removeAll(keepingCapacity: $0.work.capacity <= Self.jobsInARow)
     }
   }
@@ -297,18 +298,18 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   /// Runs a job until it suspends.
   ///
-  /// At each call of an actor and each return from one, the runtime compares the executors that it was told here with the
-  /// actor's and with the task's preference, and if one differs, enqueues the task again (`mustSwitchToRun` in Swift's
-  /// Actor.cpp). Which preference a task has cannot be asked, and every task arrives by the same ways. Measured with Swift
-  /// 6.3.1, enqueued again per call of another actor of the loop:
+  /// On each call into an actor and each return, the runtime compares the executors passed here with the actor's
+  /// executor and the task's preference, and re-enqueues the task if either differs (`mustSwitchToRun` in Swift's
+  /// Actor.cpp). An executor cannot query a task's preference or infer it from how the task was enqueued. Re-enqueues
+  /// per call to another actor on the loop, measured with Swift 6.3.1:
   ///
   ///                                       with preference   without
   ///     runSynchronously(isolatedTo:…)                  0         2
   ///     runSynchronously(on:)                           2         0
   ///
-  /// A task that enqueues itself while it runs here does so for this reason only: what was called before has not suspended
-  /// it. So it goes on at once, in the other way. It pays once for each resumption instead of twice for each call, and
-  /// nothing else runs between two calls, or between a check and the suspension that follows it, of any task.
+  /// A task re-enqueues itself while running only because of this mismatch, not because it suspended, so it continues
+  /// immediately with the other variant. That costs one switch per resumption instead of two per call. It also ensures
+  /// that no other job runs between two calls, or between a check and the suspension that follows it.
   private func run(_ job: UnownedJob) {
     running = Self.address(job)
     var hasPreference = true
@@ -324,10 +325,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     running = nil
   }
 
-  /// `UnownedJob` is one pointer and has no identity in public.
+  /// Identifies a job by its pointer, since `UnownedJob` exposes no identity.
   private static func address(_ job: UnownedJob) -> UInt { unsafeBitCast(job, to: UInt.self) }
 
-  /// While it idles, libuv does not wait for events, and jobs that are left over run in its next turn.
+  /// Starts or stops the idle handle. While it is active, libuv does not block and runs remaining jobs each iteration.
   private func setIdling(_ isIdling: Bool) {
     guard isIdling != self.isIdling else { return }
     self.isIdling = isIdling

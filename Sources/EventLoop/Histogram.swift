@@ -1,15 +1,15 @@
 import Synchronization
 
-/// How long something takes, counted by spans, as Prometheus' histograms have it. An addition is a search among ten numbers
-/// and two stores: no lock, no allocation.
+/// A Prometheus-style histogram of durations. Adding a sample takes a search of ten bounds and two stores, with no lock
+/// or allocation.
 ///
 ///     let start = ContinuousClock.now
 ///     …
 ///     commits.add(start.duration(to: .now))
 ///
-/// One thread adds, which is the loop's; any may read. What others add at the same instant may be lost, and harms nothing.
+/// Only the loop's thread should add; any thread may read. Concurrent additions are safe but may lose samples.
 public final class Histogram: Sendable {
-  /// The ends of the spans; the last span has none.
+  /// A set of upper bucket bounds; a final bucket is unbounded.
   public enum Scale: Sendable {
     /// For calls, commits and starts: 0.5 ms to 10 s.
     case short
@@ -24,20 +24,21 @@ public final class Histogram: Sendable {
     }
   }
 
-  /// In seconds.
+  /// The upper bounds of the buckets, in seconds.
   private let bounds: [10 of Double]
   private let counts: [11 of Atomic<UInt64>]
-  /// In seconds, as the bits of a `Double`.
+  /// The total in seconds, stored as the bit pattern of a `Double`.
   private let sum = Atomic<UInt64>(0)
 
+  /// Creates an empty histogram with the buckets of `scale`.
   public init(_ scale: Scale) {
     bounds = scale.bounds
     counts = InlineArray { _ in Atomic(0) }
   }
 
-  /// - Parameter time: what is below zero, as clocks that were set may make it, counts as zero.
+  /// Records a sample. A negative duration, which a clock adjustment can cause, counts as zero.
   public func add(_ time: Duration) {
-    // The conversion of the whole number at once takes a microsecond.
+    // Convert in halves: converting the 128-bit integer directly takes a microsecond.
     let whole = time.attoseconds
     let (high, low) = (Int64(truncatingIfNeeded: whole >> 64), UInt64(truncatingIfNeeded: whole))
     let seconds = max(0, (Double(high) * 0x1p64 + Double(low)) / 1e18)
@@ -48,15 +49,17 @@ public final class Histogram: Sendable {
     sum.store((before + seconds).bitPattern, ordering: .relaxed)
   }
 
-  /// What was counted up to an instant.
+  /// A snapshot of a histogram.
   public struct Reading: Sendable {
-    /// How many took no longer than so many seconds; each number includes those before it.
+    /// The cumulative buckets: how many samples took at most `seconds`.
     public let upTo: [(seconds: Double, count: UInt64)]
+    /// The number of samples, including those above the last bound.
     public let count: UInt64
-    /// All together, in seconds.
+    /// The total of all samples, in seconds.
     public let sum: Double
   }
 
+  /// A snapshot of all samples so far.
   public var reading: Reading {
     var count: UInt64 = 0
     let upTo = bounds.indices.map { index in
@@ -67,6 +70,6 @@ public final class Histogram: Sendable {
     return Reading(upTo: upTo, count: count, sum: Double(bitPattern: sum.load(ordering: .relaxed)))
   }
 
-  /// How many there are.
+  /// The number of samples so far.
   public var count: UInt64 { reading.count }
 }

@@ -2,12 +2,14 @@ import CLibUV
 import Glibc
 
 extension SocketAddress {
-  /// Every address of the machine (0.0.0.0 or ::).
+  /// Whether this is a wildcard address (0.0.0.0 or ::).
   public var isUnspecified: Bool { host == "0.0.0.0" || host == "::" }
 
-  /// An address at which others reach a socket that is bound to this one: the same, or, when it is bound to every address
-  /// of the machine, the first that is not the loopback's and is known beyond its own wire (netdevice(7)). A socket bound
-  /// to `::` takes IPv4 as well (ipv6(7), `IPV6_V6ONLY`).
+  /// Returns the address to advertise for a socket bound to this one.
+  ///
+  /// A specific address stays unchanged. A wildcard becomes the first interface address that is neither loopback nor
+  /// link-local (netdevice(7)), or loopback if there is none. A socket bound to `::` also accepts IPv4 (ipv6(7),
+  /// `IPV6_V6ONLY`).
   public func reachable(on loop: EventLoop) -> SocketAddress {
     guard isUnspecified else { return self }
     let own = Self.ofInterfaces.filter { !$0.isLinkLocal }

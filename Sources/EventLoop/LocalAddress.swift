@@ -9,7 +9,7 @@ struct LocalAddress: CustomStringConvertible {
   static let maximumBytes = 107
 
   let path: String
-  /// Of the directory, `.` for a name alone.
+  /// The path of the parent directory, or `.` for a bare name.
   let directory: String
   let name: String
 
@@ -22,7 +22,7 @@ struct LocalAddress: CustomStringConvertible {
 
   var description: String { path }
 
-  /// Opens the directory, only to be named by the descriptor.
+  /// Opens the directory with `O_PATH`, for use in path lookups only.
   func openDirectory() throws(UVError) -> Int32 {
     let descriptor = open(directory, Int32(HERO_O_PATH) | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open the directory \(directory)") }
@@ -48,7 +48,7 @@ struct LocalAddress: CustomStringConvertible {
     }
   }
 
-  /// A socket of this family that does not block, closed on exec.
+  /// Creates a non-blocking, close-on-exec unix socket.
   static func makeSocket() throws(UVError) -> Int32 {
     let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
     let descriptor = socket(AF_UNIX, type, 0)

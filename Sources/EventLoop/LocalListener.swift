@@ -1,10 +1,10 @@
 import CLibUV
 import Glibc
 
-/// Accepts connections at a unix socket that its owner alone may connect to.
+/// Accepts connections on a unix socket that only its owner may connect to.
 ///
-/// The file goes when the listener is closed. One that a killed process left is replaced; one that somebody listens at
-/// is not.
+/// Closing the listener removes the socket file. A stale file left by a killed process is replaced; a socket that is
+/// still in use is not.
 public final class LocalListener: SocketListener, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
@@ -12,11 +12,12 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
   private let directory: Int32
   private let file: FileIdentity?
 
+  /// Creates the socket file with mode 0600 and starts accepting.
   /// - Parameters:
-  ///   - path: of any length; its directory must be one that nobody else may write.
+  ///   - path: a path of any length, in a directory that no other user can write to.
   ///   - onConnection: gets each connection, on the loop.
-  /// - Throws: `UVError.addressInUse` when somebody listens there, `UVError.notSocket` when something else has the name,
-  ///   and what the system refused.
+  /// - Throws: `UVError.addressInUse` if the socket has a listener, `UVError.notSocket` if another kind of file is at
+  ///   the path, or the system's error.
   public static func listen(
     on loop: EventLoop, path: String, backlog: Int32 = 1024, onConnection: @escaping (LocalStream) -> Void
   ) throws(UVError) -> LocalListener {
@@ -49,12 +50,12 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
 
   override func willClose() {
     super.willClose()
-    // Not one that has taken its place.
+    // Remove the file only if it has not been replaced.
     if let file, FileIdentity(address.name, in: directory) == file { unlinkat(directory, address.name, 0) }
     Glibc.close(directory)
   }
 
-  /// A socket with its file, listening.
+  /// Creates the socket file and returns the listening descriptor.
   private static func bound(
     _ address: LocalAddress, _ directory: Int32, _ backlog: Int32
   ) throws(UVError) -> Int32 {
@@ -65,7 +66,7 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
       guard address.withSockaddr(directory, { bind(descriptor, $0, $1) }) == 0 else {
         throw UVError(errno: errno, operation: operation)
       }
-      // Nobody can connect before listen(2): until then its mode is what the umask left.
+      // The file briefly has the umask's mode, which is safe because nobody can connect before listen(2).
       guard fchmodat(directory, address.name, 0o600, 0) == 0, Glibc.listen(descriptor, backlog) == 0 else {
         let error = errno
         unlinkat(directory, address.name, 0)
@@ -90,13 +91,13 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
   }
 }
 
-/// Which file has a name now.
+/// Identifies a file by device and inode, to detect when it is replaced.
 private struct FileIdentity: Equatable {
   let device: UInt
   let inode: UInt
   let isSocket: Bool
 
-  /// `nil` when there is none.
+  /// Returns `nil` if the file does not exist.
   init?(_ name: String, in directory: Int32) {
     var status = stat()
     guard fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 else { return nil }

@@ -1,12 +1,11 @@
 import CLibUV
 import Glibc
 
-/// A connection over a unix socket, and who is at its other end.
+/// A unix socket connection that knows its peer's user ID.
 public final class LocalStream: ByteStream, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
-  /// The user at the other end, as the system knows it: of a client who called connect(2), of a server who called
-  /// listen(2) (unix(7), `SO_PEERCRED`).
+  /// The peer's user ID at the time it called connect(2) or listen(2) (unix(7), `SO_PEERCRED`).
   public let peerUID: UInt32
 
   private init(peerUID: UInt32, on loop: EventLoop) throws(UVError) {
@@ -16,8 +15,8 @@ public final class LocalStream: ByteStream, @unchecked Sendable {
     opened()
   }
 
-  /// Takes over a connected socket, closed on exec.
-  /// - Throws: when it is of no use; the socket is closed then.
+  /// Takes ownership of a connected, close-on-exec socket.
+  /// - Throws: the system's error, after closing the socket.
   static func adopt(_ descriptor: Int32, on loop: EventLoop) throws(UVError) -> LocalStream {
     var peer = hero_credentials()
     do throws(UVError) {
@@ -35,7 +34,7 @@ public final class LocalStream: ByteStream, @unchecked Sendable {
 
   /// Connects to the socket at a path of any length. Waits while the listener's backlog is full, until the task is
   /// cancelled.
-  /// - Throws: what connect(2) failed with; `UVError.cancelled` when the task is cancelled. No handle is left then.
+  /// - Throws: the error of connect(2), or `UVError.cancelled` if the task is cancelled. No handle is left open.
   public static func connect(to path: String, on loop: EventLoop) async throws(UVError) -> LocalStream {
     let address = LocalAddress(path)
     let descriptor = try LocalAddress.makeSocket()

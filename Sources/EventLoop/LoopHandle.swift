@@ -1,14 +1,15 @@
 import CLibUV
 
-/// What all handles of libuv have in common: memory that libuv owns until the handle is closed, once.
+/// The base class of libuv handles. It manages the memory that libuv uses until the handle is closed.
 ///
-/// While it is open, libuv's handle holds the Swift object: an object that nobody refers to stays alive until `close`.
+/// An open libuv handle retains its Swift object, so even an unreferenced object lives until `close`.
 public class LoopHandle: @unchecked Sendable {
-  // @unchecked: confined to the loop's thread; every entrance checks that.
+  // @unchecked: confined to the loop's thread; every entry point checks that.
 
+  /// The loop whose thread this handle is confined to.
   public let loop: EventLoop
   let memory: UnsafeMutableRawPointer
-  /// A word for it in lists of live handles.
+  /// The label shown in `EventLoop.liveHandles`.
   let kind: String
   /// Whether `close` was called.
   public private(set) var isClosed = false
@@ -31,7 +32,7 @@ public class LoopHandle: @unchecked Sendable {
     memory.assumingMemoryBound(to: type)
   }
 
-  /// After a successful uv_…_init: from here on libuv knows the memory, and only `close` lets it go.
+  /// Retains the object until `close`. Call it after a successful `uv_…_init`.
   func opened() {
     let handle: UnsafeMutablePointer<uv_handle_t> = pointer()
     handle.pointee.data = Unmanaged.passRetained(self).toOpaque()
@@ -44,7 +45,7 @@ public class LoopHandle: @unchecked Sendable {
     return unsafeDowncast(Unmanaged<LoopHandle>.fromOpaque(data).takeUnretainedValue(), to: Self.self)
   }
 
-  /// Closes it; whatever waits on it ends with an error. Again is harmless.
+  /// Closes the handle and fails pending operations. Idempotent.
   public func close() {
     loop.preconditionCurrent()
     guard !isClosed else { return }
@@ -53,7 +54,7 @@ public class LoopHandle: @unchecked Sendable {
     if isOpen { closeHandle() }
   }
 
-  /// Ends what waits on it, and lets go of the handlers.
+  /// Subclasses override this to resume waiters and release handlers.
   func willClose() {}
 
   /// Gives the memory back once libuv is done with it.

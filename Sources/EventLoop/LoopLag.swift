@@ -1,11 +1,10 @@
-/// How late the loop comes to what is due: one timer a second says so. Work that keeps the loop busy shows here, and so does a
-/// machine that has no processor for it.
+/// Measures how late a periodic timer fires. Lag reveals a busy loop or a machine that is short of CPU time.
 public final class LoopLag {
+  /// The measured delays, one sample per interval.
   public let times = Histogram(.short)
   private let timer: Timer
 
-  /// Begins. On the loop.
-  /// - Parameter interval: from one look to the next.
+  /// Starts sampling once per `interval`. Call it on the loop.
   public init(on loop: EventLoop, every interval: Duration = .seconds(1)) {
     timer = Timer(on: loop)
     var due = ContinuousClock.now + interval
@@ -16,6 +15,6 @@ public final class LoopLag {
     }
   }
 
-  /// The last call.
+  /// Stops sampling and closes the timer.
   public func close() { timer.close() }
 }

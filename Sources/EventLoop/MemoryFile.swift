@@ -8,10 +8,11 @@ import Glibc
 ///     // … start a child with `file.descriptor` among its `inherited` descriptors, and wait for its end …
 ///     let answer = file.read(at: 96, count: 40)
 public struct MemoryFile: Sendable {
-  /// Closed on exec; `ChildProcess.Options.inherited` passes it on.
+  /// The close-on-exec descriptor; pass it to a child through `ChildProcess.Options.inherited`.
   public let descriptor: Int32
 
-  /// - Throws: what memfd_create(2) or write(2) refused: too many open files, no memory.
+  /// Creates a file that contains `bytes`.
+  /// - Throws: the error of memfd_create(2) or write(2), such as too many open files or no memory.
   public init(_ bytes: [UInt8]) throws(UVError) {
     descriptor = hero_memory_file("order")
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "make a memory file") }
@@ -21,12 +22,13 @@ public struct MemoryFile: Sendable {
     }
   }
 
-  /// Up to `count` bytes from an offset on; fewer at the end of the file.
+  /// Reads up to `count` bytes at `offset`. Returns fewer at the end of the file, and none on an error.
   public func read(at offset: Int, count: Int) -> [UInt8] {
     [UInt8](unsafeUninitializedCapacity: count) { buffer, size in
       size = max(0, pread(descriptor, buffer.baseAddress, count, off_t(offset)))
     }
   }
 
+  /// Closes the descriptor. Call it exactly once across all copies of the value.
   public func close() { Glibc.close(descriptor) }
 }

@@ -1,27 +1,27 @@
 import CLibUV
 import Glibc
 
-// Names are looked up by getaddrinfo(3), which nothing can interrupt: with a name server that is down, a look-up takes as
-// long as resolv.conf(5) says, half a minute and more. So each has a thread of its own (`OwnThread`).
-
-/// The look-ups of one loop: one for a name at a time, and a few at once; the others wait in line.
+/// Resolves host names for one loop. Concurrent lookups of a name are merged, and those beyond `maximum` are queued.
+///
+/// getaddrinfo(3) cannot be interrupted and, with a name server down, blocks for the timeouts of resolv.conf(5): half a
+/// minute or more. Each lookup therefore runs on a dedicated thread (`OwnThread`).
 actor NameLookups {
   typealias Answer = Result<[SocketAddress], UVError>
 
-  /// Threads at a time. Each costs some memory only, and a name that answers shall not wait for those that do not.
+  /// The thread limit. It is generous because a thread costs only memory and stalled lookups should not delay others.
   static let maximum = 16
 
   private unowned let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let lookUp: @Sendable (String) -> Answer
-  /// What is looked up or stands in line, by the bytes of the name, for all who wait for it.
+  /// The running and queued lookups, keyed by the name's UTF-8 bytes.
   private var underWay: [[UInt8]: Promise<Answer>] = [:]
   private var line: [String] = []
   private var threads = 0
 
   /// - Parameters:
-  ///   - loop: owns this.
-  ///   - lookUp: blocking; tests have their own.
+  ///   - loop: the owner of this resolver.
+  ///   - lookUp: the blocking lookup function, which tests replace.
   init(on loop: EventLoop, by lookUp: @escaping @Sendable (String) -> Answer = NameLookups.getAddresses) {
     self.loop = loop
     self.lookUp = lookUp
@@ -45,7 +45,7 @@ actor NameLookups {
     return try answer.get()
   }
 
-  /// Looks up the first name in line, if a thread may be made for it.
+  /// Starts the next queued lookup if the thread limit allows it.
   private func startNext() {
     guard threads < Self.maximum, !line.isEmpty else { return }
     threads += 1

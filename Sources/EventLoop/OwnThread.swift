@@ -2,10 +2,10 @@ import CLibUV
 import Glibc
 import Synchronization
 
-// Some calls cannot be interrupted and take minutes at times: getaddrinfo(3) with a name server that is down, whoever calls
-// it. Each has a thread of its own, which nobody joins, and none of libuv's pool, which jobs and the store need: what hangs
-// holds up nothing but who asked, and not the end of the process.
-
+/// Runs uninterruptible calls on dedicated, detached threads.
+///
+/// Such calls can block for minutes, as getaddrinfo(3) does when a name server is down. They stay off libuv's pool,
+/// which jobs and the store need, so a hung call delays only its caller and never the exit of the process.
 enum OwnThread {
   private static let stackBytes = 1 << 20
 
@@ -34,7 +34,7 @@ enum OwnThread {
     let error = pthread_create(
       &handle, &attributes,
       { argument in
-        // Signals are the loop's.
+        // Leave signal handling to the loop's thread.
         var all = sigset_t()
         sigfillset(&all)
         pthread_sigmask(SIG_BLOCK, &all, nil)
@@ -47,12 +47,12 @@ enum OwnThread {
 }
 
 extension EventLoop {
-  /// Runs a call that nothing can interrupt on a thread of its own. From any task.
+  /// Runs an uninterruptible call on a dedicated thread. Any task may call this.
   /// - Parameters:
-  ///   - name: of the thread.
-  ///   - late: gets the value when nobody waits for it any more.
-  /// - Throws: `UVError.cancelled` as soon as the task is cancelled, while the call goes on; `UVError.tryAgain` when there
-  ///   can be no more threads.
+  ///   - name: the thread's name, at most 15 bytes.
+  ///   - late: receives the result, on that thread, if the task was cancelled first.
+  /// - Throws: `UVError.cancelled` as soon as the task is cancelled, although the call keeps running;
+  ///   `UVError.tryAgain` if no thread can be created.
   public func onOwnThread<Value: Sendable>(
     named name: StaticString, _ body: @escaping @Sendable () -> Value, late: @escaping @Sendable (Value) -> Void
   ) async throws(UVError) -> Value {
@@ -71,7 +71,7 @@ extension EventLoop {
   }
 }
 
-/// The first of several answers, from any thread, for one task that waits.
+/// A thread-safe, one-shot result for a single waiting task. The first value wins.
 private final class FirstAnswer<Value: Sendable>: Sendable {
   private enum State {
     case open

@@ -5,7 +5,7 @@ import Glibc
 public final class PipeStream: ByteStream, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
-  /// A pipe of the system, not a pair of sockets: a child may open `/dev/stdin` or `/dev/stderr` only if it is one.
+  /// Creates a real pipe. With a socket pair, the child could not open `/dev/stdin` or `/dev/stderr`.
   /// - Parameter ourEnd: 0 to read, 1 to write.
   /// - Returns: the stream, and the other end's descriptor, closed on exec, which the caller must close.
   public static func make(ourEnd: Int, on loop: EventLoop) throws(UVError) -> (ours: PipeStream, theirs: Int32) {
@@ -30,7 +30,7 @@ public final class PipeStream: ByteStream, @unchecked Sendable {
     opened()
   }
 
-  /// Closes it, after what is queued: a pipe has no half to keep open.
+  /// Flushes the write queue and closes the stream, since a pipe cannot be half-closed.
   public override func shutdownWrite() async throws(UVError) {
     try await drained(to: 0)
     close()

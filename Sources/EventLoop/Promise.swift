@@ -1,33 +1,33 @@
-/// A value that comes once, and for which any number of tasks may wait before or after it has come.
+/// A value that is set once and that any number of tasks can await, before or after it is set.
 ///
-/// The object is registered wherever the value will be known, before anyone waits, so that there is no moment in which
-/// the value or a cancellation could be missed. All calls are made on the loop.
+/// Register the promise with its producer before waiting, so that neither the value nor a cancellation can be missed.
+/// Make all calls on the loop.
 ///
 ///     let answer = Promise<Answer>(on: loop)
 ///     calls[number] = answer
 ///     send(request)
 ///     guard let answer = await answer.valueUnlessCancelled(atMost: .seconds(10)) else { … }
 public final class Promise<Value: Sendable>: @unchecked Sendable {
-  // @unchecked: touched on the loop's thread only; `preconditionCurrent()` stands at each entrance.
+  // @unchecked: accessed on the loop's thread only; each entry point calls `preconditionCurrent()`.
 
   private let loop: EventLoop
   private let waiters: Waiters
   private var resolution: Value?
 
-  /// - Parameter loop: where the value is set and waited for.
+  /// Creates an unresolved promise that is confined to `loop`.
   public init(on loop: EventLoop) {
     self.loop = loop
     waiters = Waiters(on: loop)
   }
 
-  /// The value if it has come.
+  /// The value, or `nil` while the promise is unresolved.
   public var current: Value? {
     loop.preconditionCurrent()
     return resolution
   }
 
-  /// Sets the value, and resumes those who wait for it. The first value stays.
-  /// - Returns: whether this is the first.
+  /// Sets the value and resumes all waiters. Later calls have no effect.
+  /// - Returns: whether this call set the value.
   @discardableResult
   public func resolve(_ value: Value) -> Bool {
     loop.preconditionCurrent()
@@ -43,9 +43,9 @@ public final class Promise<Value: Sendable>: @unchecked Sendable {
     return resolution!
   }
 
-  /// Waits for the value until the task is cancelled or a time has passed.
+  /// Waits for the value until the task is cancelled or the timeout expires.
   /// - Parameter time: how long to wait at most; `nil` for no limit.
-  /// - Returns: the value, also when it has come together with the cancellation; `nil` when it has not come.
+  /// - Returns: the value if it is set, even if the task was also cancelled; otherwise `nil`.
   public func valueUnlessCancelled(atMost time: Duration? = nil) async -> Value? {
     await waiters.waitUnlessCancelled(while: { resolution == nil }, atMost: time)
     return resolution

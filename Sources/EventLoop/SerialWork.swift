@@ -1,24 +1,25 @@
-/// Blocking work of many tasks, done piece after piece on one thread of the pool at a time.
+/// A serial queue for blocking work that uses one pool thread at a time.
 ///
-/// It is for what the kernel does one after the other anyway, such as changes to one directory: several threads at once
-/// would use their time up at its lock. What comes while a thread is at work is handed over together afterwards, so that
-/// many pieces wake a thread and the loop once.
+/// Use it for operations that the kernel serializes anyway, such as changes to one directory, where several threads
+/// would only contend for a lock. Work that arrives while the thread is busy is batched, so that many items share one
+/// wake-up of the thread and of the loop.
 public final class SerialWork: @unchecked Sendable {
   // @unchecked: touched on the loop's thread only.
 
-  /// Does a piece, and answers what to do on the loop afterwards.
+  /// A work item. It returns a completion to run on the loop.
   private typealias Piece = @Sendable () -> @Sendable () -> Void
 
   private let loop: EventLoop
   private var waiting: [Piece] = []
   private var isAtWork = false
-  /// Pieces that are handed over together; the first of them waits for the last.
+  /// The batch size limit. No item completes until its whole batch has run.
   private static let maximumAtOnce = 16
 
-  /// - Parameter loop: where the tasks wait.
+  /// Creates an empty queue whose completions run on `loop`.
   public init(on loop: EventLoop) { self.loop = loop }
 
-  /// Does a piece of work, which should be short: all others wait for it. It is not cancelled. From any task.
+  /// Runs `body` after all earlier work, ignoring cancellation. Keep it short, as it blocks the queue. Any task may
+  /// call this.
   /// - Throws: what `body` throws.
   public func run<Value: Sendable, Failure: Error>(
     _ body: @escaping @Sendable () throws(Failure) -> Value

@@ -6,6 +6,8 @@ public final class SignalSource: LoopHandle, @unchecked Sendable {
 
   private var handler: (() -> Void)?
 
+  /// Watches `signal` until `close`. Call it on the loop.
+  /// - Throws: libuv's error, for example if the signal cannot be caught.
   public init(_ signal: Int32, on loop: EventLoop, _ handler: @escaping () -> Void) throws(UVError) {
     super.init(uv_signal_t.self, kind: "signal", on: loop)
     self.handler = handler

@@ -12,6 +12,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
 
   private init(_ storage: Storage) { self.storage = storage }
 
+  /// Creates an address from an IP literal, without a DNS lookup.
   /// - Parameters:
   ///   - host: a numeric address, without brackets.
   ///   - port: 0 lets the system choose.
@@ -27,12 +28,13 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     storage = Self.storage(v6)
   }
 
-  /// From `HOST:PORT`, numeric.
+  /// Parses a numeric `HOST:PORT`; an IPv6 host needs brackets.
+  /// - Throws: `UVError.invalid` if the text is malformed.
   public init(parsing text: String) throws(UVError) {
     let failure = UVError(code: UVError.invalid, operation: "read the address \"\(text)\"")
     guard let colon = text.lastIndex(of: ":") else { throw failure }
     let digits = text[text.index(after: colon)...]
-    // Int's reading would also allow a sign.
+    // The integer initializer alone would also accept a sign.
     guard digits.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }), let port = UInt16(digits)
     else { throw failure }
     var host = text[..<colon]
@@ -56,7 +58,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// From a call in the manner of getsockname(2): fills in the address, answers 0 if it could.
+  /// Gets the address from a getsockname(2)-style function, which fills it in and returns 0 on success.
   init?(_ name: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<Int32>) -> Int32) {
     var memory = sockaddr_storage()
     var size = Int32(MemoryLayout<sockaddr_storage>.size)
@@ -76,6 +78,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
+  /// The port in host byte order.
   public var port: UInt16 {
     switch storage {
     case .v4(_, let port), .v6(_, _, let port, _): UInt16(bigEndian: port)
@@ -91,7 +94,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// The bytes of the address as they go over a network: 4 or 16.
+  /// The 4 or 16 bytes of the address, in network byte order.
   public var bytes: [UInt8] {
     switch storage {
     case .v4(let address, _): withUnsafeBytes(of: address) { Array($0) }
@@ -100,7 +103,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// In 127.0.0.0/8, or ::1.
+  /// Whether the address is in 127.0.0.0/8 or is ::1.
   public var isLoopback: Bool {
     switch storage {
     case .v4(let address, _): UInt32(bigEndian: address) >> 24 == 127
@@ -108,7 +111,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// In 169.254.0.0/16 or fe80::/10: of no use beyond one wire.
+  /// Whether the address is in 169.254.0.0/16 or fe80::/10, and so not routable.
   public var isLinkLocal: Bool {
     switch storage {
     case .v4(let address, _): UInt32(bigEndian: address) >> 16 == 0xA9FE
@@ -116,13 +119,13 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// An IPv4 address as itself where an IPv6 socket writes it as `::ffff:10.0.0.1` (RFC 4291, §2.5.5.2).
+  /// The IPv4 form of an IPv4-mapped address such as `::ffff:10.0.0.1` (RFC 4291, §2.5.5.2); otherwise `self`.
   public var unmapped: SocketAddress {
     guard case .v6(0, let low, let port, _) = storage, UInt64(bigEndian: low) >> 32 == 0xFFFF else { return self }
     return SocketAddress(.v4(UInt32(truncatingIfNeeded: UInt64(bigEndian: low)).bigEndian, port))
   }
 
-  /// The same as a socket that is bound to `own` can send to it.
+  /// Returns the form that a socket bound to `own` can send to: IPv4 becomes IPv4-mapped if `own` is IPv6.
   public func mapped(for own: SocketAddress) -> SocketAddress {
     guard case .v4(let address, let port) = storage, case .v6 = own.storage else { return self }
     return SocketAddress(.v6(0, (0xFFFF << 32 | UInt64(UInt32(bigEndian: address))).bigEndian, port, scope: 0))
@@ -138,7 +141,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     if case .v4 = storage { sa_family_t(AF_INET) } else { sa_family_t(AF_INET6) }
   }
 
-  /// Of what `withSockaddr` passes.
+  /// The size of the structure that `withSockaddr` passes.
   var sockaddrSize: socklen_t {
     if case .v4 = storage {
       socklen_t(MemoryLayout<sockaddr_in>.size)
@@ -172,14 +175,14 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// The addresses of a host name, by getaddrinfo(3) on a thread of its own (`NameLookups`); a numeric address needs no
-  /// look-up. Who asks for a name that is being looked up waits for the same answer.
-  /// - Throws: libuv's `UV_EAI_…`, mostly `EAI_NONAME` (no such host) or `EAI_AGAIN` (the name server does not answer);
-  ///   `UVError.cancelled` when the task is cancelled, at once.
+  /// Resolves a host name with getaddrinfo(3) on a dedicated thread (`NameLookups`). A numeric address needs no lookup,
+  /// and concurrent callers for the same name share one.
+  /// - Throws: libuv's `UV_EAI_…`, usually `EAI_NONAME` (no such host) or `EAI_AGAIN` (the name server does not
+  ///   respond); `UVError.cancelled` as soon as the task is cancelled.
   public static func resolve(host: String, port: UInt16, on loop: EventLoop) async throws(UVError) -> [SocketAddress] {
     if let numeric = try? SocketAddress(host: host, port: port) { return [numeric] }
     var addresses = try await loop.lookups.addresses(of: host).map { $0.with(port: port) }
-    // A hosts file may name one of them only; both are this machine (RFC 6761, section 6.3).
+    // A hosts file may list only one loopback address, but localhost means both (RFC 6761, section 6.3).
     if host.lowercased() == "localhost" {
       for loopback in ["127.0.0.1", "::1"] {
         guard let address = try? SocketAddress(host: loopback, port: port), !addresses.contains(address) else {

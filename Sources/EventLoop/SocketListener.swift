@@ -1,21 +1,21 @@
 import CLibUV
 import Glibc
 
-// Accepts by itself on a polled socket instead of by uv_listen: libuv 1.44 can neither pause, nor leave clients in the
-// backlog when descriptors run out (it closes them, and spins if it has lost its spare descriptor).
-
-/// What the listeners of all families have in common: a listening socket, and what to do with each connection.
+/// The base class of TCP and unix socket listeners. It owns the listening socket and the accept loop.
+///
+/// It polls the socket instead of using `uv_listen`: libuv 1.44 can neither pause nor leave clients in the backlog when
+/// descriptors run out (it closes them, and spins if it has lost its spare descriptor).
 public class SocketListener: LoopHandle, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
   let descriptor: Int32
-  /// Owns the connected socket, which is closed on exec and does not block.
+  /// Takes ownership of each accepted socket, which is non-blocking and close-on-exec.
   private var onAccept: ((Int32) -> Void)?
   private var isPaused = false
-  /// Runs while descriptors or memory were short a moment ago.
+  /// The backoff timer, set after an accept fails for lack of descriptors or memory.
   private var recovery: Timer?
 
-  /// Connections accepted in a row before others get their turn.
+  /// The maximum number of connections to accept before yielding to the loop.
   private static let acceptsInARow = 64
   /// How long it waits for descriptors or memory to become free.
   private static let recoveryTime = Duration.milliseconds(100)
@@ -27,8 +27,8 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
     super.init(uv_poll_t.self, kind: "listener", on: loop)
   }
 
-  /// Begins to accept.
-  /// - Throws: what libuv refused; the socket is closed then.
+  /// Starts accepting connections.
+  /// - Throws: libuv's error, after closing the socket.
   func start(_ operation: @autoclosure () -> String) throws(UVError) {
     let code = uv_poll_init(loop.uv, pointer(), descriptor)
     guard code == 0 else {
@@ -82,7 +82,7 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
     uv_poll_stop(pointer())
   }
 
-  /// Accepts again.
+  /// Resumes accepting connections after `pause`.
   public func resume() {
     loop.preconditionCurrent()
     guard isPaused else { return }
@@ -98,8 +98,8 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
 
   override func closeHandle() {
     super.closeHandle()
-    // libuv has forgotten the descriptor; nobody can connect from now on. Another thread that is forking a child may
-    // hold a copy until the child is executed, which would go on listening: so the socket itself is told first.
+    // libuv no longer polls the descriptor. Shut the socket down before closing it: a child that another thread is
+    // forking may hold a copy until exec, which would keep the socket listening.
     shutdown(descriptor, Int32(SHUT_RDWR))
     Glibc.close(descriptor)
   }

@@ -1,12 +1,12 @@
 import CLibUV
 import Glibc
 
-// Starting a program by posix_spawn(3), which shares the node's memory with the child until it executes the program
-// (clone(2), CLONE_VM | CLONE_VFORK). uv_spawn copies the page tables instead (fork(2)), which took more than half of
-// the time of a short job.
-
+/// Starts programs with posix_spawn(3).
+///
+/// The child shares the node's memory until exec (clone(2), CLONE_VM | CLONE_VFORK). `uv_spawn` copies the page tables
+/// instead (fork(2)), which took more than half the time of a short job.
 enum Spawn {
-  /// Starts a program in which `descriptors` are its standard streams and those after them; -1 stands for /dev/null.
+  /// Starts a program with `descriptors` as its descriptors 0, 1, 2 and so on; -1 stands for /dev/null.
   ///
   /// It gets the default action for every signal, an empty signal mask, and no other descriptor.
   /// - Parameters:
@@ -19,7 +19,7 @@ enum Spawn {
   ) -> Int32 {
     var attributes = posix_spawnattr_t()
     var actions = posix_spawn_file_actions_t()
-    // Only these take memory: the attributes never, the actions as they grow.
+    // Only adding a file action allocates memory, so only those calls are checked for failure.
     posix_spawnattr_init(&attributes)
     posix_spawn_file_actions_init(&actions)
     defer {
@@ -53,7 +53,7 @@ enum Spawn {
     return failure == 0 ? pid : -failure
   }
 
-  /// Where a program is: a name with a slash in it says so itself, any other is looked up in the child's `PATH`.
+  /// Returns a program's path. A name with a slash is used as is; any other is looked up in the child's `PATH`.
   /// - Returns: `nil` when no directory of the `PATH` has such a program.
   static func locate(_ executable: String, environment: [String]) -> String? {
     if executable.utf8.contains(UInt8(ascii: "/")) { return executable }
@@ -69,7 +69,7 @@ enum Spawn {
   private static func withCStrings<Result>(
     _ strings: [String], _ body: (UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>) -> Result
   ) -> Result {
-    // One block for all characters instead of an allocation a string.
+    // Use one buffer for all strings instead of one allocation each.
     var characters: [CChar] = []
     characters.reserveCapacity(strings.reduce(0) { $0 + $1.utf8.count + 1 })
     var offsets: [Int] = []
@@ -87,7 +87,7 @@ enum Spawn {
 }
 
 extension String {
-  /// Whether there is a zero byte in it, at which a string of C ends.
+  /// Whether the string contains a zero byte, which would truncate it as a C string.
   public var hasZeroByte: Bool {
     utf8.withContiguousStorageIfAvailable { text in
       text.baseAddress.map { memchr($0, 0, text.count) != nil } ?? false

@@ -5,12 +5,13 @@ import Glibc
 public final class TCPListener: SocketListener, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
+  /// Binds to `address` and starts accepting.
   /// - Parameters:
   ///   - backlog: connections that the system holds until they are accepted (listen(2)).
-  ///   - segment: the most bytes that either end puts into a segment (tcp(7), `TCP_MAXSEG`); by itself what the interface
-  ///     takes. The other end hears of it when it connects.
+  ///   - segment: the maximum segment size in bytes for both directions, announced to each peer as it connects (tcp(7),
+  ///     `TCP_MAXSEG`); `nil` uses the interface's default.
   ///   - onConnection: gets each connection, on the loop.
-  /// - Throws: what bind(2) or listen(2) refused.
+  /// - Throws: the error of bind(2) or listen(2).
   public static func listen(
     on loop: EventLoop, address: SocketAddress, backlog: Int32 = 1024, segment: Int32? = nil,
     onConnection: @escaping (TCPStream) -> Void
@@ -42,7 +43,7 @@ extension SocketAddress {
     let descriptor = socket(family, type, 0)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
     var yes: Int32 = 1
-    // A node that restarts takes its port back at once, whatever connections of its predecessor still time out.
+    // Let a restarted node rebind its port while old connections are still in TIME_WAIT.
     setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
     if var segment {
       setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_MAXSEG, &segment, socklen_t(MemoryLayout<Int32>.size))

@@ -1,8 +1,8 @@
 import CLibUV
 import Glibc
 
-/// A TCP connection. Small answers are sent at once (`TCP_NODELAY`), and a peer that vanished without a word is noticed
-/// within a minute (`TCPStream.silence`), whether or not anything is on its way to it.
+/// A TCP connection. It sends small writes immediately (`TCP_NODELAY`) and detects a dead peer within a minute
+/// (`TCPStream.silence`), whether or not data is in flight.
 public final class TCPStream: ByteStream, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
@@ -12,7 +12,7 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
     opened()
   }
 
-  /// Takes over a connected socket, closed on exec; `nil`, with the socket closed, when libuv refuses it.
+  /// Takes ownership of a connected, close-on-exec socket. If libuv rejects it, closes it and returns `nil`.
   static func adopt(_ descriptor: Int32, on loop: EventLoop) -> TCPStream? {
     guard let stream = try? TCPStream(on: loop), uv_tcp_open(stream.pointer(), descriptor) == 0 else {
       Glibc.close(descriptor)
@@ -22,8 +22,8 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
     return stream
   }
 
-  /// Connects, or ends at once when the task is cancelled.
-  /// - Throws: what connect(2) failed with; `UVError.cancelled` when the task is cancelled. No handle is left then.
+  /// Opens a connection. Cancelling the task aborts the attempt immediately.
+  /// - Throws: the error of connect(2), or `UVError.cancelled` if the task is cancelled. No handle is left open.
   public static func connect(to address: SocketAddress, on loop: EventLoop) async throws(UVError) -> TCPStream {
     let stream = try TCPStream(on: loop)
     let status = await stream.connect(to: address)
@@ -35,18 +35,18 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
     return stream
   }
 
-  /// How long a peer may acknowledge nothing before the connection is lost with `ETIMEDOUT` (tcp(7), `TCP_USER_TIMEOUT`).
-  /// A peer that is there and reads nothing counts as well (RFC 9293, section 3.8.6.1), so no server that waits for its
-  /// clients shall be more patient.
+  /// How long data may go unacknowledged before the connection fails with `ETIMEDOUT` (tcp(7), `TCP_USER_TIMEOUT`). It
+  /// also applies to a live peer that stops reading (RFC 9293, section 3.8.6.1), so a server's write timeout should not
+  /// exceed it.
   public static let silence = Duration.seconds(60)
-  /// After how much rest the peer's system is asked whether it is there, and how often from then on, in seconds.
+  /// The idle time before the first keep-alive probe and the interval between probes, in seconds.
   static let (keepAliveRest, keepAliveInterval): (Int32, Int32) = (15, 15)
 
   private func setOptions() {
     uv_tcp_nodelay(pointer(), 1)
     var descriptor: Int32 = -1
     guard uv_fileno(pointer(), &descriptor) == 0 else { return }
-    // The system decides by the time of silence alone, not by a number of probes, once there is a user timeout.
+    // With a user timeout set, the kernel ignores the probe count, so TCP_KEEPCNT is not needed.
     for (level, option, value) in [
       (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, Self.keepAliveRest),
       (Int32(IPPROTO_TCP), TCP_KEEPINTVL, Self.keepAliveInterval),

@@ -1,13 +1,13 @@
 import CLibUV
 
 extension EventLoop {
-  /// Runs blocking work on libuv's thread pool, which all loops of the process share. From any task.
-  /// - Throws: what `body` throws. Work that has been handed over is not cancelled.
+  /// Runs blocking work on libuv's thread pool, which all loops of the process share. Any task may call this.
+  /// - Throws: what `body` throws. Cancelling the task does not cancel the work.
   public func blocking<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
     try await onThreadPool(body)
   }
 
-  /// As `blocking`, with the error's type kept.
+  /// Like `blocking`, but preserves the error type.
   func onThreadPool<Value: Sendable, Failure: Error>(
     _ body: @escaping @Sendable () throws(Failure) -> Value
   ) async throws(Failure) -> Value {
@@ -21,7 +21,7 @@ extension EventLoop {
     return try result.get()
   }
 
-  /// Runs a body on the thread pool, and what it answers on the loop. On the loop.
+  /// Runs `body` on the thread pool, then runs the completion it returns on the loop. Call it on the loop.
   public func submit(_ body: @escaping @Sendable () -> @Sendable () -> Void) { Work(body).submit(to: self) }
 
   private final class Work: @unchecked Sendable {

@@ -6,13 +6,14 @@ public final class Timer: LoopHandle, @unchecked Sendable {
 
   private var handler: (() -> Void)?
 
+  /// Creates an unscheduled timer, which the caller must close. Call it on the loop.
   public init(on loop: EventLoop) {
     super.init(uv_timer_t.self, kind: "timer", on: loop)
     uv_timer_init(loop.uv, pointer())
     opened()
   }
 
-  /// Replaces what was scheduled before. Times are rounded up to milliseconds; it never fires early.
+  /// Schedules `handler`, replacing any earlier schedule. Times are rounded up to milliseconds; it never fires early.
   public func schedule(after time: Duration, repeating: Duration? = nil, _ handler: @escaping () -> Void) {
     loop.preconditionCurrent()
     guard !isClosed else { return }
@@ -28,12 +29,12 @@ public final class Timer: LoopHandle, @unchecked Sendable {
 
   private func fire() {
     let handler = handler
-    // What has fired for the last time holds on to nothing; the handler may schedule anew.
+    // Release a one-shot handler before calling it, because it may schedule the timer again.
     if uv_is_active(pointer()) == 0 { self.handler = nil }
     handler?()
   }
 
-  /// Nothing is scheduled any more.
+  /// Stops the timer and releases its handler. The timer can be scheduled again.
   public func cancel() {
     loop.preconditionCurrent()
     guard !isClosed else { return }
@@ -45,7 +46,7 @@ public final class Timer: LoopHandle, @unchecked Sendable {
 }
 
 extension Duration {
-  /// Rounded up; never negative, and what is too long to count is for ever.
+  /// The duration in milliseconds, rounded up. Negative values become 0, and overflow saturates to `.max`.
   var milliseconds: UInt64 {
     let (seconds, attoseconds) = components
     guard seconds >= 0, attoseconds >= 0 else { return 0 }
@@ -53,7 +54,7 @@ extension Duration {
     return UInt64(seconds) * 1000 + UInt64((attoseconds + 999_999_999_999_999) / 1_000_000_000_000_000)
   }
 
-  /// What to tell libuv, whose clock is cut down to whole milliseconds: of the one under way only a part is left.
+  /// The timeout to pass to libuv. Its clock truncates to milliseconds, so one is added to avoid firing early.
   fileprivate var loopMilliseconds: UInt64 {
     let milliseconds = milliseconds
     return milliseconds == 0 || milliseconds == .max ? milliseconds : milliseconds + 1
@@ -61,7 +62,7 @@ extension Duration {
 }
 
 extension EventLoop {
-  /// Returns after a time; after no time, in the next turn of the loop. From any task.
+  /// Suspends for `time`, or until the loop's next iteration if `time` is not positive. Any task may call this.
   /// - Throws: `CancellationError` at once when the task is cancelled.
   public func sleep(for time: Duration) async throws(CancellationError) {
     let sleep = Sleep()
@@ -89,7 +90,7 @@ extension EventLoop {
     func begin(_ time: Duration, _ continuation: CheckedContinuation<Void, Never>, on loop: EventLoop) {
       guard !isCancelled else { return continuation.resume() }
       self.continuation = continuation
-      // libuv runs a timer of no time that another timer has started in the same turn, before it looks for input.
+      // Avoid a zero timer: if another timer starts it, libuv runs it in the same iteration, before polling for I/O.
       guard time > .zero else { return loop.executeInNextTurn { self.end(isCancelled: false) } }
       timer = Timer(on: loop)
       timer!.schedule(after: time) { self.end(isCancelled: false) }

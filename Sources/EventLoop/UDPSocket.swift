@@ -4,7 +4,9 @@ import Glibc
 /// A datagram that arrived; `bytes` is valid until the handler returns.
 public struct Datagram: @unchecked Sendable {
   // @unchecked: the bytes are borrowed from the loop, and used on its thread only.
+  /// The payload, borrowed from the loop's read buffer.
   public let bytes: UnsafeRawBufferPointer
+  /// The source address, to which a reply can be sent.
   public let sender: SocketAddress
 }
 
@@ -14,8 +16,9 @@ public final class UDPSocket: LoopHandle, @unchecked Sendable {
 
   private var handler: ((Datagram) -> Void)?
 
+  /// Binds a socket to `address` and starts receiving.
   /// - Parameter onDatagram: gets each datagram, on the loop.
-  /// - Throws: what bind(2) refused; no handle is left then.
+  /// - Throws: the error of bind(2). No handle is left open.
   public static func bind(
     to address: SocketAddress, on loop: EventLoop,
     onDatagram: @escaping (Datagram) -> Void
@@ -65,13 +68,13 @@ public final class UDPSocket: LoopHandle, @unchecked Sendable {
     if code < 0 && code != UVError.tryAgain { throw UVError(code: code, operation: "send to \(address)") }
   }
 
-  /// Delivers what has arrived already, without waiting for the loop's turn: it calls timers before it reads.
+  /// Delivers datagrams that have already arrived. Useful in a timer handler, as libuv runs timers before it reads.
   public func receivePending() {
     loop.preconditionCurrent()
     var descriptor: Int32 = -1
     guard !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return }
     let flags = Int32(MSG_DONTWAIT)
-    // As many as the system's buffer holds of small ones; nobody who sends faster than this reads keeps the loop.
+    // The limit covers a kernel buffer full of small datagrams, yet keeps a fast sender from monopolizing the loop.
     for _ in 0..<1024 where !isClosed {
       var count = -1
       let sender = SocketAddress { address, size in

@@ -1,19 +1,19 @@
-/// Tasks that wait until a condition over state of the loop no longer holds.
+/// A condition variable for tasks on the loop: they wait until a condition no longer holds.
 ///
 /// Whoever changes the state calls `resumeAll`; each waiting task then checks its own condition again.
 ///
 ///     await idle.wait(while: { isBusy })
 ///     isBusy = true
 ///
-/// The condition is evaluated in the same step that begins the wait, so no wake-up is lost in between, and no other code
-/// of the loop runs between its last evaluation and the return of the call. All calls are made on the loop.
+/// The condition is evaluated in the same step that begins the wait, so no wake-up is lost, and no other code runs on
+/// the loop between its last evaluation and the return of the call. Make all calls on the loop.
 public final class Waiters: @unchecked Sendable {
-  // @unchecked: touched on the loop's thread only; `preconditionCurrent()` stands at each entrance.
+  // @unchecked: accessed on the loop's thread only; each entry point calls `preconditionCurrent()`.
 
   private struct Wait {
     let number: UInt64
-    /// Unsafe only in that nobody checks for one resume: a wait is taken out of `waits` in the call that resumes it. A
-    /// checked one costs an allocation for every wait.
+    /// Resumed exactly once, because the call that resumes a wait also removes it from `waits`. A checked continuation
+    /// would cost an allocation per wait.
     let continuation: UnsafeContinuation<Void, Never>
     /// Closed with the resumption, so that a wait that has ended leaves no handle open.
     let timer: Timer?
@@ -25,11 +25,11 @@ public final class Waiters: @unchecked Sendable {
   }
 
   private let loop: EventLoop
-  /// In the order in which they began.
+  /// The pending waits, oldest first.
   private var waits: [Wait] = []
   private var lastNumber: UInt64 = 0
 
-  /// - Parameter loop: where the state lives that conditions look at, and where the tasks wait.
+  /// Creates an empty set of waiters. The tasks and the state that their conditions read must be on `loop`.
   public init(on loop: EventLoop) { self.loop = loop }
 
   deinit { precondition(waits.isEmpty, "tasks still wait") }
@@ -53,12 +53,12 @@ public final class Waiters: @unchecked Sendable {
     }
   }
 
-  /// Waits while a condition holds, until the task is cancelled or a time has passed.
+  /// Waits while a condition holds, until the task is cancelled or the timeout expires.
   /// - Parameters:
   ///   - condition: evaluated on the loop, at the start and after each `resumeAll`.
   ///   - time: how long to wait at most; `nil` for no limit.
   ///   - isolation: the caller's actor.
-  /// - Returns: whether the condition no longer holds; `false` when the task is cancelled or the time has passed before.
+  /// - Returns: `true` once the condition no longer holds, or `false` on cancellation or timeout.
   @discardableResult
   public func waitUnlessCancelled(
     while condition: () -> Bool, atMost time: Duration? = nil, isolation: isolated (any Actor)? = #isolation
@@ -93,7 +93,7 @@ public final class Waiters: @unchecked Sendable {
     return true
   }
 
-  /// Has every waiting task check its condition again, in the order in which they began to wait. Not within the call.
+  /// Wakes all waiting tasks, oldest first, to recheck their conditions. They run after this call returns.
   public func resumeAll() {
     loop.preconditionCurrent()
     // Nothing is added meanwhile: a resumed task runs later.

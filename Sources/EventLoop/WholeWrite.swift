@@ -1,9 +1,9 @@
 import Glibc
 
-/// Writes to files, which write(2) may do in part. Blocking.
+/// Blocking file writes that continue after a partial write(2).
 public enum WholeWrite {
-  /// Writes all of some bytes.
-  /// - Throws: what write(2) refused; what it took before stays written.
+  /// Writes all of `bytes`.
+  /// - Throws: the error of write(2), labelled with `operation`. Some of the bytes may have been written.
   public static func write(_ bytes: [UInt8], to descriptor: Int32, _ operation: String) throws(UVError) {
     var rest = bytes[...]
     while !rest.isEmpty {

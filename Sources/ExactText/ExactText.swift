@@ -1,20 +1,21 @@
-// Swift's own `==`, `<` and hash of strings hold for equal what looks alike: "é" as one scalar and as "e" with an
-// accent. For whoever stores, sends or runs them these are different bytes. Besides, they normalise (UAX #15), whose cost
-// is quadratic in the length of a run of combining marks: 64 KB of them take seconds. So text that comes from a network,
-// a file or a job is compared and hashed by its bytes, by what is here.
+// Bytewise comparison and hashing, for all text that comes from the network, a file or a job.
+//
+// Swift's `==`, `<` and hashing treat canonically equivalent strings as equal, such as "é" and "e" with a combining
+// accent, although they differ when stored, sent or executed. They also normalize (UAX #15), which is quadratic in the
+// length of a run of combining marks: 64 KB of them take seconds.
 
 import Glibc
 
 extension String {
-  /// Whether both are the same bytes of UTF-8.
+  /// Returns whether both strings have identical UTF-8 bytes.
   @inlinable
   @inline(__always)
   public func isExactly(_ other: String) -> Bool {
-    // Most that are compared differ in length, which costs no look at the bytes.
+    // Most strings differ in length, which is cheap to check.
     utf8.count == other.utf8.count && hasBytes(of: other)
   }
 
-  /// - Precondition: both have as many.
+  /// - Precondition: both strings have the same UTF-8 length.
   @usableFromInline
   func hasBytes(of other: String) -> Bool {
     let isSame = utf8.withContiguousStorageIfAvailable { mine in
@@ -25,7 +26,7 @@ extension String {
     return isSame.flatMap { $0 } ?? utf8.elementsEqual(other.utf8)
   }
 
-  /// Whether this comes first in the order of the bytes, which is that of the Unicode scalars.
+  /// Returns whether this string sorts before `other` in byte order, which equals Unicode scalar order.
   @inlinable
   public func precedesExactly(_ other: String) -> Bool {
     let order = utf8.withContiguousStorageIfAvailable { mine in
@@ -38,7 +39,7 @@ extension String {
     return order.flatMap { $0 } ?? utf8.lexicographicallyPrecedes(other.utf8)
   }
 
-  /// Feeds the bytes, and an end that occurs in no text, into a hasher.
+  /// Hashes the UTF-8 bytes, followed by a terminator that cannot occur in UTF-8.
   @inlinable
   public func hashExactly(into hasher: inout Hasher) {
     let isDone: Void? = utf8.withContiguousStorageIfAvailable { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
@@ -46,7 +47,7 @@ extension String {
     hasher.combine(0xFF as UInt8)
   }
 
-  /// The longest beginning of at most so many bytes that ends with a whole scalar, with "…" if something is missing.
+  /// Truncates to at most `maximum` bytes at a scalar boundary, then appends "…" if anything was removed.
   public func shortened(toBytes maximum: Int) -> String {
     guard utf8.count > maximum else { return self }
     var end = utf8.index(utf8.startIndex, offsetBy: maximum)
@@ -56,20 +57,20 @@ extension String {
 }
 
 extension Sequence<String> {
-  /// Whether one of them is the same bytes.
+  /// Returns whether any element has the same UTF-8 bytes as `text`.
   @inlinable
   public func containsExactly(_ text: String) -> Bool { contains { $0.isExactly(text) } }
 }
 
 extension CaseIterable where Self: RawRepresentable<String> {
-  /// The case of this word, to the byte. `init(rawValue:)` of an enumeration compares as `==` does.
+  /// Finds the case whose raw value matches bytewise. `init(rawValue:)` uses Unicode equivalence instead.
   public init?(exactly word: String) {
     guard let found = Self.allCases.first(where: { $0.rawValue.isExactly(word) }) else { return nil }
     self = found
   }
 }
 
-/// A type whose values are text, equal, ordered and hashed by its bytes.
+/// A string-backed type that is compared, ordered and hashed by its UTF-8 bytes.
 public protocol ComparedExactly: Hashable, Comparable {
   var rawValue: String { get }
 }
@@ -83,7 +84,7 @@ extension ComparedExactly {
   public func hash(into hasher: inout Hasher) { rawValue.hashExactly(into: &hasher) }
 }
 
-/// Any text, equal, ordered and hashed by its bytes: a key of a dictionary, or what a `switch` looks at.
+/// A string that is compared, ordered and hashed by its bytes, for use as a dictionary key or in a `switch`.
 ///
 /// ```swift
 /// switch ExactText(request.path) {
@@ -92,6 +93,7 @@ extension ComparedExactly {
 public struct ExactText: ComparedExactly, Sendable, CustomStringConvertible, ExpressibleByStringLiteral {
   public let rawValue: String
 
+  /// Wraps a string without normalizing it.
   @inlinable
   public init(_ rawValue: String) { self.rawValue = rawValue }
   @inlinable

@@ -1,16 +1,16 @@
 /// Decides from a head alone, before the body has come, whether a request is served.
 struct Admission: Sendable {
   private let hosts: HostPolicy
-  /// A client says the same name each time; it is checked the first time.
+  /// Caches the last accepted `Host` value, since a client usually repeats it.
   private var knownHost: (bytes: ArraySlice<UInt8>, isLoopback: Bool)?
-  /// Whether the request that was looked at last says a loopback name, wherever it says one.
+  /// Whether the last checked request has a loopback name in `Host` and, if its target is a URL, in that too.
   private(set) var isForLoopback = false
 
   init(hosts: HostPolicy) {
     self.hosts = hosts
   }
 
-  /// Why the request is turned away; nil when it is not.
+  /// Returns the reason to reject the request, or `nil` to serve it.
   mutating func refusal(of head: RequestHead) -> Refusal? {
     do throws(Refusal) {
       isForLoopback = false

@@ -1,8 +1,9 @@
-// How a budget is shared by the connections of a server. A lock, since handlers take room from whatever task they run in;
-// on one loop it is never contended, and small requests and answers do not come near it.
 import Synchronization
 
-/// A budget of the server with its holders.
+/// A `ByteBudget` shared by all connections of a server.
+///
+/// It needs a lock because handlers may reserve bytes from any task. On a single loop the lock is uncontended, and
+/// small requests and responses never take it.
 final class SharedBudget: Sendable {
   private let budget: Mutex<ByteBudget>
 
@@ -17,13 +18,13 @@ final class SharedBudget: Sendable {
   }
 }
 
-/// What one holder has of a budget. It goes back with the last reference at the latest, whatever ended the holder.
+/// One holder's reservation in a byte budget. Whatever is still reserved is released on deallocation.
 public final class BudgetShare: Sendable {
   private let budget: SharedBudget
-  /// What the same holder has of another budget.
+  /// The same holder's share of another budget; `showKey` applies to both.
   private let companion: BudgetShare?
   private let holding = Mutex(ByteBudget.Holding.none)
-  /// Whether nothing is held, by nobody known: what almost every request finds and leaves, without the lock.
+  /// Whether the share is empty and unauthenticated. This lets most requests skip the lock.
   private let isUntouched = Atomic(true)
 
   init(of budget: SharedBudget, with companion: BudgetShare? = nil) {
@@ -42,28 +43,28 @@ public final class BudgetShare: Sendable {
   /// Whether its holder has shown a valid key.
   public var isKnown: Bool { holding.withLock { $0.isKnown } }
 
-  /// Holds so many bytes more.
-  /// - Returns: whether there was room; if not, nothing has changed.
+  /// Reserves `bytes` more bytes.
+  /// - Returns: `false`, leaving the reservation unchanged, if they do not fit the budget.
   public func take(_ bytes: Int) -> Bool { change { $0.bytes += bytes } }
 
-  /// Holds so many bytes less.
+  /// Releases `bytes` bytes, which must not exceed the reservation.
   public func giveBack(_ bytes: Int) { _ = change { $0.bytes -= bytes } }
 
-  /// Moves what the holder has, and will have, to those who have shown a valid key.
+  /// Marks the holder as authenticated, which exempts its current and future bytes from the unauthenticated limit.
   public func showKey() {
-    // It is room for the same bytes: there is as much there as here.
+    // This cannot fail, because the total stays the same.
     _ = change { $0.isKnown = true }
     companion?.showKey()
   }
 
-  /// Holds exactly that much.
-  /// - Returns: whether there was room; if not, nothing has changed.
+  /// Sets both the size of the reservation and whether its holder is authenticated.
+  /// - Returns: `false`, leaving the reservation unchanged, if it does not fit the budget.
   func hold(_ bytes: Int, isKnown: Bool) -> Bool {
     if bytes == 0, !isKnown, isUntouched.load(ordering: .acquiring) { return true }
     return change { $0 = ByteBudget.Holding(bytes: bytes, isKnown: isKnown) }
   }
 
-  /// Holds exactly so many bytes, for the same holder.
+  /// Sets the size of the reservation and keeps its authentication state.
   func hold(_ bytes: Int) -> Bool {
     if bytes == 0, isUntouched.load(ordering: .acquiring) { return true }
     return change { $0.bytes = bytes }

@@ -1,8 +1,7 @@
-/// How many bytes the server holds for its clients, and for whom: one bound for all, and a smaller one within it for
-/// those who have shown no valid key.
+/// Limits the bytes that the server buffers for its clients, with a lower limit for unauthenticated clients.
 ///
-/// A holder replaces what it holds by what it wants to hold, which either succeeds as a whole or changes nothing. To give
-/// back is to hold nothing, and is never refused.
+/// A holder replaces its reservation with a new one, which either succeeds completely or changes nothing. Replacing it
+/// with `.none` releases it and always succeeds.
 ///
 /// ```swift
 /// var budget = ByteBudget(limit: 256 << 20, strangerLimit: 16 << 20)
@@ -11,43 +10,47 @@
 /// if budget.replace(held, by: wanted) { held = wanted }
 /// ```
 public struct ByteBudget: Sendable {
-  /// What one holder has of a budget.
+  /// One holder's reservation.
   public struct Holding: Hashable, Sendable {
+    /// The size of the reservation.
     public var bytes = 0
     /// Whether the holder has shown a valid key.
     public var isKnown = false
 
+    /// Describes a reservation; it takes effect only through `ByteBudget.replace`.
     public init(bytes: Int = 0, isKnown: Bool = false) {
       self.bytes = bytes
       self.isKnown = isKnown
     }
 
+    /// The empty, unauthenticated reservation that every holder starts with.
     public static let none = Holding()
   }
 
-  /// Bytes that may be held in all.
+  /// The maximum number of bytes for all holders combined.
   public let limit: Int
-  /// Bytes that strangers may hold together; at most `limit`.
+  /// The maximum number of bytes for all unauthenticated holders combined; at most `limit`.
   public let strangerLimit: Int
-  /// Bytes held by those who have shown a valid key.
+  /// Bytes reserved by authenticated holders.
   public private(set) var known = 0
-  /// Bytes held by all others.
+  /// Bytes reserved by unauthenticated holders.
   public private(set) var strangers = 0
-  /// How often a holder who has shown a key was refused.
+  /// The number of reservations denied to authenticated holders.
   public private(set) var refusedKnown: UInt64 = 0
-  /// How often another was.
+  /// The number of reservations denied to unauthenticated holders.
   public private(set) var refusedStrangers: UInt64 = 0
-  /// How often anybody was.
+  /// The total number of denied reservations.
   public var refusals: UInt64 { refusedKnown + refusedStrangers }
 
+  /// Creates an empty budget. Both limits are in bytes, and `strangerLimit` is capped at `limit`.
   public init(limit: Int, strangerLimit: Int) {
     self.limit = limit
     self.strangerLimit = min(strangerLimit, limit)
   }
 
-  /// Replaces what a holder has by what it wants.
+  /// Replaces a holder's reservation if the limits allow it.
   /// - Parameter old: what the last successful call gave this holder.
-  /// - Returns: whether there was room; if not, the holder still has `old`.
+  /// - Returns: whether `new` fits; if not, the holder keeps `old`.
   public mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(new.bytes >= 0 && old.bytes <= (old.isKnown ? known : strangers), "bytes that were never reserved")
     add(old, -1)

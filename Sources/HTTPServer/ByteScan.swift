@@ -1,5 +1,5 @@
-// What reading header bytes needs of them: finding one byte, comparing without case, trimming. All of it works on
-// borrowed memory, because a String per header would cost more than the rest of a small request.
+// Byte operations for parsing headers: search, case-insensitive comparison and trimming. They work on borrowed memory,
+// because a String per header would cost more than the rest of a small request.
 import Glibc
 
 extension UnsafeRawBufferPointer {

@@ -1,6 +1,3 @@
-// When a connection has waited long enough. Deadlines are numbers that a sweep over all connections compares with the
-// clock, so that a request costs a few stores and never a timer.
-
 /// The timeouts of `HTTPServerConfiguration` in milliseconds, as the loop counts them.
 struct TimeoutsInMilliseconds: Sendable {
   let idle: UInt64
@@ -25,7 +22,7 @@ struct TimeoutsInMilliseconds: Sendable {
     strangerBytesPerSecond = UInt64(max(1, configuration.minimumStrangerBytesPerSecond))
   }
 
-  /// How often to look: a few times within the shortest timeout, at most once a second.
+  /// The time between sweeps: a quarter of the shortest HTTP timeout, clamped to between 10 ms and 1 s.
   var sweepInterval: UInt64 {
     min(1000, max(10, min(idle, header, body, halfCloseGrace, linger) / 4))
   }
@@ -38,6 +35,9 @@ extension Duration {
   }
 }
 
+/// The pending timeouts of one connection, in milliseconds of the loop's clock.
+///
+/// A periodic sweep over all connections compares them with the clock, so a request needs no timer of its own.
 struct ConnectionDeadlines: Sendable {
   enum Event { case idle, head, body, halfClosed, lingering, stalledWrite }
 
@@ -64,8 +64,8 @@ struct ConnectionDeadlines: Sendable {
     readDeadline = now + timeout
   }
 
-  /// Counts from the beginning of the body and moves with what has come.
-  /// - Parameter rate: the least, in bytes per second.
+  /// Sets the body deadline, which counts from the start of the body and extends as bytes arrive.
+  /// - Parameter rate: the minimum transfer rate, in bytes per second.
   mutating func readingBody(now: UInt64, bytes: Int, timeout: UInt64, rate: UInt64) {
     if reading != .body { bodyStart = now }
     reading = .body
@@ -77,7 +77,7 @@ struct ConnectionDeadlines: Sendable {
     readDeadline = .max
   }
 
-  /// The peer is not waited with beyond this instant; `.max` for as long as it takes.
+  /// Sets when to abandon work for a half-closed peer; `.max` means never.
   mutating func halfClosed(until deadline: UInt64) { halfCloseDeadline = deadline }
 
   mutating func lingering(until deadline: UInt64) {
@@ -85,8 +85,8 @@ struct ConnectionDeadlines: Sendable {
     lingerDeadline = deadline
   }
 
-  /// Counts from now, and moves with what the peer reads; in the end it must have kept the rate.
-  /// - Parameter rate: the least, in bytes per second.
+  /// Starts the write deadline. It extends while the peer reads, but only as far as the average `rate` allows.
+  /// - Parameter rate: the minimum transfer rate, in bytes per second.
   mutating func writing(now: UInt64, unwritten: Int, timeout: UInt64, rate: UInt64) {
     self.unwritten = unwritten
     writeTimeout = timeout
@@ -96,7 +96,7 @@ struct ConnectionDeadlines: Sendable {
 
   mutating func written() { writeDeadline = .max }
 
-  /// What is due now; the write deadline moves on while the peer reads.
+  /// Returns the timeout that has expired, if any. Extends the write deadline if the peer has made progress.
   mutating func expired(now: UInt64, unwritten left: Int) -> Event? {
     if now >= writeDeadline {
       guard left < unwritten, now < lastWriteDeadline else { return .stalledWrite }

@@ -15,16 +15,16 @@ struct CrossOrigin: Sendable {
   /// Whether pages of this origin may call.
   func allows(_ origin: String) -> Bool { allowsAll || origins.contains(ExactText(origin)) }
 
-  /// The fields that let a page of `origin` read an answer; none when it may not.
+  /// Returns the CORS response headers for `origin`. They grant access only if the origin is allowed.
   func fields(for origin: String?) -> [(String, String)] {
     guard !isOff else { return [] }
     if allowsAll { return origin == nil ? [] : [("Access-Control-Allow-Origin", "*")] }
-    // Caches must keep the answers to different origins apart, also those that allow nothing.
+    // Caches must keep responses to different origins apart, including those that deny access.
     guard let origin, origins.contains(ExactText(origin)) else { return [("Vary", "Origin")] }
     return [("Access-Control-Allow-Origin", origin), ("Vary", "Origin")]
   }
 
-  /// The answer to any OPTIONS request: 204, with leave to call when it is a preflight from an allowed origin.
+  /// Returns the 204 response to an OPTIONS request, with CORS permissions for a preflight from an allowed origin.
   func answerToOptions(_ headers: HTTPHeaders, origin: String?) -> HTTPResponse {
     var response = HTTPResponse(status: 204, headers: [("Allow", Refusal.servedMethods)])
     guard headers["access-control-request-method"] != nil, let first = fields(for: origin).first,

@@ -1,11 +1,3 @@
-// One client's connection: requests out of its bytes, one after the other to the handler, answers back in order.
-//
-//   read handler ──parse──▶ queue (bounded) ──▶ serve() ──handler──▶ output ──▶ one write
-//
-// The read handler runs on the loop, outside any task; `serve` is the one task that lives as long as the connection.
-// When the queue is full reading stops, and when the peer does not read its answers no further request is handled, so
-// a connection never holds more than a bounded number of requests and answers. What it holds beyond some KiB is counted
-// against the budgets of the server.
 import EventLoop
 import Logging
 
@@ -17,7 +9,7 @@ struct ConnectionSetup: Sendable {
   let hosts: HostPolicy
   let crossOrigin: CrossOrigin
   let trustedProxies: TrustedProxies
-  /// Whether clients may be strangers: somebody knows keys (`HTTPServerConfiguration.keyJudge`).
+  /// Whether clients can be unauthenticated, which requires an `HTTPServerConfiguration.keyJudge`.
   let hasStrangers: Bool
   let requestBudget: SharedBudget
   let answerBudget: SharedBudget
@@ -25,22 +17,29 @@ struct ConnectionSetup: Sendable {
   let handler: HTTPHandler
 }
 
+/// One client's connection. It parses requests, passes them to the handler one at a time, and responds in order.
+///
+///     read handler ──parse──▶ queue (bounded) ──▶ serve() ──handler──▶ output ──▶ one write
+///
+/// The read handler runs on the loop, outside any task; `serve` is the connection's only task. Reading pauses when the
+/// queue is full, and handling pauses while the peer does not read its responses, so memory use is bounded. Buffers
+/// larger than a few KiB count against the server's budgets.
 actor HTTPConnection {
-  /// Answers joined into one write; a longer body is written by itself and not copied.
+  /// The size up to which responses are coalesced into one write. A larger body is written separately, without a copy.
   private static let joinedBytes = 16 * 1024
 
   nonisolated let setup: ConnectionSetup
   nonisolated var unownedExecutor: UnownedSerialExecutor { setup.loop.asUnownedSerialExecutor() }
   private let stream: any DuplexStream
   private let server: HTTPServer
-  /// Whose connection it is.
+  /// The directly connected client or proxy.
   nonisolated let peer: HTTPPeer
   private let isTrustedProxy: Bool
   private var task: Task<Void, Never>?
 
   private let parser: RequestParser
   private var head: RequestHead?
-  /// Bytes that it holds.
+  /// The memory held by `head`.
   private var headBytes = 0
   private var admission: Admission
   /// The head that was admitted last.
@@ -49,25 +48,25 @@ actor HTTPConnection {
   /// What could not be parsed because the queue was full; reading is stopped while it is not nil.
   private var unparsed: [UInt8]?
   private var stopsParsing = false
-  /// Whether a WebSocket is to have what follows, so that it is not parsed here.
+  /// Whether an upgrade is pending, in which case further bytes are left for the WebSocket.
   private var awaitsUpgrade = false
   private var discardedBytes = 0
 
-  /// Whether the request that is being read, or was read last, shows a valid key; nil until somebody has to know.
+  /// Whether the current or most recent request has a valid key; `nil` until first needed.
   private var showsKey: Bool?
-  /// What is counted of requests, and whether anything is.
+  /// The reservation for buffered requests. `countsRequests` tells whether it is in use.
   private let requestShare: BudgetShare
   private var countsRequests = false
-  /// Bytes of the request that the handler has.
+  /// The size of the request being handled.
   private var bytesInHand = 0
-  /// What is counted for the answer under way; its handler takes room there too.
+  /// The reservation for the current response, which the handler also uses.
   private let answerShare: BudgetShare
 
   private var queue = RequestQueue()
-  /// `serve`, while it waits for the next request.
+  /// Where `serve` waits for the next request.
   private let idleServer: Waiters
   private var isHandling = false
-  /// Whether an answer is sent whose end is not made yet.
+  /// Whether a streamed response is in progress.
   private var isSendingPieces = false
 
   private var output: [UInt8] = []
@@ -97,8 +96,8 @@ actor HTTPConnection {
     parser = RequestParser(limits: setup.configuration, wantsOrigin: !setup.crossOrigin.isOff)
   }
 
-  /// Starts to read and to serve.
-  /// - Parameter refusal: the only thing this client will hear, when it came too many.
+  /// Starts reading and serving requests.
+  /// - Parameter refusal: if set, the only response the client gets, for example when there are too many connections.
   func start(refusing refusal: Refusal? = nil) {
     if let refusal { refuse(refusal) } else { awaitNextRequest() }
     startReading()
@@ -112,18 +111,18 @@ actor HTTPConnection {
     if isIdle { close() }
   }
 
-  /// Closes by a reset: the peer must not take a cut answer for a whole one.
+  /// Resets the connection, so that the peer cannot mistake a truncated response for a complete one.
   func abort() {
     guard !isClosed else { return }
     stream.reset()
     close()
   }
 
-  /// Acts on what is due.
+  /// Handles expired timeouts.
   func sweep(now: UInt64) {
-    // A peer that left while its bytes were not read is not heard of by reading.
+    // While reading is paused, no read event reports a disconnect.
     if isHandling, !peerEnded, !isReading, stream.peerHasEnded { peerHasEnded() }
-    // Nor is a record of TLS that does not end.
+    // An incomplete TLS record causes no read event either, but it holds memory.
     if stream.undeliveredBytes > 0, !stopsParsing, !countRequests() { return refuse(forWantOf: heldBytes) }
     switch deadlines.expired(now: now, unwritten: stream.queuedBytes) {
     case nil: break
@@ -139,7 +138,7 @@ actor HTTPConnection {
 
   // MARK: reading
 
-  /// Nothing is owed to the peer, and the peer has begun nothing.
+  /// Whether no request or response is in progress.
   private var isIdle: Bool {
     !isHandling && !isSendingPieces && queue.isEmpty && isBetweenRequests && !isLingering && output.isEmpty
       && stream.queuedBytes == 0
@@ -173,8 +172,7 @@ actor HTTPConnection {
     if isHandling { limitHandler() }
   }
 
-  /// A handler that began to work for a peer which has closed its side, or did so meanwhile, has little time left: the peer
-  /// is most likely gone.
+  /// Gives the handler only a short grace period: a peer that has half-closed is most likely gone.
   private func limitHandler() {
     deadlines.halfClosed(until: setup.loop.nowMilliseconds + setup.timeouts.halfCloseGrace)
   }
@@ -238,11 +236,11 @@ actor HTTPConnection {
       }
     }
     if framing.closes, !awaitsUpgrade { stopsParsing = true }
-    // The bytes of what is answered already are gone.
+    // A request that was answered without the handler no longer holds memory.
     if countsRequests { _ = countRequests() }
   }
 
-  /// Enqueues a request with what is known of its sender, or what it is answered at once.
+  /// Enqueues a request. A large one with no key in its headers first goes to the key judge, which may reject it.
   private func enqueueJudged(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
     guard request.body.count > setup.configuration.strangerRequestBytes, let judge = setup.configuration.keyJudge,
       !senderShowsKey()
@@ -257,7 +255,7 @@ actor HTTPConnection {
     }
   }
 
-  /// The answer to a request that wants a WebSocket where there is one; `nil` for any other.
+  /// Returns the upgrade, or its rejection, for a WebSocket request to a WebSocket path; `nil` for other requests.
   private func upgrade(_ request: HTTPRequest, _ framing: ResponseFraming) -> RequestQueue.Work? {
     guard let webSockets = setup.configuration.webSockets, WebSocketHandshake.isWanted(by: request.headers),
       let admission = webSockets(request)
@@ -279,7 +277,7 @@ actor HTTPConnection {
 
   private func origin(of head: RequestHead) -> RequestOrigin {
     if let field = head.proxyField { return .proxy(field: field) }
-    // What speaks HTTP/1.0 today is a proxy that was told nothing (nginx's default).
+    // An HTTP/1.0 client today is most likely a proxy with default settings, such as nginx.
     return admission.isForLoopback && peer.isLoopback && !head.isHTTP10 ? .thisMachine : .elsewhere
   }
 
@@ -288,7 +286,7 @@ actor HTTPConnection {
     idleServer.resumeAll()
   }
 
-  /// Answers a refusal in its turn, and nothing after it.
+  /// Queues a rejection as the connection's last response.
   private func refuse(_ refusal: Refusal) {
     guard !stopsParsing, !isClosed else { return }
     stopsParsing = true
@@ -302,7 +300,7 @@ actor HTTPConnection {
     enqueue(.answer(refusal.response(setup.configuration), ResponseFraming(closes: true)))
   }
 
-  /// Bytes behind the last request are read only so that the peer can send them and then see our answer.
+  /// Drops input after the last request, up to a limit, so that the peer can finish sending and read the response.
   private func discard(_ count: Int) {
     discardedBytes += count
     guard discardedBytes > setup.configuration.maxDiscardedBytes else { return }
@@ -311,9 +309,9 @@ actor HTTPConnection {
 
   // MARK: budget
 
-  /// Counts what is held of requests.
+  /// Updates the budget reservation for buffered requests.
   /// - Parameter more: bytes of a request that is neither in the parser nor in the queue.
-  /// - Returns: whether there is room; if not, what was counted before still is.
+  /// - Returns: whether they fit; if not, the previous reservation remains.
   private func countRequests(besides more: Int = 0) -> Bool {
     let held = heldBytes + more
     guard held > setup.configuration.uncountedBytes else {
@@ -339,7 +337,7 @@ actor HTTPConnection {
     return shows
   }
 
-  /// Whether so many bytes will never have room, since their sender shows no key.
+  /// Whether the sender is unauthenticated and `bytes` exceeds the entire budget for such clients.
   private func isTooLargeForStranger(_ bytes: Int) -> Bool {
     bytes > setup.configuration.maxStrangerBytes && !senderShowsKey()
   }
@@ -348,12 +346,12 @@ actor HTTPConnection {
     refuse(isTooLargeForStranger(bytes) ? .tooLargeForStranger(setup.configuration.maxStrangerBytes) : .noRoom)
   }
 
-  /// Counts an answer, from now on instead of what its handler took.
-  /// - Returns: whether there is room.
+  /// Replaces the handler's reservation with one for the finished response.
+  /// - Returns: whether it fits the budget.
   private func countAnswer(_ bytes: Int, _ request: HTTPRequest) -> Bool {
     let counted = bytes > setup.configuration.uncountedBytes ? bytes : 0
     if answerShare.hold(counted) { return true }
-    // A path that asks for no key may be called with one.
+    // The request may carry a valid key even though its path requires none.
     guard setup.configuration.keyJudge?.showsKey(request.headers) == true else { return false }
     return answerShare.hold(counted, isKnown: true)
   }
@@ -363,7 +361,7 @@ actor HTTPConnection {
     return Refusal.noRoom.response(setup.configuration)
   }
 
-  /// Lets go of what will not be served.
+  /// Discards partial and unparsed input and releases its reservation.
   private func forgetUnread() {
     head = nil
     headBytes = 0
@@ -392,7 +390,7 @@ actor HTTPConnection {
   // MARK: serving
 
   private func serve() async {
-    // However it ends, nothing of an answer is left then.
+    // Release the response reservation on every exit path.
     defer { _ = answerShare.hold(0) }
     while let entry = await next() {
       var (response, framing) = await answer(entry)
@@ -426,7 +424,7 @@ actor HTTPConnection {
       counters.requests &+= 1
       isHandling = true
       bytesInHand = entry.bytes
-      // Nothing is held yet, so that this needs no room.
+      // Reserving zero bytes cannot fail.
       _ = answerShare.hold(0, isKnown: showsKey || !setup.hasStrangers)
       if peerEnded { limitHandler() }
       let response = await setup.handler(request)
@@ -434,7 +432,7 @@ actor HTTPConnection {
       bytesInHand = 0
       if countsRequests { _ = countRequests() }
       if peerEnded { deadlines.halfClosed(until: .max) }
-      // Of an answer in pieces what its handler took stays taken.
+      // A streamed response keeps its handler's reservation.
       let hasRoom =
         response.rest != nil || countAnswer(framing.sendsBody(of: response) ? response.body.count : 0, request)
       return (hasRoom ? response : answerForWantOfRoom(), framing)
@@ -467,8 +465,8 @@ actor HTTPConnection {
     case .head: deadlines.readingHead(now: now, timeout: setup.timeouts.header)
     case .body, .trailers:
       if wantsContinue {
-        // The client waits for its 100, which is behind an answer that is still owed: its time begins with that
-        // (RFC 9110, section 10.1.1). One that sends all the same needs none.
+        // The client is waiting for a 100 (Continue) that must follow a pending response, so its timeout starts only
+        // once that is sent (RFC 9110, section 10.1.1). A client that sends its body anyway needs no 100.
         if parser.bodyCount == 0 { return deadlines.stopReading() }
         wantsContinue = false
       }
@@ -494,7 +492,7 @@ actor HTTPConnection {
   }
 
   private func append(piece: [UInt8], _ framing: ResponseFraming) {
-    // A chunk without bytes would be the last one.
+    // An empty chunk would terminate the body.
     guard !piece.isEmpty else { return }
     if !framing.isHTTP10 { output.appendChunkSize(piece.count) }
     flush()
@@ -502,13 +500,13 @@ actor HTTPConnection {
     if !framing.isHTTP10 { output.append("\r\n") }
   }
 
-  /// Sends the rest of an answer, a piece at a time: the next is made when the peer has taken the one before. What the
-  /// largest takes stays counted to the end, so that an answer which has begun finds room for its next piece.
-  /// - Parameter first: the bytes of the piece that was written already, for which its handler has taken room.
+  /// Streams the rest of a response, producing each chunk once the previous one has drained. The largest chunk's size
+  /// stays reserved until the end, so that other connections cannot take that budget mid-response.
+  /// - Parameter first: the size of the chunk already written, which the handler reserved.
   private func send(_ rest: HTTPResponse.Rest, after first: Int, _ framing: ResponseFraming) async {
     isSendingPieces = true
     defer { isSendingPieces = false }
-    // A handler that took none has none to pass on.
+    // The handler may have reserved less than that, or nothing.
     var counted = min(first, answerShare.bytes)
     do {
       while true {
@@ -528,7 +526,7 @@ actor HTTPConnection {
     } catch {
       guard !isClosed else { return }
       counters.cutOff &+= 1
-      // Who wants more than there is room for is no news; the server says how many were (`warnOfRefusals`).
+      // Budget exhaustion is logged at debug level, because `warnOfRefusals` reports it in aggregate.
       let refusal = error as? Refusal
       setup.logger.log(
         level: refusal == nil ? .warning : .debug, "an answer was cut off after its beginning",
@@ -540,7 +538,7 @@ actor HTTPConnection {
   private func flush() {
     guard !output.isEmpty, !isClosed else { return }
     write(output)
-    // The buffer serves the next answer too, unless one large answer would be remembered for the connection's life.
+    // Reuse the buffer, unless that would keep a large allocation for the life of the connection.
     if output.capacity > setup.configuration.uncountedBytes {
       output = []
     } else {
@@ -553,7 +551,7 @@ actor HTTPConnection {
     stream.write(bytes)
   }
 
-  /// Joins answers to pipelined requests: written when the handlers have nothing more to say in this turn of the loop.
+  /// Coalesces responses to pipelined requests by flushing after the work that is ready on the loop.
   private func scheduleFlush() {
     if output.count >= Self.joinedBytes { return flush() }
     guard !isFlushScheduled, !output.isEmpty else { return }
@@ -566,7 +564,7 @@ actor HTTPConnection {
     }
   }
 
-  /// Says 100 (Continue) now, or behind the answers that are still owed.
+  /// Sends 100 (Continue) now, or after the pending responses.
   private func promiseToContinue() {
     if queue.isEmpty, !isHandling, !isSendingPieces, output.isEmpty { writeContinue() } else { wantsContinue = true }
   }
@@ -575,10 +573,10 @@ actor HTTPConnection {
     write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
   }
 
-  /// Waits until the peer has taken all, since none of it is freed before.
+  /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
   private func awaitPeer() async {
-    // Small answers to pipelined requests, joined: a peer that does not read them is no longer worth their memory when
-    // that is short.
+    // Small pipelined responses add up when coalesced. Count them, and drop a peer that does not read them if the
+    // budget is exhausted.
     let queued = stream.queuedBytes
     if queued > max(answerShare.bytes, setup.configuration.uncountedBytes), !answerShare.hold(queued) { return abort() }
     armWriteDeadline()
@@ -594,7 +592,7 @@ actor HTTPConnection {
 
   // MARK: closing
 
-  /// Gives the stream to a WebSocket, with what was read behind its request.
+  /// Transfers the stream to a WebSocket, along with any bytes read after the upgrade request.
   private func leave(to handshake: WebSocketHandshake) {
     guard !isClosed else { return }
     guard !peerEnded else { return close() }

@@ -1,4 +1,4 @@
-/// The header fields of a request as they came: one block of bytes, looked up without case.
+/// The header fields of a request, stored as raw bytes and looked up case-insensitively.
 ///
 /// Nothing is decoded until it is asked for. A lookup walks the few lines of a head, which is cheaper than building a
 /// dictionary of strings for each request.
@@ -32,13 +32,13 @@ public struct HTTPHeaders: Sendable {
     self.nameLengths = nameLengths
   }
 
-  /// How long the names are that there are. Most fields that are asked for are not there, and this says so without a walk.
+  /// The set of name lengths present. Most lookups are for absent fields, and this rules them out without a scan.
   struct NameLengths {
     private var bits: UInt64 = 0
 
     mutating func insert(_ length: Int) { bits |= Self.bit(length) }
     func contains(_ length: Int) -> Bool { bits & Self.bit(length) != 0 }
-    /// All from 63 on share one.
+    /// Lengths of 63 and above share one bit.
     private static func bit(_ length: Int) -> UInt64 { 1 << UInt64(min(length, 63)) }
   }
 

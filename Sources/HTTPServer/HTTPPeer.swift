@@ -1,10 +1,10 @@
 import EventLoop
 
-/// Who sent a request, or stands before who did.
+/// The sender of a request: a client, or a proxy acting for one.
 public enum HTTPPeer: Hashable, Sendable, CustomStringConvertible {
-  /// Whoever has this address: the client, or a proxy in front of this node.
+  /// A TCP client, or a proxy in front of this node.
   case address(SocketAddress)
-  /// A process of this user of this machine, over the unix socket.
+  /// A local process that runs as this user and connected over the unix socket.
   case user(uid: UInt32)
 
   /// Whether the sender is on this machine.

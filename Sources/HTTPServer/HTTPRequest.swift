@@ -1,21 +1,26 @@
-/// One request, complete with its body. A class, since it is handed on many times for each call: a copy of all its parts
-/// would cost more than most of what is done with them.
+/// A complete request, including its body.
+///
+/// It is a class because each call passes it on many times, and copying its fields would cost more than most uses.
 public final class HTTPRequest: Sendable {
+  /// The method. The server passes only GET, HEAD and POST to its handler.
   public let method: HTTPMethod
   /// The request target as it was sent (RFC 9112 §3.2), such as `/rpc?trace=1`.
   public let target: String
+  /// The header fields as received, without trailers.
   public let headers: HTTPHeaders
-  /// The body, freed of its transfer coding.
+  /// The body, with any chunked encoding removed.
   public let body: [UInt8]
-  /// Whose connection it came by: the client's, or a proxy's.
+  /// The other end of the connection: the client or a proxy.
   public let peer: HTTPPeer
-  /// Who asked, for logs: the peer, or whom a trusted proxy names.
+  /// The original sender, for logs: the peer, or the client that a trusted proxy reports.
   public let client: HTTPPeer
+  /// Whether the request appears to be local, proxied or remote.
   public let origin: RequestOrigin
-  /// Where the handler takes room for what it builds, before it builds it: nothing is held beyond the end of the answer.
-  /// nil outside of a server.
+  /// The budget share in which the handler reserves memory before building its response. The server releases it once
+  /// the response is sent. `nil` outside a server.
   public let room: BudgetShare?
 
+  /// Creates a request; `client` defaults to `peer`.
   public init(
     method: HTTPMethod, target: String, headers: HTTPHeaders = HTTPHeaders(), body: [UInt8] = [], peer: HTTPPeer,
     client: HTTPPeer? = nil, origin: RequestOrigin = .elsewhere, room: BudgetShare? = nil
@@ -45,7 +50,7 @@ public final class HTTPRequest: Sendable {
     return String(target[target.utf8.index(after: mark)...])
   }
 
-  /// Where the path starts: at once, except in the absolute form that proxies send (`http://node:8082/rpc`).
+  /// The start of the path: the start of the target, except in the absolute form (`http://node:8082/rpc`).
   private var pathStart: String.Index {
     let bytes = target.utf8
     guard bytes.first != 47, let colon = bytes.firstIndex(of: 58) else { return target.startIndex }

@@ -1,21 +1,23 @@
 import ExactText
 
-/// One answer. The server adds `Content-Length`, `Connection`, the fields that keep browsers from storing, guessing and
-/// framing it, and, where allowed, those of CORS by itself.
+/// A response to a request. The server adds `Content-Length`, `Connection`, any CORS headers, and the headers that
+/// prevent caching, MIME sniffing and framing.
 public struct HTTPResponse: Sendable {
+  /// The three-digit status code (RFC 9110, section 15).
   public var status: Int
   /// Field names and values; control characters in a value are sent as spaces, so that no value can forge a field.
   public var headers: [(String, String)]
-  /// The body, or its beginning.
+  /// The whole body, or its first chunk if `rest` is set.
   public var body: [UInt8]
-  /// What follows `body`: then the answer goes out in chunks while it is made.
+  /// The remainder of the body, if the response is streamed in chunks.
   public var rest: Rest?
-  /// What a page may load, as `Content-Security-Policy` says it (CSP level 3); nil: nothing, and it is shown in no frame.
+  /// The `Content-Security-Policy` value (CSP level 3). `nil` forbids loading any resource and being framed.
   public var contentSecurityPolicy: String?
-  /// Names this version of the body (RFC 9110, section 8.8.3), with its quotes. A browser may keep such an answer, and asks
-  /// before each use whether it still holds; one without is kept by nobody.
+  /// The `ETag`, including its quotes (RFC 9110, section 8.8.3). A response with one may be cached but must be
+  /// revalidated before each use; a response without one is never cached.
   public var entityTag: String?
 
+  /// Creates a response. Include a `Content-Type` in `headers` if it has a body.
   public init(status: Int, headers: [(String, String)] = [], body: [UInt8] = []) {
     self.status = status
     self.headers = headers
@@ -24,45 +26,46 @@ public struct HTTPResponse: Sendable {
 
   /// The rest of a body whose length is not known.
   public struct Rest: Sendable {
-    /// The next piece, `nil` after the last; it is asked for when the client has taken the one before. What it throws cuts
-    /// the answer off: the connection is reset before the last chunk (RFC 9112, section 7.1).
+    /// Returns the next chunk, or `nil` after the last. The server calls it once the previous chunk has drained. If it
+    /// throws, the server resets the connection without the terminating chunk (RFC 9112, section 7.1).
     public let next: @Sendable () async throws -> [UInt8]?
-    /// What follows the last piece.
+    /// The bytes to send after `next` returns `nil`.
     public let end: [UInt8]
 
+    /// Creates a streamed body from the chunks that `next` produces, followed by `end`.
     public init(end: [UInt8], next: @escaping @Sendable () async throws -> [UInt8]?) {
       self.next = next
       self.end = end
     }
   }
 
-  /// JSON in UTF-8.
+  /// Returns an `application/json` response; `body` must be UTF-8.
   public static func json(_ body: [UInt8], status: Int = 200) -> HTTPResponse {
     HTTPResponse(status: status, headers: jsonFields, body: body)
   }
 
-  /// Plain text in UTF-8.
+  /// Returns a UTF-8 `text/plain` response.
   public static func text(_ text: String, status: Int = 200) -> HTTPResponse {
     HTTPResponse(status: status, headers: textFields, body: Array(text.utf8))
   }
 
-  /// Bytes of any other media type.
+  /// Returns a response with the given media type.
   public static func bytes(_ body: [UInt8], contentType: String, status: Int = 200) -> HTTPResponse {
     HTTPResponse(status: status, headers: [("Content-Type", contentType)], body: body)
   }
 
-  /// An answer without a body, such as 204.
+  /// Returns a response without a body.
   public static func empty(_ status: Int = 204) -> HTTPResponse {
     HTTPResponse(status: status)
   }
 
-  /// Whether it has no other fields than those of every answer in JSON.
+  /// Whether this is a complete 200 JSON response with no extra headers, which can use the precomputed head.
   var isPlainJSON: Bool {
     status == 200 && entityTag == nil && contentSecurityPolicy == nil && rest == nil && headers.count == 1
       && headers[0].0.isExactly("Content-Type") && headers[0].1.isExactly("application/json")
   }
 
-  // Shared by all answers of a kind, so that making one allocates nothing but its body.
+  // Shared, so that creating a response allocates only its body.
   private static let jsonFields = [("Content-Type", "application/json")]
   private static let textFields = [("Content-Type", "text/plain; charset=utf-8")]
 }

@@ -10,10 +10,10 @@ import TLS
 /// let address = try await server.listen(on: SocketAddress(host: "127.0.0.1", port: 8082))
 /// await server.shutdown(grace: .seconds(5))
 /// ```
-/// It answers by itself what is malformed, too large, too slow or not allowed, and OPTIONS; all other requests reach
-/// the handler, in order for each connection. `shutdown` must be awaited before the loop is stopped.
+/// The server itself responds to OPTIONS and to requests that are malformed, too large, too slow or not allowed. All
+/// others reach the handler, in order per connection. Await `shutdown` before stopping the loop.
 public actor HTTPServer {
-  /// Between two lines in the log about what was refused for want of room, in milliseconds.
+  /// The minimum time between warnings about an exhausted budget, in milliseconds.
   private static let warningInterval: UInt64 = 10_000
 
   private let loop: EventLoop
@@ -24,13 +24,13 @@ public actor HTTPServer {
   private let handler: HTTPHandler
 
   private var listeners: [SocketListener] = []
-  /// What new connections of listeners with TLS get.
+  /// The context for new TLS connections.
   private var tls: TLSContext?
   private let handshakes: TLSHandshakes
   private var connections: [ObjectIdentifier: ServedConnection] = [:]
   private var rejections: [ObjectIdentifier: HTTPConnection] = [:]
-  /// Those over the unix socket, which have a limit of their own: an operator gets in when clients have used up theirs, and
-  /// a process of the node's user cannot use up the node's open files.
+  /// The number of unix socket connections. They have their own limit, so that an operator can connect when TCP clients
+  /// have exhausted theirs, and a local process cannot exhaust the node's descriptors.
   private var localConnections = 0
   private static let maxLocalConnections = 64
   private var sweeper: Timer?
@@ -44,6 +44,7 @@ public actor HTTPServer {
   private let answerBudget: SharedBudget
   private var warned = (refusals: UInt64(0), next: UInt64(0))
 
+  /// Creates a server that runs `handler` on `loop`. It accepts no connections until `listen` is called.
   public init(
     loop: EventLoop, configuration: HTTPServerConfiguration = .init(), logger: Logger,
     handler: @escaping HTTPHandler
@@ -78,8 +79,8 @@ public actor HTTPServer {
   /// Starts to accept connections; may be called for several addresses.
   /// - Parameters:
   ///   - address: port 0 takes a free one.
-  ///   - tls: with it the listener speaks HTTPS, and nothing else.
-  /// - Returns: the address that is served.
+  ///   - tls: makes the listener HTTPS-only. All HTTPS listeners share the most recently set context.
+  /// - Returns: the bound address.
   public func listen(on address: SocketAddress, tls: TLSContext? = nil) throws(UVError) -> SocketAddress {
     if let tls { self.tls = tls }
     let isSecure = tls != nil
@@ -91,7 +92,7 @@ public actor HTTPServer {
         } else if let peer = stream.peerAddress {
           $0.accept(stream, from: .address(peer), setup)
         } else {
-          // It is gone already.
+          // The peer has already disconnected.
           stream.close()
         }
       }
@@ -100,11 +101,11 @@ public actor HTTPServer {
     return listener.localAddress ?? address
   }
 
-  /// Starts to accept connections of this machine's users at a unix socket, which is made with mode 0600. They do not
-  /// count for `maxConnections`: an operator gets in when strangers have used it up.
+  /// Starts accepting connections on a unix socket with mode 0600. They do not count toward `maxConnections`, so an
+  /// operator can connect even when that limit is reached.
   /// - Parameters:
   ///   - path: of any length; a file that a killed process left there is replaced.
-  ///   - users: whose connections are served, beside root's; others are answered 403.
+  ///   - users: the user IDs to serve in addition to root; other users get 403.
   /// - Throws: as `LocalListener.listen`.
   public func listen(atSocket path: String, for users: Set<UInt32>) throws(UVError) {
     let setup = setup(HostPolicy(allowed: [], isLoopbackListener: true))
@@ -123,10 +124,10 @@ public actor HTTPServer {
       answerBudget: answerBudget, logger: logger, handler: handler)
   }
 
-  /// Has new connections of listeners with TLS get another certificate; those that are open go on with theirs.
+  /// Replaces the TLS context for new connections. Open connections keep theirs.
   public func use(_ tls: TLSContext) { self.tls = tls }
 
-  /// Stops to accept, closes idle connections, lets requests in flight be answered, then resets what is left.
+  /// Stops accepting, closes idle connections, waits for requests in flight, then resets the remaining connections.
   /// - Parameter grace: how long requests in flight may take.
   public func shutdown(grace: Duration) async {
     stopAccepting(until: loop.nowMilliseconds + grace.milliseconds)
@@ -156,7 +157,7 @@ public actor HTTPServer {
     accept(stream, from: .user(uid: uid), setup, refusing: .userNotServed)
   }
 
-  /// In the log at most once a second: whoever tries may try on and on.
+  /// Logs a rejected user at most once a second, so that retries cannot flood the log.
   private func noteForeign(_ uid: UInt32) {
     guard loop.nowMilliseconds >= nextForeignNote else { return }
     nextForeignNote = loop.nowMilliseconds + 1000
@@ -236,7 +237,7 @@ public actor HTTPServer {
   private func sweep() {
     let now = loop.nowMilliseconds
     let isOver = now >= shutdownDeadline
-    // A copy of each table: what is closed takes itself out.
+    // The loops iterate over copies, so a connection can safely remove itself when it closes.
     for connection in connections.values {
       if isOver { connection.abort() } else { connection.sweep(now: now) }
     }
@@ -244,7 +245,7 @@ public actor HTTPServer {
     warnOfRefusals(now: now)
   }
 
-  /// Says in the log, now and then, that requests are refused for want of room.
+  /// Logs a rate-limited warning if a budget has denied reservations since the last one.
   private func warnOfRefusals(now: UInt64) {
     let (requests, answers) = (requestBudget.now, answerBudget.now)
     let refusals = requests.refusals + answers.refusals

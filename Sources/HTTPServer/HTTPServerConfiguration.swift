@@ -1,73 +1,75 @@
 import EventLoop
 
-/// What turns a request into an answer. It runs on the connection's event loop and must not block it.
+/// Produces the response to a request. It runs on the connection's event loop and must not block it.
 public typealias HTTPHandler = nonisolated(nonsending) @Sendable (HTTPRequest) async -> HTTPResponse
 
-/// The limits of the server. Each has a default that is safe for a node that strangers can reach.
+/// The server's limits and policies. The defaults are safe for a node that untrusted clients can reach.
 public struct HTTPServerConfiguration: Sendable {
-  /// Largest body, in bytes after transfer coding; more is answered 413.
+  /// The maximum size of a decoded body; a larger one gets 413.
   public var maxRequestBytes = 10 * 1024 * 1024
-  /// Largest request line and header fields together, in bytes; more is answered 431. Also bounds trailers.
+  /// The maximum size of the request line and headers combined, and of trailers; exceeding it gets 431.
   public var maxHeaderBytes = 32 * 1024
-  /// Largest request target, in bytes; more is answered 414.
+  /// The maximum size of the request target; a longer one gets 414.
   public var maxTargetBytes = 8 * 1024
-  /// Open connections; one more is answered 503 and closed.
+  /// The maximum number of open TCP connections; further ones get 503 and are closed.
   public var maxConnections = 10_000
-  /// Clients beyond `maxConnections` that are being told so at a time; one more is reset without a word.
+  /// How many rejected connections may be receiving their error response at once; further ones are reset.
   public var maxRejections: Int { min(256, max(1, maxConnections / 8)) }
-  /// Bytes held for requests under way, and as many for answers under way; what does not fit is answered 503.
+  /// The size of each of the two budgets, for requests and responses in flight. Whatever does not fit gets 503.
   public var maxBufferedBytes = 256 * 1024 * 1024
-  /// The part of each that all clients share who have shown no valid key: one request of the largest size, and 6 MiB.
+  /// The part of each budget that all unauthenticated clients share. The default is one maximum-size request plus 6
+  /// MiB.
   public var maxStrangerBytes = 16 * 1024 * 1024
-  /// Memory for TLS handshakes under way, of which nobody has shown a key. When there is one more than fit, the oldest has
-  /// to go: honest ones take milliseconds.
+  /// The memory budget for TLS handshakes in progress, all of which are unauthenticated. When it is full, the oldest is
+  /// dropped, since legitimate handshakes take milliseconds.
   public var maxHandshakeBytes = 128 * 1024 * 1024
-  /// What a connection may hold of requests, and of answers, without asking the budget: the small ones, which make up
-  /// almost all, cost nothing, and go through while strangers hold all that strangers may.
+  /// How many bytes of requests, and of responses, a connection may buffer outside the budgets. Small messages, the
+  /// vast majority, thus skip accounting and succeed even when a budget is exhausted.
   public var uncountedBytes = 4 * 1024
-  /// The largest body that is served without a look at who sends it, since its header or its `keyJudge` says nothing.
+  /// The largest body that reaches the handler without a valid key in the headers or the approval of `keyJudge`.
   public var strangerRequestBytes = 64 * 1024
-  /// Tells clients with a key from strangers; nil: there are no strangers.
+  /// Distinguishes authenticated from unauthenticated clients; `nil` treats all clients as authenticated.
   public var keyJudge: (any KeyJudge)?
-  /// How long a connection may rest between requests before it is closed without a word, and how long a peer may
-  /// leave an answer unread.
+  /// How long a connection may be idle between requests before it is closed, and how long a peer may leave a response
+  /// unread.
   public var idleTimeout: Duration = .seconds(60)
-  /// How long a head may take from its first byte to its empty line; later it is answered 408.
+  /// The time allowed from the first to the last byte of a request head (408 if exceeded), and for a TLS handshake.
   public var headerTimeout: Duration = .seconds(10)
-  /// How long a body may take on top of one second for each `minimumBodyBytesPerSecond` of it; later: 408.
+  /// The time allowed for a body, plus one second per `minimumBodyBytesPerSecond` received (408 if exceeded).
   public var bodyTimeout: Duration = .seconds(30)
-  /// The rate a slow but honest client must keep, in bytes per second, in sending a body and in reading an answer: 10 MiB
-  /// take at most eleven minutes and a half.
+  /// The minimum rate at which a client must send a body or read a response. By default, 10 MiB may take about eleven
+  /// and a half minutes.
   public var minimumBodyBytesPerSecond = 16 * 1024
-  /// The same for who has shown no key, from `strangerRequestBytes` on: what they share is not theirs to keep.
+  /// The minimum rate for unauthenticated bodies above `strangerRequestBytes`, so that none ties up the shared budget.
   public var minimumStrangerBytesPerSecond = 64 * 1024
-  /// How long a client that closed its sending half waits for its answer; then the handler's task is cancelled. A client
-  /// that is gone looks the same, and its handler may wait for hours.
+  /// How long a handler may run after its client half-closes, before it is cancelled. A disconnected client looks the
+  /// same as a half-closed one, and its handler might otherwise wait for hours.
   public var halfCloseGrace: Duration = .seconds(1)
-  /// How long the server reads on after its last answer, so that the client can read that answer before a reset.
+  /// How long the server keeps reading after its last response, so that the client can read it before a reset.
   public var lingerTimeout: Duration = .seconds(2)
-  /// How many bytes of a refused client are read and dropped during that time: the largest request, and room for its head
-  /// and the framing of TLS. Many clients read nothing before they have sent all, and report only the reset otherwise.
+  /// How much input from a rejected client is read and dropped: the largest request, plus its head and TLS framing.
+  /// Many clients read nothing until they have sent everything, and would otherwise report only the reset.
   var maxDiscardedBytes: Int { maxRequestBytes + 1024 * 1024 }
-  /// Names in `Host` that are served (`HostAuthority`), with or without port; `*` serves all. Loopback names
-  /// (`localhost`, `127.0.0.0/8`, `[::1]`) are always served. Empty: these only on a loopback listener, all on any other.
-  /// Others are answered 403:
-  /// a page in a browser on this machine cannot reach the node by a name it controls (DNS rebinding).
+  /// The `Host` names to serve (`HostAuthority`), with or without a port; `*` allows all.
+  ///
+  /// Loopback names (`localhost`, `127.0.0.0/8`, `[::1]`) are always allowed. An empty list allows only those on a
+  /// loopback listener, and all names on any other. Other names get 403, which prevents DNS rebinding.
   public var allowedHosts: [String] = []
-  /// Proxies whose `X-Forwarded-For` is believed. A request with such a field is not of this machine in any case.
+  /// Proxies whose `X-Forwarded-For` is trusted. A request with that header never counts as local, whoever sent it.
   public var trustedProxies: [AddressRange] = []
   /// Origins that a browser may call from: exact (`https://ops.example`), or `*`. Empty: none (no CORS fields at all).
   public var corsOrigins: [String] = []
-  /// What serves the WebSocket that a request wants to open; it answers `nil` where there is none, and then the offer to
-  /// upgrade is ignored, as it is without this. Called on the loop.
+  /// Chooses the session for a WebSocket upgrade request; called on the loop. If it is unset or returns `nil`, the
+  /// request is served as ordinary HTTP.
   public var webSockets: (@Sendable (HTTPRequest) -> WebSocketAdmission?)?
-  /// After how much silence the client of a WebSocket is pinged. After twice as much it is gone.
+  /// How long a WebSocket client may be silent before it is pinged. After twice this time it is disconnected.
   public var pingInterval: Duration = .seconds(30)
-  /// How long the client of a WebSocket may read nothing of what is sent to it; then it is cut off. Below the time after
-  /// which TCP gives up (`TCPStream.silence`), so that the client can still learn why.
+  /// How long a WebSocket client may stop reading before it is disconnected. Keep it below the TCP timeout
+  /// (`TCPStream.silence`), so that the client can still receive the close reason.
   public var unreadTimeout: Duration = .seconds(20)
-  /// Makes the body of an answer that the server gives by itself, from its status and reason; nil: plain text.
+  /// Builds the body of the server's own error responses. If it is unset or returns `nil`, they are plain text.
   public var errorBody: (@Sendable (_ status: Int, _ reason: String) -> (contentType: String, bytes: [UInt8])?)?
 
+  /// Creates the default configuration.
   public init() {}
 }

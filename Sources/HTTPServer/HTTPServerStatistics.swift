@@ -2,7 +2,7 @@
 public struct HTTPServerStatistics: Sendable {
   /// Connections open now.
   public var open = 0
-  /// Of those: WebSockets.
+  /// How many of the open connections are WebSockets.
   public var webSockets = 0
   /// WebSocket connections that were cut off since their clients did not read.
   public var unreadWebSockets: UInt64 = 0
@@ -10,34 +10,37 @@ public struct HTTPServerStatistics: Sendable {
   public var accepted: UInt64 = 0
   /// Requests that reached the handler, and messages of WebSockets.
   public var requests: UInt64 = 0
-  /// Answers that the server gave by itself because it turned a request away, by status.
+  /// Requests that the server itself rejected, by status code.
   public var refused: [Int: UInt64] = [:]
+  /// Bytes received from clients, excluding TLS overhead.
   public var bytesIn: UInt64 = 0
+  /// Bytes written to clients, excluding TLS overhead.
   public var bytesOut: UInt64 = 0
   /// Requests whose handler was cancelled because its client had closed the connection.
   public var abandoned: UInt64 = 0
-  /// Answers that were cut off after their beginning: their rest could not be made.
+  /// Streamed responses that were aborted because a chunk could not be produced or did not fit the budget.
   public var cutOff: UInt64 = 0
   /// Bytes held for requests under way.
   public var requestBudget = ByteBudget(limit: 0, strangerLimit: 0)
-  /// Bytes held for answers under way.
+  /// Bytes held for responses in flight.
   public var answerBudget = ByteBudget(limit: 0, strangerLimit: 0)
   /// Bytes held for TLS handshakes under way.
   public var handshakeBudget = ByteBudget(limit: 0, strangerLimit: 0)
-  /// Of listeners with TLS.
+  /// The handshake outcomes of all HTTPS listeners.
   public var handshakes = TLSHandshakeStatistics()
 }
 
-/// What became of the TLS handshakes of one server since it was made.
+/// The outcomes of a server's TLS handshakes since it was created.
 public struct TLSHandshakeStatistics: Sendable {
+  /// Successful handshakes, including resumed ones.
   public var completed: UInt64 = 0
-  /// Of those: that went on with the session of an earlier connection.
+  /// Successful handshakes that resumed an earlier session.
   public var resumed: UInt64 = 0
-  /// By `TLSError.label`.
+  /// Failed handshakes by `TLSError.label`, or under `no_room` if a limit was reached.
   public var failed: [String: UInt64] = [:]
 }
 
-/// What one connection counts by itself; the server adds it up, so that no request touches shared state.
+/// Per-connection counters. The server sums them on demand, so that no request touches shared state.
 struct ConnectionCounters: Sendable {
   var requests: UInt64 = 0
   var bytesIn: UInt64 = 0

@@ -1,20 +1,20 @@
 import ExactText
 import Glibc
 
-/// What `Host`, or the target of a request, says of where it goes: a name or an address, and perhaps a port.
+/// The host name or address, and optional port, from a `Host` header or request target.
 ///
-/// Read more strictly than RFC 3986, section 3.2.2, allows: a name is made of letters, digits, `-` and `_` between single
-/// dots, an address stands in brackets if it is of IPv6, and a port is a number from 1 to 65535. So two programs that
-/// look at it cannot see two different hosts.
+/// Parsing is stricter than RFC 3986, section 3.2.2, so that two programs cannot read different hosts from one value. A
+/// name consists of letters, digits, `-` and `_` between single dots, an IPv6 address needs brackets, and a port is a
+/// number from 1 to 65535.
 public struct HostAuthority: Hashable, Sendable {
-  /// In lower case, without the dot of a fully qualified name; an IPv6 address without its brackets, in its short form.
+  /// The lowercase name without a trailing dot, or a canonical IPv6 address without brackets.
   private let name: ExactText
   private let isIPv6: Bool
   private let port: UInt16?
   /// Whether only this machine can be meant: `localhost`, 127.0.0.0/8, `[::1]`.
   let isLoopback: Bool
 
-  /// - Returns: `nil` for what is not of that form, and for nothing at all.
+  /// Parses `host` or `host:port`. Returns `nil` if the text is empty or malformed.
   public init?(_ text: String) {
     let bytes = text.utf8
     // A name has at most 253 characters, and a port 5.
@@ -72,7 +72,7 @@ public struct HostAuthority: Hashable, Sendable {
     return UInt16(Substring(digits))
   }
 
-  /// inet_pton(3), which reads up to a NUL; no zone.
+  /// Returns the canonical form of an IPv6 address. Rejects zones, and NUL bytes, at which inet_pton(3) would stop.
   private static func ipv6(_ text: String) -> String? {
     var address = in6_addr()
     guard !text.utf8.contains(0), inet_pton(AF_INET6, text, &address) == 1 else { return nil }
@@ -81,7 +81,7 @@ public struct HostAuthority: Hashable, Sendable {
     return String(decoding: short.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
   }
 
-  /// inet_pton(3): four numbers in decimal without leading zeros.
+  /// Checks for 127.0.0.0/8. inet_pton(3) accepts only four decimal numbers without leading zeros.
   private static func isIPv4Loopback(_ name: String) -> Bool {
     var address = in_addr()
     return inet_pton(AF_INET, name, &address) == 1 && UInt32(bigEndian: address.s_addr) >> 24 == 127

@@ -1,7 +1,9 @@
-// Which names a client may have used to reach this server. A browser sends the name of the page's own site even when
-// that name suddenly resolves to 127.0.0.1 (DNS rebinding), so a server on loopback serves loopback names only.
 import ExactText
 
+/// The host names that a client may use to reach this server.
+///
+/// A browser sends the name of the page's own site even if that name now resolves to 127.0.0.1 (DNS rebinding), so by
+/// default a loopback listener serves only loopback names.
 struct HostPolicy: Sendable {
   private enum Rule: Sendable {
     case all
@@ -23,14 +25,14 @@ struct HostPolicy: Sendable {
     }
   }
 
-  /// Judges what a request says of where it goes.
+  /// Checks the host that a request is addressed to.
   /// - Parameter authority: empty when it names no host at all (RFC 9112 §3.2).
   /// - Returns: whether it is a loopback name.
   /// - Throws: `Refusal`: 403 for a name that is not served, 400 for what cannot be a name.
   func check(_ authority: String) throws(Refusal) -> Bool {
     let host = HostAuthority(authority)
     if host == nil, !authority.isEmpty { throw Refusal(400, "the host name is malformed") }
-    // Loopback names need no list: no page can have one of them as the name of its own site.
+    // Loopback names are always safe, because a remote site cannot have one.
     if let host, host.isLoopback { return true }
     switch rule {
     case .all: return false

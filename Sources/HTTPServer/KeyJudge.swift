@@ -1,21 +1,21 @@
-/// Tells clients who have shown a valid key from strangers. What a key is, and where it stands, the layer above knows.
+/// Tells the server whether a request is authenticated. The application defines what a key is and where it appears.
 ///
-/// It is asked only for requests that are big enough to count against a budget, on the loop, and must not block.
+/// The server calls it on the loop, and only for messages large enough to count against a budget. It must not block.
 public protocol KeyJudge: Sendable {
   /// Whether the header fields of a request carry a valid key. Its body has not come yet.
   func showsKey(_ headers: HTTPHeaders) -> Bool
 
-  /// Judges a complete request that is larger than `HTTPServerConfiguration.strangerRequestBytes` and whose header fields
-  /// carry no valid key, before anything is built of its body.
+  /// Checks a complete request that exceeds `HTTPServerConfiguration.strangerRequestBytes` and has no valid key in its
+  /// headers, before the handler decodes its body.
   func judge(_ request: HTTPRequest) -> KeyJudgement
 }
 
-/// What becomes of a large request of a client that was a stranger so far.
+/// The decision on a large request that has no valid key in its headers.
 public enum KeyJudgement: Sendable {
   /// Its body carries a valid key.
   case showsKey
-  /// It carries none, and needs none: it is served as a stranger's.
+  /// It has no key and needs none, so it is served as unauthenticated.
   case needsNoKey
-  /// It is answered with this, held back for a time, and goes no further.
+  /// The server sends this response after the delay, without calling the handler.
   case refused(HTTPResponse, after: Duration = .zero)
 }

@@ -1,4 +1,4 @@
-/// A request that the server turns away by itself, and why, in words for the client.
+/// The server's own rejection of a request, with a reason to show the client.
 struct Refusal: Error, Equatable {
   let status: Int
   let reason: String
@@ -25,13 +25,13 @@ struct Refusal: Error, Equatable {
   static let tooManyConnections = Refusal(503, "too many connections, try again later", retryAfter: 1)
   static let noRoom = Refusal(
     503, "the server holds as many bytes as it may (see api.max_buffered_bytes), try again later", retryAfter: 1)
-  /// - Parameter bytes: what strangers may send.
+  /// - Parameter bytes: the limit for unauthenticated clients.
   static func tooLargeForStranger(_ bytes: Int) -> Refusal {
     Refusal(401, "a body of more than \(bytes) bytes needs the header Authorization: Bearer")
   }
   static let servedMethods = "GET, HEAD, POST, OPTIONS"
 
-  /// The answer, with the body that the layer above wants for it.
+  /// Builds the response, using the configured `errorBody` if there is one.
   func response(_ configuration: HTTPServerConfiguration) -> HTTPResponse {
     var response: HTTPResponse
     if let body = configuration.errorBody?(status, reason) {

@@ -1,9 +1,8 @@
-// The request line and header fields of one request, read from the bytes that llhttp has accepted. The lines are
-// walked a second time here because llhttp 8.1 still takes what RFC 9112 tells a server to refuse (folded lines, bare
-// line feeds before a request, a request line without a version, several blanks between its parts), and because a
-// proxy in front that reads the same bytes differently is how requests are smuggled.
-
-/// Of one request. A class for the same reason as `HTTPRequest`.
+/// The request line and header fields of one request. It is a class for the same reason as `HTTPRequest`.
+///
+/// It revalidates the bytes that llhttp accepted, because llhttp 8.1 allows input that RFC 9112 tells a server to
+/// reject: folded lines, bare line feeds before a request, a request line without a version or with extra spaces. A
+/// proxy that parses those bytes differently would enable request smuggling.
 final class RequestHead {
   let method: HTTPMethod
   let target: String
@@ -11,7 +10,7 @@ final class RequestHead {
   let isHTTP10: Bool
   let framing: Framing
   let expectation: Expectation
-  /// Where the one value of `Host` stands in the block of `headers`; nil when HTTP/1.0 sent none.
+  /// The range of the `Host` value in the block of `headers`; `nil` if an HTTP/1.0 client sent none.
   let host: Range<Int>?
   /// The value of `Origin`, which only browsers send.
   let origin: String?
@@ -53,7 +52,7 @@ final class RequestHead {
     if !isHTTP10, fields.host == nil { throw Refusal(400, "the Host field is missing") }
     host = fields.host.map { $0.lowerBound - fieldsStart..<$0.upperBound - fieldsStart }
     origin = fields.origin
-    // Answers and the log repeat it, and the client has chosen its end.
+    // Truncate it: the client controls its suffix, and it appears in responses and logs.
     proxyField = fields.proxy.map { String(decoding: bytes[$0].prefix(32), as: UTF8.self) }
     expectation = isHTTP10 ? .none : fields.expectation
     self.method = method
@@ -69,7 +68,7 @@ extension RequestHead {
     guard lines.isAtEnd else { throw Refusal(400, "the trailers end in a wrong place") }
   }
 
-  /// The target: what stands between the one space after the method and the one before the version.
+  /// Extracts the target, which single spaces must separate from the method and the version.
   private static func target(
     _ bytes: UnsafeRawBufferPointer, _ line: Range<Int>, maxBytes: Int
   ) throws(Refusal) -> String {
@@ -99,7 +98,7 @@ private struct SpecialFields {
     let name = try HeadLines.name(of: line, in: bytes)
     nameLengths.insert(name.count)
     if proxy == nil, Self.isOfProxy(name, in: bytes) { proxy = name }
-    // The lengths keep all other fields out of the comparisons.
+    // Switching on the length skips the comparisons for most fields.
     switch name.count {
     case 4 where bytes.matches("host", in: name):
       guard host == nil else { throw Refusal(400, "the Host field appears twice") }
@@ -119,7 +118,7 @@ private struct SpecialFields {
     }
   }
 
-  /// `Via` (RFC 9110 §7.6.3), `Forwarded` (RFC 7239), and what stood in for it before: `X-Forwarded-…`, `X-Real-IP`.
+  /// Matches `Via` (RFC 9110 §7.6.3), `Forwarded` (RFC 7239) and its predecessors `X-Forwarded-…` and `X-Real-IP`.
   private static func isOfProxy(_ name: Range<Int>, in bytes: UnsafeRawBufferPointer) -> Bool {
     switch bytes[name.lowerBound].asciiLowercased {
     case UInt8(ascii: "v"): bytes.matches("via", in: name)
@@ -131,7 +130,7 @@ private struct SpecialFields {
     }
   }
 
-  /// RFC 9112 §6.1 and §6.3: one way to find the end of the body, or none at all.
+  /// Determines how the body is delimited, and rejects ambiguous framing (RFC 9112 §6.1 and §6.3).
   func framing(isHTTP10: Bool) throws(Refusal) -> RequestHead.Framing {
     guard isChunked else { return .length(length ?? 0) }
     guard length == nil else { throw Refusal(400, "Content-Length and Transfer-Encoding must not appear together") }
@@ -139,8 +138,8 @@ private struct SpecialFields {
     return .chunked
   }
 
-  /// Codings before a final `chunked` are lawful but not understood; anything else leaves the body without an end
-  /// (RFC 9112 §6.1 and §6.3).
+  /// Accepts only `chunked`. Other codings before a final `chunked` are valid but unsupported (501); anything else
+  /// leaves the body's length undefined (400). See RFC 9112 §6.1 and §6.3.
   private static func checkCoding(_ bytes: UnsafeRawBufferPointer, _ value: Range<Int>) throws(Refusal) {
     if bytes.matches("chunked", in: value) { return }
     let last = bytes[value].lastIndex(of: UInt8(ascii: ",")).map { bytes.trimmed($0 + 1..<value.upperBound) }

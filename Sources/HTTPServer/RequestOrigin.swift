@@ -4,11 +4,11 @@
 /// unless it was told not to. A proxy that hides itself and says a loopback name in `Host` cannot be told from a client
 /// on this machine.
 public enum RequestOrigin: Hashable, Sendable {
-  /// The peer has a loopback address, `Host` is a loopback name, and no field is a proxy's.
+  /// The peer has a loopback address, `Host` is a loopback name, and there is no proxy header.
   case thisMachine
-  /// A proxy has passed it on.
-  /// - Parameter field: the name of the field that says so.
+  /// A proxy forwarded the request.
+  /// - Parameter field: the name of the header that reveals the proxy.
   case proxy(field: String)
-  /// Another machine, or a name that other machines may have as well.
+  /// The request is not provably local: the peer or the host name is not loopback, or it uses HTTP/1.0.
   case elsewhere
 }

@@ -5,7 +5,7 @@ import Glibc
 
 /// An incremental parser of the requests of one connection.
 ///
-/// `parse` consumes a part of what it is given and says what it came to; the caller goes on with the rest:
+/// `parse` consumes a prefix of its input and reports the result; the caller continues with the rest:
 /// ```swift
 /// let (consumed, step) = parser.parse(rest)
 /// ```
@@ -26,11 +26,11 @@ final class RequestParser {
   private(set) var phase = Phase.boundary
   /// Bytes of the present body so far.
   var bodyCount: Int { body.count }
-  /// Bytes that are kept of a message that is not complete, its head left out once that is.
+  /// The bytes buffered for an incomplete message, excluding a head that was already returned.
   var heldBytes: Int { body.count + partialLines.count }
-  /// Whether the request that was parsed last lets the connection live on.
+  /// Whether the last parsed request allows keep-alive.
   private(set) var keepsAlive = true
-  /// Whether it offers another protocol for what follows (RFC 9110, section 7.8).
+  /// Whether the last parsed request offers a protocol upgrade (RFC 9110, section 7.8).
   private(set) var offersUpgrade = false
 
   private let limits: HTTPServerConfiguration
@@ -41,11 +41,11 @@ final class RequestParser {
   private var partialLines: [UInt8] = []
   private var wireBytesOfBody = 0
   private var chunks = 0
-  /// The last head whose rules are worth nothing new: a client sends the same one again and again. `nil` if what follows may be
-  /// read otherwise.
+  /// A cached, validated head, since clients tend to repeat the same one. `nil` after a head that affects how later
+  /// bytes are parsed.
   private var known: RequestHead?
   private var knownBytes: [UInt8] = []
-  /// How long the body is of a message that began with the known head, and is there as a whole.
+  /// The body length of a fully received message that matched the cached head.
   private var knownLength: Int?
 
   init(limits: HTTPServerConfiguration, wantsOrigin: Bool) {
@@ -66,7 +66,7 @@ final class RequestParser {
     return complete
   }
 
-  /// Forgets what came of a message that will not be served; nothing may be parsed afterwards.
+  /// Discards a partial message that will not be served. Do not call `parse` afterwards.
   func discard() {
     body = []
     partialLines = []
@@ -102,8 +102,8 @@ final class RequestParser {
     }
   }
 
-  /// Whether a message is there as a whole whose head is that of the one before, byte for byte. llhttp need not see it: between
-  /// two messages it has no state.
+  /// Returns whether `bytes` starts with a complete message whose head equals the cached one, byte for byte. Such a
+  /// message can bypass llhttp, which keeps no state between messages.
   private func beginsAsKnown(_ bytes: UnsafeRawBufferPointer, _ head: RequestHead) -> Bool {
     guard case .length(let length) = head.framing, bytes.count >= knownBytes.count + Int(length),
       knownBytes.withUnsafeBytes({ memcmp($0.baseAddress!, bytes.baseAddress!, $0.count) }) == 0
@@ -120,7 +120,7 @@ final class RequestParser {
     known = head
   }
 
-  /// The message goes on beyond these bytes.
+  /// Records part of an incomplete message and enforces the size limits.
   private func more(_ bytes: UnsafeRawBufferPointer) -> Step {
     switch phase {
     case .boundary: break
@@ -162,7 +162,7 @@ final class RequestParser {
     }
   }
 
-  /// Hands over lines that ended just now: from this read alone if they began in it.
+  /// Passes a completed head or trailer section to `body`, without copying if it arrived in one read.
   private func readLines<Result>(
     _ bytes: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) throws(Refusal) -> Result
   ) throws(Refusal) -> Result {
@@ -189,7 +189,7 @@ final class RequestParser {
   private func begin(_ head: RequestHead) throws(Refusal) {
     keepsAlive = llhttp_should_keep_alive(raw) != 0
     offersUpgrade = raw.pointee.upgrade != 0
-    // CONNECT is refused, and an offer to upgrade is taken or ignored above: neither ends HTTP here.
+    // Keep llhttp parsing HTTP: the caller rejects CONNECT, and accepts or ignores upgrades.
     raw.pointee.upgrade = 0
     phase = .body
     wireBytesOfBody = 0
@@ -209,7 +209,7 @@ final class RequestParser {
     }
   }
 
-  /// Extensions of chunks are read past, but not without end; 16 bytes is more than the framing of a chunk needs.
+  /// Whether the ignored chunk extensions stay within bounds. 16 bytes per chunk covers ordinary framing.
   private var hasReasonableFraming: Bool {
     wireBytesOfBody - body.count <= limits.maxHeaderBytes + 16 * chunks
   }
@@ -227,7 +227,7 @@ final class RequestParser {
     case HPE_USER, HPE_CB_CHUNK_HEADER: return tooLargeBody
     case HPE_PAUSED_H2_UPGRADE: return .versionNotSpoken
     case HPE_INVALID_METHOD:
-      // A word that HTTP could know some day, or no HTTP at all (a TLS handshake, for one).
+      // Distinguish an unknown method from input that is not HTTP, such as a TLS handshake.
       let offset = raw.pointee.error_pos.map { UnsafeRawPointer($0) - bytes.baseAddress! } ?? 0
       if bytes.indices.contains(offset), bytes[offset].isASCIILetter { return Refusal(501, "unknown method") }
       return Refusal(400, "this is not an HTTP request")
@@ -247,7 +247,7 @@ final class RequestParser {
     return 0
   }
 
-  /// - Parameter size: what the chunk says of itself; nothing of it has come.
+  /// - Parameter size: the declared size of the chunk, whose data has not been parsed yet.
   fileprivate func onChunkHeader(size: UInt64) -> Int32 {
     chunks += 1
     if size == 0 { return Int32(HPE_PAUSED.rawValue) }

@@ -1,24 +1,24 @@
-/// What waits for its turn on one connection, in order, and how much of it may.
+/// The bounded FIFO of pending work on one connection.
 struct RequestQueue: Sendable {
   enum Work: Sendable {
-    /// For the handler; whether the server knows already that it shows a valid key.
+    /// A request for the handler. `showsKey` is true if the server has already verified its key.
     case request(HTTPRequest, ResponseFraming, showsKey: Bool)
-    // The rare ones are large, and would make every copy of a request so.
-    /// What is answered without the handler, held back for a time.
+    // The rare cases are large; `indirect` keeps them from enlarging every entry.
+    /// A response to send after a delay, without calling the handler.
     indirect case answer(HTTPResponse, ResponseFraming, after: Duration = .zero)
-    /// The last of an HTTP connection: what follows is a WebSocket's.
+    /// An upgrade to a WebSocket; always the last entry.
     indirect case upgrade(WebSocketHandshake)
   }
 
-  /// Something to do, and the bytes that it holds of what the client sent.
+  /// A work item and the number of request bytes it retains.
   struct Entry: Sendable {
     let work: Work
     let bytes: Int
   }
 
-  /// Requests behind the one being handled: enough to keep a handler busy, few enough to hold for each connection.
+  /// The limit on queued requests: enough to keep a handler busy, few enough to hold for every connection.
   private static let maxCount = 16
-  /// Bytes of them, beyond which one more request may come but no second.
+  /// The limit on queued bytes. The last request added may overshoot it.
   private static let maxBytes = 256 * 1024
 
   private var entries: [Entry] = []
@@ -26,9 +26,10 @@ struct RequestQueue: Sendable {
   private(set) var bytes = 0
 
   var isEmpty: Bool { entries.isEmpty }
-  /// Reading must stop.
+  /// Whether reading must pause.
   var isFull: Bool { entries.count >= Self.maxCount || bytes >= Self.maxBytes }
-  /// Reading may go on: with some distance to `isFull`, so that it does not stop again at once.
+  /// Whether reading may resume. The count must fall well below its limit, so that reading does not pause again at
+  /// once.
   var hasRoom: Bool { entries.count <= Self.maxCount / 2 && bytes < Self.maxBytes }
 
   mutating func append(_ work: Work, bytes: Int) {

@@ -1,17 +1,17 @@
-// Answers to bytes: head and body in one buffer, so that an answer is one write and usually one packet.
+// Serializes responses. Head and body share one buffer, so that a response takes one write and usually one packet.
 
-/// What the connection, not the handler, decides about an answer.
+/// The properties of a response that the connection decides rather than the handler.
 struct ResponseFraming: Sendable {
-  /// Nothing follows on this connection.
+  /// Whether the connection closes after this response.
   var closes: Bool
-  /// The answer to HEAD says how long the body would be and leaves it out.
+  /// True for HEAD, whose response states the body's length but omits the body.
   var leavesBodyOut = false
   /// An HTTP/1.0 client keeps the connection only if it is told so.
   var isHTTP10 = false
-  /// What CORS adds.
+  /// The CORS headers.
   var extraFields: [(String, String)] = []
 
-  /// Whether it adds nothing to the head of an answer.
+  /// Whether it adds no headers to the response.
   var isPlain: Bool { !closes && !isHTTP10 && extraFields.isEmpty }
 
   /// Whether the bytes of the body follow the head; 204 and 304 have none by definition (RFC 9110 §6.4.1).
@@ -21,7 +21,7 @@ struct ResponseFraming: Sendable {
 }
 
 extension [UInt8] {
-  /// Appends the head of an answer, with its empty line.
+  /// Appends the head of a response, including the empty line.
   mutating func append(headOf response: HTTPResponse, _ framing: ResponseFraming) {
     if response.isPlainJSON, framing.isPlain {
       append(jsonHead)
@@ -49,10 +49,10 @@ extension [UInt8] {
     } else if framing.isHTTP10 {
       append("Connection: keep-alive\r\n")
     }
-    // A 204 must not tell a length, and a 304 would tell that of another answer (RFC 9110 §8.6).
+    // A 204 must not have a Content-Length, and a 304's would describe the cached response (RFC 9110 §8.6).
     guard response.status != 204, response.status != 304 else { return append("\r\n") }
     if response.rest != nil {
-      // To HTTP/1.0, which knows no chunks, the end of the connection is the body's.
+      // HTTP/1.0 has no chunked encoding, so closing the connection ends the body.
       return append(framing.isHTTP10 ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n")
     }
     append("Content-Length: ")
@@ -60,7 +60,7 @@ extension [UInt8] {
     append("\r\n\r\n")
   }
 
-  /// Appends what begins a chunk (RFC 9112, section 7.1).
+  /// Appends a chunk's size line (RFC 9112, section 7.1).
   mutating func appendChunkSize(_ size: Int) {
     append(contentsOf: String(size, radix: 16).utf8)
     append("\r\n")
@@ -119,7 +119,7 @@ extension [UInt8] {
   }
 }
 
-/// The head of most answers, up to the length.
+/// The head of most responses, up to the `Content-Length` value.
 private let jsonHead: StaticString = """
   HTTP/1.1 200 OK\r
   Content-Type: application/json\r
@@ -130,7 +130,7 @@ private let jsonHead: StaticString = """
   Content-Length:\u{20}
   """
 
-/// Of what has a tag: it may be kept, and is asked for anew before each use.
+/// Headers for a response with an `ETag`, which may be cached but must be revalidated before each use.
 private let revalidationFields: StaticString = """
   Cache-Control: no-cache\r
   X-Content-Type-Options: nosniff\r
@@ -138,7 +138,7 @@ private let revalidationFields: StaticString = """
 
   """
 
-/// Of every other answer: nobody keeps it (keys and jobs may be in it), guesses another type for it, or learns its address.
+/// Headers for all other responses: no caching (they may contain keys and jobs), no MIME sniffing and no referrer.
 private let cautionFields: StaticString = """
   Cache-Control: no-store\r
   X-Content-Type-Options: nosniff\r
@@ -146,8 +146,8 @@ private let cautionFields: StaticString = """
 
   """
 
-/// The same, for what is no page: a browser that shows it all the same loads nothing and runs nothing. One block, since it
-/// is copied into every answer.
+/// `cautionFields` plus a policy that stops a browser from loading or running anything, for responses that are not
+/// pages. It is one literal, so that appending it takes one copy.
 private let cautionFieldsOfData: StaticString = """
   Cache-Control: no-store\r
   X-Content-Type-Options: nosniff\r

@@ -26,7 +26,7 @@ enum ServedConnection {
     }
   }
 
-  /// Lets what is under way be answered, and then closes.
+  /// Finishes the requests in flight, then closes.
   func drain() {
     switch self {
     case .http(let connection): connection.assumeIsolated { $0.drain() }
@@ -34,7 +34,7 @@ enum ServedConnection {
     }
   }
 
-  /// Closes by a reset.
+  /// Resets the connection.
   func abort() {
     switch self {
     case .http(let connection): connection.assumeIsolated { $0.abort() }
@@ -42,7 +42,7 @@ enum ServedConnection {
     }
   }
 
-  /// Acts on what is due.
+  /// Handles expired timeouts.
   func sweep(now: UInt64) {
     switch self {
     case .http(let connection): connection.assumeIsolated { $0.sweep(now: now) }

@@ -1,35 +1,36 @@
-// Connections between accept(2) and their first byte of HTTP: the TLS handshake, its deadline, and what is said to those with
-// whom it fails. None of them has a task, and none is seen by the rest of the server before its handshake is done.
 import EventLoop
 import TLS
 
-/// The handshakes under way of one server. All calls are made on the loop.
+/// Manages a server's connections from accept(2) until their TLS handshake completes, fails or times out.
+///
+/// A handshake needs no task, and the rest of the server sees a connection only after it succeeds. Make all calls on
+/// the loop.
 final class TLSHandshakes {
   private struct Entry {
     let tcp: TCPStream
     let stream: TLSStream
     let failed: (TLSError) -> Void
-    /// What it has of the budget, until the entry is gone.
+    /// The budget reservation, released with the entry.
     let share: BudgetShare
     var deadline: UInt64
-    /// The handshake has failed, the peer has been told, and may read that.
+    /// Whether the handshake has failed and the connection stays open for the peer to read the error.
     var isLingering = false
     var discardedBytes = 0
   }
 
   private let loop: EventLoop
   private let timeouts: TimeoutsInMilliseconds
-  /// By the number of each, which grows.
+  /// The handshakes, keyed by an increasing sequence number.
   private var entries: [UInt64: Entry] = [:]
   private var lastNumber: UInt64 = 0
-  /// None has a smaller number.
+  /// A lower bound on the keys of `entries`.
   private var firstNumber: UInt64 = 1
   private let budget: SharedBudget
   /// Runs while there are entries.
   private var sweeper: Timer?
   private(set) var counters = TLSHandshakeStatistics()
 
-  /// What is read and thrown away of a peer that was told why it was refused.
+  /// How much input to read and drop from a peer after its handshake fails.
   private let maxDiscardedBytes: Int
 
   init(loop: EventLoop, configuration: HTTPServerConfiguration) {
@@ -39,16 +40,16 @@ final class TLSHandshakes {
     budget = SharedBudget(limit: configuration.maxHandshakeBytes, strangerLimit: configuration.maxHandshakeBytes)
   }
 
-  /// Bytes held for those under way.
+  /// The memory reserved for handshakes in progress.
   var bytes: ByteBudget { budget.now }
 
   /// Connections whose handshake is under way, or has failed just now.
   var count: Int { entries.count }
 
-  /// Makes the handshake of a connection.
+  /// Starts a handshake, evicting the oldest ones if the budget is full.
   /// - Parameters:
   ///   - done: gets the stream once the handshake is done.
-  ///   - failed: is told why there is none.
+  ///   - failed: gets the error if the handshake fails or times out.
   func begin(
     _ tcp: TCPStream, _ context: TLSContext, done: @escaping (TLSStream) -> Void, failed: @escaping (TLSError) -> Void
   ) {
@@ -68,15 +69,15 @@ final class TLSHandshakes {
         stopSweepingIfIdle()
         return done(stream)
       }
-      // One that `sweep` or `closeAll` has closed is gone already.
+      // The entry is already gone if `sweep` or `closeAll` closed the stream.
       guard entries[id] != nil else { return }
       report(error, failed)
       linger(id, error)
     }
   }
 
-  /// Makes room for another one.
-  /// - Returns: whether there was any.
+  /// Evicts the oldest handshake.
+  /// - Returns: `false` if there was none.
   private func endOldest() -> Bool {
     guard !entries.isEmpty else { return false }
     while entries[firstNumber] == nil { firstNumber += 1 }
@@ -86,10 +87,10 @@ final class TLSHandshakes {
     return true
   }
 
-  /// A connection was reset, since too many are open or in their handshake.
+  /// Counts a connection that was reset because of the connection limit or the handshake budget.
   func noteNoRoom() { counters.failed["no_room", default: 0] += 1 }
 
-  /// Ends all that is under way.
+  /// Resets all connections that have not completed their handshake.
   func closeAll() {
     for (id, entry) in entries {
       entries[id] = nil
@@ -117,7 +118,7 @@ final class TLSHandshakes {
     tcp.startReading { [unowned self] event in
       guard case .bytes(let bytes) = event, discard(bytes.count, of: id) else { return remove(id) }
     }
-    // Ends when the connection is closed at the latest, by the sweep.
+    // This task ends at the latest when the sweep closes the connection.
     Task(executorPreference: loop) { try? await tcp.shutdownWrite() }
   }
 
@@ -157,7 +158,7 @@ final class TLSHandshakes {
     stopSweepingIfIdle()
   }
 
-  /// In clear, since that is what the client speaks.
+  /// The plaintext response for a client that sent HTTP to the HTTPS port.
   private static let answerToPlainHTTP: [UInt8] = {
     let body = "this port speaks HTTPS: use https:// in place of http://\n"
     return Array(

@@ -1,8 +1,8 @@
 import EventLoop
 
-/// The proxies whose word is believed on where a request comes from.
+/// The proxies that are trusted to report a request's client address.
 struct TrustedProxies: Sendable {
-  /// More than stand before any node; whoever sends more wants the look at them to take long.
+  /// Longer than any real proxy chain; it bounds the work that a malicious header can cause.
   private static let maximumHops = 32
 
   private let ranges: [AddressRange]
@@ -11,11 +11,11 @@ struct TrustedProxies: Sendable {
 
   func contains(_ address: SocketAddress) -> Bool { ranges.contains { $0.contains(address) } }
 
-  /// The client of a request that a trusted proxy passed on: each proxy puts the address that it got the request from at
-  /// the end of `X-Forwarded-For`, so it is the last one there that is no trusted proxy. What stands before it is the
-  /// client's own word.
-  /// - Parameter proxy: the peer.
-  /// - Returns: with port 0 if the proxy does not say it; the last trusted one if there is no other.
+  /// Returns the client of a request that a trusted proxy forwarded. Each proxy appends its peer's address to
+  /// `X-Forwarded-For`, so the client is the rightmost untrusted entry; earlier entries may be forged.
+  /// - Parameter proxy: the directly connected peer.
+  /// - Returns: the client's address, with port 0 if none is given, or the farthest trusted proxy if there is no
+  ///   client.
   func client(of headers: HTTPHeaders, from proxy: SocketAddress) -> SocketAddress {
     var last = proxy
     var hops = 0

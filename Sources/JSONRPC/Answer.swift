@@ -1,8 +1,8 @@
-/// An answer to a request, of which the end may still have to be made.
+/// A serialized response, either complete or with a remainder to stream.
 public struct Answer: Sendable {
-  /// Its bytes, all of them or the first.
+  /// The whole response, or its beginning if `rest` is set.
   public var bytes: [UInt8]
-  /// What follows, if it was not made at once.
+  /// The remainder to stream; `nil` if `bytes` is complete.
   public var rest: Rest?
 
   init(_ bytes: [UInt8], rest: Rest? = nil) {
@@ -10,14 +10,16 @@ public struct Answer: Sendable {
     self.rest = rest
   }
 
-  /// The next piece of a long result as JSON text; `nil` after the last. It is asked for when the one before has been sent.
+  /// Returns the next chunk of a result's JSON text, or `nil` after the last. Called once the previous chunk is sent.
   ///
-  /// It throws when the result cannot be made to its end: then the answer is cut off, and must be seen to be.
+  /// Throws if the result cannot be completed. The transport must then abort the response so that the client notices.
   public typealias Pieces = @Sendable () async throws(JSONRPCError) -> [UInt8]?
 
+  /// The streamed part of a response.
   public struct Rest: Sendable {
+    /// Produces the remaining chunks of the result.
     public let next: Pieces
-    /// What ends the answer behind the last piece.
+    /// The bytes that close the response after the last chunk.
     public let end: [UInt8]
   }
 }

@@ -1,30 +1,32 @@
-/// Room for what one request has built for it, of a budget that all requests share.
+/// One request's share of a memory budget common to all requests.
 ///
-/// What was taken for an answer is not given back here: its owner knows when the answer has gone out.
+/// The dispatcher does not release the bytes reserved for a response; the share's owner does, after sending it.
 ///
-/// Of objects only: a reference goes through the functions of a call for less than a value of any size.
+/// The protocol is class-bound because a reference is cheaper to pass than an existential of arbitrary size.
 public protocol AnswerRoom: AnyObject, Sendable {
-  /// Takes so many bytes more.
-  /// - Returns: whether there was room; if not, nothing has changed.
+  /// Reserves additional bytes.
+  /// - Returns: `false`, reserving nothing, if they exceed the budget.
   func take(_ bytes: Int) -> Bool
+  /// Releases bytes reserved by `take`.
   func giveBack(_ bytes: Int)
 }
 
-/// As much room as anybody wants.
+/// A budget that grants every reservation.
 public final class UnboundedRoom: AnswerRoom {
+  /// Creates the budget, which keeps no state.
   public init() {}
   public func take(_ bytes: Int) -> Bool { true }
   public func giveBack(_ bytes: Int) {}
 }
 
-/// What things cost that are built of a request.
+/// Size thresholds and memory estimates, in bytes.
 enum Cost {
-  /// Requests and answers up to this size cost no room: they go through when there is none.
+  /// Requests and responses up to this size need no reservation, so they succeed even if the budget is exhausted.
   static let free = 4096
-  /// A result that is sent in pieces is one answer if it is shorter than this.
+  /// A streamed result shorter than this is sent as one buffered response.
   static let piece = 65536
-  /// A value in a tree, beside its text.
+  /// The overhead of one parsed value, excluding its text.
   static let value = 64
-  /// A call of a batch that is under way: its task, and what it waits with.
+  /// The overhead of one in-flight call of a batch: its task and suspended state.
   static let call = 8192
 }

@@ -1,23 +1,22 @@
 import Synchronization
 
-// The members of a batch may all be ready at the same time. Without this, a short request would have an answer of a
-// thousand times `max_response_bytes`.
-
-/// How many bytes the answers of one batch may still take. Errors count for nothing: they are small, and each id has its
-/// answer.
+/// Limits the total size of a batch's responses.
+///
+/// Without it, a short request could produce a thousand times `max_response_bytes`. Errors are not counted: they are
+/// small, and every id must get a response.
 final class BatchBudget: Sendable {
   private let bytes: Int
   private let taken = Mutex(0)
 
   init(bytes: Int) { self.bytes = bytes }
 
-  /// What the answers take so far.
+  /// The bytes used so far.
   var spent: Int { taken.withLock { $0 } }
 
-  /// What may still be written.
+  /// The bytes that remain.
   var rest: Int { max(0, bytes - spent) }
 
-  /// Takes so much for an answer.
+  /// Reserves bytes for one response.
   /// - Returns: whether it fits; if not, nothing has changed.
   func take(_ more: Int) -> Bool {
     taken.withLock { taken in

@@ -1,11 +1,9 @@
-// How many calls a batch has, and how much there is to build, known from its bytes alone.
-
+/// Counts the calls and values in a body without parsing it.
 struct BatchScan {
-  /// The elements of the array that a text is: one more than the commas that are not inside of an element. Exact for
-  /// what is JSON; of other text it only says what a parser would have begun to build. `nil` when the text is no array.
+  /// The number of top-level array elements, counted by their commas; `nil` if the text is not an array. Exact for
+  /// valid JSON, otherwise an estimate of what a parser would start to build.
   let calls: Int?
-  /// The values of any depth, members and elements, that a parser would build; 0 for a small text that is no array, which
-  /// has few.
+  /// The number of values, at any depth, that a parser would build; 0 for a small non-array text, which is not scanned.
   let values: Int
 
   init(_ text: [UInt8]) {

@@ -1,27 +1,30 @@
 import ExactText
 
-// From the bytes of a request to the bytes of its answer (JSON-RPC 2.0). A single request, the usual case, is handled in
-// the caller's task without another allocation than its values and its answer.
-
-/// Knows the methods, and answers requests.
+/// Parses JSON-RPC 2.0 requests, calls their methods and serializes the responses.
+///
+/// A single request, the usual case, runs in the caller's task and allocates only its values and its response.
 public struct Dispatcher<Context: Sendable>: Sendable {
-  /// Called after each request with the method (`nil` when there is no such method), the error code, if any, and how long
-  /// it took.
+  /// Called after each request with its method (`nil` if unknown), its error code, if any, and its duration.
   public typealias Observer = @Sendable (_ method: String?, _ code: Int?, _ time: Duration) -> Void
 
   private let methods: [ExactText: Method<Context>]
   private let maximumBatch: Int
-  /// Numbers, strings, members … of a request or a batch: fifty for each call of a batch, and beyond that one for each twelve bytes,
-  /// so that what they cost grows with the size. Ten thousand jobs with all their fields have 120,000.
+  /// Returns the limit on JSON values in a body: 50 per call of a full batch or, if more, one per 12 bytes, so that
+  /// memory stays proportional to size. Ten thousand jobs with all their fields have 120,000 values.
   private func maximumValues(of body: [UInt8]) -> Int {
     max(50 * max(maximumBatch, 1000), min(body.count / 12, 250_000))
   }
   private let maximumResponseBytes: Int
-  /// Enough to let the store write the steps of several calls at once; few enough that what they read and wait for is
-  /// small, and that the loop gets to other work between them.
+  /// The concurrency within a batch: high enough for the store's group commit, low enough to bound memory and let the
+  /// loop do other work.
   private var callsOfBatchAtATime: Int { 16 }
   private let observer: Observer?
 
+  /// Creates a dispatcher for a fixed set of methods.
+  /// - Parameters:
+  ///   - maximumBatch: the maximum number of requests in a batch.
+  ///   - maximumResponseBytes: the size limit of a response or a whole batch. A streamed result outside a batch is
+  ///     exempt.
   public init(
     methods: [String: Method<Context>], maximumBatch: Int = 1000, maximumResponseBytes: Int = 10 << 20,
     observer: Observer? = nil
@@ -33,18 +36,18 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Answers a request or a batch.
-  /// - Parameter room: what the answer takes is taken from it, and left there for the caller to give back; what else is
-  ///   built for it is given back.
-  /// - Returns: `nil` when there is nothing to answer: all were notifications.
+  /// - Parameter room: the memory budget. The response's bytes stay reserved until the caller releases them; temporary
+  ///   reservations are released here.
+  /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(
     _ body: [UInt8], context: Context, room: any AnswerRoom = UnboundedRoom()
   ) async -> Answer? {
-    // Looked at before a tree is built of them: an empty object is three bytes here and a hundred there.
+    // Check the limits before building the tree: an empty object takes three bytes as text and a hundred once parsed.
     let scan = BatchScan(body)
     if let count = scan.calls, count > maximumBatch {
       return Answer(refusal(.batchTooBig(limit: maximumBatch, count: count)))
     }
-    // Of more values than there may be none is built.
+    // A body with too many values needs no reservation, since the parser rejects it before building anything.
     let tree =
       body.count > Cost.free && scan.values <= maximumValues(of: body) ? body.count + scan.values * Cost.value : 0
     guard tree == 0 || room.take(tree) else { return Answer(refusal(.noRoom)) }
@@ -57,10 +60,10 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     return await answer(toBatch: requests, ids, context, room).map { Answer($0) }
   }
 
-  /// An answer for a body that was refused before it was read.
+  /// Serializes an error response with a null id, for a body that was rejected as a whole.
   public func refusal(_ error: JSONRPCError) -> [UInt8] { error.answer(to: .null) }
 
-  /// The value of a body, and its ids as they were written where a value does not say it.
+  /// Parses a body. Also returns the verbatim ids if the parsed values may not preserve them.
   private func parse(_ body: [UInt8]) throws(JSONParseError) -> (JSON, WrittenIDs?) {
     do throws(JSONParseError) {
       let value = try JSON.parse(body, maximumValues: maximumValues(of: body))
@@ -72,7 +75,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
   }
 
-  /// Whether an id may have been written otherwise than its value is.
+  /// Whether serializing a parsed id might change its spelling, as with `1e2` or `-0`.
   private static func losesID(_ value: JSON) -> Bool {
     switch value {
     case .object(let call):
@@ -86,8 +89,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
   }
 
-  /// Some requests of a batch run at a time, begun in their order, one more only while there is room; answers come in the
-  /// order in which they are ready. None begins when nobody waits for them.
+  /// Runs a batch with bounded concurrency. Calls start in order while the memory budget allows, and none starts after
+  /// cancellation. Responses appear in completion order.
   private func answer(
     toBatch requests: [JSON], _ ids: WrittenIDs?, _ context: Context, _ room: any AnswerRoom
   ) async -> [UInt8]? {
@@ -98,7 +101,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       var running = 0
       while true {
         while started < requests.count, running < callsOfBatchAtATime, !Task.isCancelled {
-          // One runs in any case.
+          // One call may always run, even if the budget is exhausted.
           guard running == 0 || room.take(Cost.call) else { break }
           let request = requests[started]
           let id = ids?[started]
@@ -133,7 +136,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     case refused(Answer?)
   }
 
-  /// - Parameter writtenID: its id as it was written, when its value does not say it.
+  /// Validates a request and resolves its method and parameters.
+  /// - Parameter writtenID: the verbatim id, if the parsed value may not preserve it.
   private func read(_ request: JSON, _ writtenID: RequestID?) -> Reading {
     func refuse(_ id: RequestID, _ error: JSONRPCError) -> Reading { .refused(Answer(error.answer(to: id))) }
     guard case .object(let object) = request else {
@@ -141,7 +145,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
     var (id, version, method, params): (JSON?, JSON?, JSON?, JSON?)
     for (key, value) in object.members {
-      // The lengths keep most comparisons away.
+      // Switching on the length avoids most string comparisons.
       switch key.utf8.count {
       case 2 where key.isExactly("id"): id = value
       case 7 where key.isExactly("jsonrpc"): version = value
@@ -161,7 +165,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       return refuse(requestID ?? .null, .invalidRequest("method must be a string"))
     }
     switch params {
-    // Null is no structured value, but many clients write it for "none"; nothing else can be meant.
+    // The specification does not allow null here, but many clients send it for "no parameters".
     case nil, .null?, .array?, .object?: break
     case let other?:
       return refuse(requestID ?? .null, .invalidRequest("params must be an array or an object, got \(other.kind)"))
@@ -178,9 +182,10 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
   }
 
+  /// Executes one request. Returns `nil` for a notification.
   /// - Parameters:
   ///   - writtenID: as for `read`.
-  ///   - budget: that of its batch.
+  ///   - budget: the size budget of the enclosing batch, if any.
   private func answer(
     to request: JSON, _ writtenID: RequestID?, _ context: Context, _ room: any AnswerRoom, _ budget: BatchBudget? = nil
   ) async -> Answer? {
@@ -206,7 +211,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       call.method.witness?(call.params, context, nil)
       var answer: Answer?
       if call.id == nil {
-        // Nobody wants it.
+        // A notification gets no response.
       } else if let pieces {
         answer = try await gather(pieces, behind: bytes, call.method, room, budget)
       } else {
@@ -221,13 +226,13 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
   }
 
-  /// Begins an answer that is made in pieces. A short one is an answer as any other, and so is one in a batch.
+  /// Starts a streamed response. A short result, or any result in a batch, is buffered completely instead.
   private func gather(
     _ pieces: @escaping Answer.Pieces, behind beginning: [UInt8], _ method: Method<Context>, _ room: any AnswerRoom,
     _ budget: BatchBudget?
   ) async throws(JSONRPCError) -> Answer {
     var bytes = beginning
-    /// What of it has taken room already.
+    /// The bytes already reserved.
     var counted = 0
     do throws(JSONRPCError) {
       while budget != nil || bytes.count <= Cost.piece {
@@ -250,8 +255,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     return Answer(bytes, rest: Answer.Rest(next: pieces, end: [UInt8(ascii: "}")]))
   }
 
-  /// Ends an answer that is whole, if it is not too long and has room.
-  /// - Parameter counted: what of it has taken room already; the caller gives it back after an error.
+  /// Closes a fully buffered response, checks its size limits and reserves memory for it.
+  /// - Parameter counted: the bytes already reserved, which the caller releases on error.
   private func end(
     _ bytes: inout [UInt8], counted: Int, _ method: Method<Context>, _ room: any AnswerRoom, _ budget: BatchBudget?
   ) throws(JSONRPCError) {
@@ -267,7 +272,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
   }
 
-  /// An answer up to its result.
+  /// Returns the response envelope up to the result value.
   private static func beginning(_ id: RequestID) -> [UInt8] {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(512)

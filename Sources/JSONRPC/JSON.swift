@@ -1,7 +1,5 @@
 import ExactText
 
-// JSON as a value: what requests, answers, the configuration and the command line are read into and written from.
-
 /// A JSON value (RFC 8259). Members of objects keep their order, and a key occurs once.
 ///
 /// `1` and `1.0` are different values, so that what a client sent is what it gets back. Strings are equal when their
@@ -19,11 +17,17 @@ public enum JSON: Sendable {
 }
 
 extension JSON {
+  /// Whether this is the literal `null`.
   public var isNull: Bool { if case .null = self { true } else { false } }
+  /// The string, or `nil` for any other type.
   public var stringValue: String? { if case .string(let value) = self { value } else { nil } }
+  /// The Boolean, or `nil` for any other type.
   public var boolValue: Bool? { if case .bool(let value) = self { value } else { nil } }
+  /// The number if it was written as an integer, otherwise `nil`. `integerValue` also accepts `1.0`.
   public var intValue: Int64? { if case .int(let value) = self { value } else { nil } }
+  /// The elements of an array, or `nil` for any other type.
   public var arrayValue: [JSON]? { if case .array(let value) = self { value } else { nil } }
+  /// The members of an object, or `nil` for any other type.
   public var objectValue: JSONObject? { if case .object(let value) = self { value } else { nil } }
 
   /// A number without a fraction, however it was written.
@@ -35,7 +39,7 @@ extension JSON {
     }
   }
 
-  /// Any number.
+  /// Any number converted to `Double`, or `nil` for other types.
   public var doubleValue: Double? {
     switch self {
     case .int(let value): Double(value)

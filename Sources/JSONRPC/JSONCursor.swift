@@ -1,16 +1,15 @@
 import Glibc
 
-// What is found in a text before it is parsed: keys (`SecretScan`), and ids as they were written (`WrittenIDs`).
-
-/// A place in a text that may be JSON. On text that is not, it gets to the end sooner or later, and never beyond.
+/// A cursor over unvalidated JSON, used to find keys (`SecretScan`) and verbatim ids (`WrittenIDs`) without parsing. On
+/// malformed input it still terminates and stays within bounds.
 struct JSONCursor {
   private let bytes: UnsafeRawBufferPointer
   var place = 0
-  /// Where the id of the present call stands.
+  /// The byte range of the current call's id.
   var id: Range<Int>?
   /// Whether the last `nextName` came to the brace that ends the object.
   private(set) var isAtEndOfObject = false
-  /// Whether the last string had no end.
+  /// Whether the last string was unterminated.
   private(set) var isCutOff = false
 
   init(_ bytes: UnsafeRawBufferPointer) {
@@ -18,20 +17,20 @@ struct JSONCursor {
     skipBlanks()
   }
 
-  /// The byte at this place; nil at the end.
+  /// The current byte; `nil` at the end.
   var next: UInt8? { place < bytes.count ? bytes[place] : nil }
 
   private mutating func skipBlanks() {
     while place < bytes.count, bytes[place].isJSONBlank { place += 1 }
   }
 
-  /// Into an array or an object, from the bracket that begins it.
+  /// Steps past the opening bracket of an array or object.
   mutating func enter() {
     place += 1
     skipBlanks()
   }
 
-  /// Whether another element of the array follows, which is then next; else the array is left.
+  /// Advances to the next array element and returns `true`, or steps out of the array and returns `false`.
   var hasElement: Bool {
     mutating get {
       skipComma()
@@ -51,8 +50,8 @@ struct JSONCursor {
     skipBlanks()
   }
 
-  /// The name of the object's next member, without its quotes; its value is next. nil when there is none: the object is
-  /// left.
+  /// Returns the range of the next member's name, without quotes, and advances to its value. At the end of the object,
+  /// steps out of it and returns `nil`.
   mutating func nextName() -> Range<Int>? {
     skipComma()
     isAtEndOfObject = next == UInt8(ascii: "}")
@@ -74,7 +73,7 @@ struct JSONCursor {
     return name
   }
 
-  /// Behind a value.
+  /// Advances past one value, including nested ones.
   mutating func skipValue() {
     var depth = 0
     repeat {
@@ -95,14 +94,14 @@ struct JSONCursor {
     if depth < 0 { place = bytes.count }
   }
 
-  /// From the quote that begins a string.
+  /// Advances past a string, starting at its opening quote.
   private mutating func skipString() {
     let end = bytes.endOfString(from: place + 1)
     isCutOff = end == nil
     place = end ?? bytes.count
   }
 
-  /// A number, `true` and its like.
+  /// Advances past a number or a literal such as `true`.
   private mutating func skipWord() {
     repeat { place += 1 } while place < bytes.count && !Self.endsWord(bytes[place])
   }
@@ -116,25 +115,26 @@ struct JSONCursor {
     }
   }
 
-  /// Whether a name is this word, whatever of it is escaped.
+  /// Returns whether the name equals `word` after unescaping.
   func isName(_ name: Range<Int>, _ word: StaticString) -> Bool {
     let length = word.utf8CodeUnitCount
     guard name.count >= length, name.count <= 6 * length else { return false }
     let start = bytes.baseAddress! + name.lowerBound
     if name.count == length { return memcmp(start, word.utf8Start, length) == 0 }
-    // Only an escape makes a name shorter than it is written.
+    // A longer name can match only if it contains an escape.
     guard memchr(start, Int32(UInt8(ascii: "\\")), name.count) != nil, let text = text(name) else { return false }
     return text.utf8.elementsEqual(UnsafeBufferPointer(start: word.utf8Start, count: length))
   }
 
-  /// The text of a string without its quotes; nil when it has none.
+  /// Unescapes the contents of a string; returns `nil` if they are invalid.
   func text(_ range: Range<Int>) -> String? {
     let quote = UInt8(ascii: "\"")
     let string = [quote] + bytes[range] + [quote]
     return (try? JSON.parse(string))?.stringValue
   }
 
-  /// As the parser says it: it quotes a name as it was written, if it is short, and counts to the quote that ends it.
+  /// Builds the same duplicate-key error as the parser: it quotes a short name verbatim and points at the closing
+  /// quote.
   func duplicate(_ name: Range<Int>) -> JSONParseError {
     let near = name.count <= 18 ? " near '\"\(String(decoding: bytes[name], as: UTF8.self))\"'" : ""
     return JSONParseError("duplicate object key\(near)", at: name.upperBound, of: bytes)

@@ -1,22 +1,24 @@
 import ExactText
 
-// The members of a JSON object. Requests have a handful of them, so they are a plain list that is searched from its
-// start; only a large object that is changed or compared pays for an index. One that was read is asked for a few members,
-// whoever sent it and however many it has.
-
 /// The members of a JSON object, in the order in which they were written.
 ///
-/// Keys are equal when their bytes are (RFC 8259, section 8.3): two that only look alike to a reader are two.
+/// Keys are compared by their bytes (RFC 8259, section 8.3), without Unicode normalization.
+///
+/// Lookup is linear: requests have few members, and even a large parsed object gets only a few lookups. An index is
+/// built only when a large object is mutated or compared.
 public struct JSONObject: Hashable, Sendable, ExpressibleByDictionaryLiteral {
   /// Up to this many members a search from the start is as fast as an index.
   static let largestWithoutIndex = 16
 
+  /// The key-value pairs in insertion order.
   public private(set) var members: [(key: String, value: JSON)]
-  /// Where each key stands in `members`; `nil` until many of them are looked for.
+  /// The position of each key in `members`; built lazily.
   private var index: [ExactText: Int]?
 
+  /// Creates an empty object.
   public init() { members = [] }
 
+  /// Creates an object that keeps the given order.
   /// - Precondition: no key occurs twice (checked in debug builds; the first one is found).
   public init(members: [(key: String, value: JSON)]) {
     self.init(distinct: members)
@@ -30,8 +32,11 @@ public struct JSONObject: Hashable, Sendable, ExpressibleByDictionaryLiteral {
     self.init(members: elements.map { (key: $0, value: $1) })
   }
 
+  /// Whether the object has no members.
   public var isEmpty: Bool { members.isEmpty }
+  /// The number of members, including those with a null value.
   public var count: Int { members.count }
+  /// The member names in insertion order.
   public var keys: [String] { members.map(\.key) }
 
   /// A member's value. A new one is appended; setting `nil` removes it.

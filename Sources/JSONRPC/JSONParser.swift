@@ -3,16 +3,16 @@ import CSimdJSON
 import ExactText
 import Glibc
 
-// JSON text to values, by simdjson. What it refuses is given to libjansson, which says in words why, and where
+// Parses JSON with simdjson. Rejected input is parsed again by libjansson for a readable error with a position
 // (docs/decisions/0021).
 
 /// Why a text is not JSON, and where.
 public struct JSONParseError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// In words, mostly libjansson's: `duplicate object key near '"a"'`.
+  /// The error message, usually from libjansson: `duplicate object key near '"a"'`.
   public let reason: String
-  /// Counted from 1.
+  /// The 1-based line of the error.
   public let line: Int
-  /// Counted from 1, in characters; where the parser stopped, which is the end of what it refused.
+  /// The 1-based column, in characters, where the parser stopped: the end of the offending token.
   public let column: Int
 
   public var description: String { "\(reason) (line \(line), column \(column))" }
@@ -26,10 +26,10 @@ extension JSON {
   /// beyond 64 bits and no number beyond a double, no more than `maximumDepth` levels, and nothing but whitespace
   /// around the value. Strings may hold `\u0000`, keys may not.
   ///
-  /// - Parameter maximumValues: how many values there may be, members of objects and elements of arrays included. A value
-  ///   of two bytes costs fifty times as many, so whoever reads a stranger's text has a bound.
+  /// - Parameter maximumValues: the limit on values, nested ones included. Set it for untrusted input: a two-byte value
+  ///   takes fifty times as much memory once parsed.
   public static func parse(_ bytes: [UInt8], maximumValues: Int = .max) throws(JSONParseError) -> JSON {
-    // `withUnsafeBytes` passes on an error without its type.
+    // `withUnsafeBytes` does not preserve typed throws.
     let result: Result<JSON, JSONParseError> = bytes.withUnsafeBytes { text in
       do throws(JSONParseError) { return .success(try parse(text, maximumValues: maximumValues)) } catch {
         return .failure(error)
@@ -38,8 +38,10 @@ extension JSON {
     return try result.get()
   }
 
+  /// Parses a string by the same strict rules, with no limit on the number of values.
   public static func parse(_ text: String) throws(JSONParseError) -> JSON { try parse(Array(text.utf8)) }
 
+  /// Parses a UTF-8 buffer by the same strict rules. The result does not reference the buffer.
   public static func parse(
     _ text: UnsafeRawBufferPointer, maximumValues: Int = .max
   ) throws(JSONParseError) -> JSON {
@@ -59,7 +61,7 @@ extension JSON {
     return JSON(&next)
   }
 
-  /// Why a text is no JSON.
+  /// Diagnoses input that simdjson rejected.
   private static func refusal(of text: UnsafeRawBufferPointer) -> JSONParseError {
     do throws(JSONParseError) { try checkBytes(text, .max) } catch { return error }
     var error = json_error_t()
@@ -69,8 +71,8 @@ extension JSON {
     return JSONParseError("this is not JSON", at: 0, of: text)
   }
 
-  /// Looks for what libjansson does not: it would recurse to 2,048 levels, reads over a zero byte that follows a number,
-  /// and counts nothing. Each value but the first follows a comma, or the bracket that opens what it is in.
+  /// Makes the checks that libjansson lacks: it recurses to 2,048 levels, skips a zero byte after a number, and does
+  /// not count values. Every value but the first follows a comma or an opening bracket.
   private static func checkBytes(_ text: UnsafeRawBufferPointer, _ maximumValues: Int) throws(JSONParseError) {
     if let zero = memchr(text.baseAddress!, 0, text.count) {
       throw JSONParseError("byte 0x00", at: UnsafeRawPointer(zero) - text.baseAddress!, of: text)
@@ -100,7 +102,7 @@ extension JSON {
   }
 
   /// Copies a value, and all that it contains.
-  /// - Parameter next: where it stands; afterwards what follows it.
+  /// - Parameter next: points at the value, and is advanced past it.
   private init(_ next: inout UnsafePointer<hero_json_value>) {
     let value = next.pointee
     next += 1
@@ -138,7 +140,7 @@ extension hero_json_value {
 extension JSONParseError {
   fileprivate init(_ error: json_error_t) {
     var reason = withUnsafeBytes(of: error.text) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-    // What stands in quotes may be a secret; only a key that occurs twice is worth repeating.
+    // The quoted token may be a secret, so keep it only for a duplicate key.
     if !reason.hasPrefix("duplicate"), let token = reason.firstRange(of: " near '\"") {
       reason.removeSubrange(token.lowerBound...)
     }

@@ -1,7 +1,7 @@
-// The form of a value for people.
+// Human-readable JSON output.
 
 extension JSON {
-  /// Indented by two spaces; ends with a line break.
+  /// Returns the value as text indented by two spaces, with a trailing newline.
   public func pretty() -> String {
     var bytes: [UInt8] = []
     writePretty(into: &bytes, indentation: 0)

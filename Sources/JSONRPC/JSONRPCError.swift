@@ -1,19 +1,24 @@
 import ExactText
 
-/// An error answer (JSON-RPC 2.0, section 5.1). The message names what the error is about; `data` is an object.
+/// An error object (JSON-RPC 2.0, section 5.1).
 public struct JSONRPCError: Error, Hashable, Sendable {
+  /// The number by which clients identify the kind of error.
   public let code: Int
+  /// A human-readable description that names what the error is about.
   public let message: String
+  /// Machine-readable details, as an object.
   public let data: JSON?
 
+  /// Creates an error with any code. Prefer the named factories.
   public init(code: Int, message: String, data: JSON? = nil) {
     self.code = code
     self.message = message
     self.data = data
   }
 
-  // MARK: Of the specification
+  // MARK: Standard errors
 
+  /// Error -32700: the body is not valid JSON.
   public static func parseError(_ error: JSONParseError) -> JSONRPCError {
     JSONRPCError(
       code: -32700, message: "Parse error: \(error.reason)",
@@ -21,35 +26,42 @@ public struct JSONRPCError: Error, Hashable, Sendable {
         "reason": .string(error.reason), "line": .int(Int64(error.line)), "column": .int(Int64(error.column)),
       ])
   }
+  /// Error -32600: the JSON is not a valid request or batch.
   public static func invalidRequest(_ reason: String) -> JSONRPCError {
     JSONRPCError(code: -32600, message: "Invalid Request: \(reason)", data: ["reason": .string(reason)])
   }
+  /// Error -32601: no method has this name.
   public static func methodNotFound(_ method: String) -> JSONRPCError {
-    // No method has a long name, and an answer must not be bigger than what it answers.
+    // No real method has a long name; truncate it so that the response does not outgrow the request.
     let name = method.utf8.count > 128 ? method.shortened(toBytes: 32) : method
     return JSONRPCError(code: -32601, message: "Method not found: \(name)", data: ["method": .string(name)])
   }
+  /// Error -32602: a parameter is missing, unknown or invalid.
   /// - Parameters:
   ///   - field: its path, e.g. `params.job.timeout`.
   ///   - expected: completes "expected …", e.g. `a number from 0`.
   public static func invalidParams(field: String, expected: String, got: JSON? = nil) -> JSONRPCError {
-    // A path ends with a name that a client chose, of any length.
+    // The path may end in a client-chosen name of any length.
     let field = field.shortened(toBytes: 256)
     let found = got.map { ", got \($0.kind)" } ?? ""
     return JSONRPCError(
       code: -32602, message: "Invalid params: \(field): expected \(expected)\(found)",
       data: ["field": .string(field), "expected": .string(expected)])
   }
+  /// Error -32603: the server failed unexpectedly.
   public static func internalError(_ reason: String) -> JSONRPCError {
     JSONRPCError(code: -32603, message: "Internal error: \(reason)", data: ["reason": .string(reason)])
   }
 
-  // MARK: Of this server; -32007 to -32010 are numbered as in jsonrpsee, a library for Rust
+  // MARK: Server errors; -32007 to -32010 are numbered as in the Rust library jsonrpsee
 
+  /// The code of all authentication and authorization errors.
   public static let unauthorizedCode = -32001
+  /// Error -32001: the key is missing or invalid, or does not permit the call.
   public static func unauthorized(_ reason: String) -> JSONRPCError {
     JSONRPCError(code: unauthorizedCode, message: "Unauthorized: \(reason)", data: ["reason": .string(reason)])
   }
+  /// Error -32001, with an explanation of why a key is required.
   /// - Parameters:
   ///   - what: what was refused, for people.
   ///   - reason: why it needs a key at all, also in `data`.
@@ -57,27 +69,32 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     JSONRPCError(
       code: -32001, message: "Unauthorized: \(what), since \(reason)", data: ["reason": .string(reason)])
   }
+  /// Error -32002: the named object does not exist.
   /// - Parameter kind: `runner` or `job`, also the key under which `data` has the name.
   public static func notFound(_ kind: String, _ name: String) -> JSONRPCError {
     JSONRPCError(code: -32002, message: "No \(kind) \"\(name)\"", data: [kind: .string(name)])
   }
+  /// Error -32003: the current state does not allow the operation.
   public static func wrongState(_ message: String, data: JSON) -> JSONRPCError {
     JSONRPCError(code: -32003, message: message, data: data)
   }
+  /// Error -32004: an id, name or unique key is already in use.
   public static func conflict(_ message: String, data: JSON) -> JSONRPCError {
     JSONRPCError(code: -32004, message: message, data: data)
   }
+  /// Error -32007: the request exceeds `limit` bytes.
   public static func requestTooBig(limit: Int) -> JSONRPCError {
     JSONRPCError(
       code: -32007, message: "The request is bigger than max_request_bytes (\(limit))",
       data: ["limit": .int(Int64(limit))])
   }
+  /// Error -32008: the response exceeds `limit` bytes. `hint` tells the client what to do instead.
   public static func responseTooBig(limit: Int, hint: String) -> JSONRPCError {
     JSONRPCError(
       code: -32008, message: "The response is bigger than max_response_bytes (\(limit)); \(hint)",
       data: ["limit": .int(Int64(limit)), "hint": .string(hint)])
   }
-  /// The call was carried out, and there is no room for its answer beside those of other calls of its batch.
+  /// Error -32008: the call was executed, but its response would take the batch over `limit` bytes.
   public static func batchResponseTooBig(limit: Int) -> JSONRPCError {
     let hint = "send smaller batches"
     return JSONRPCError(
@@ -85,25 +102,27 @@ public struct JSONRPCError: Error, Hashable, Sendable {
       message: "The call was carried out; the batch's responses are bigger than max_response_bytes (\(limit)); \(hint)",
       data: ["limit": .int(Int64(limit)), "hint": .string(hint)])
   }
-  /// A job has not ended within the time that the caller was willing to wait.
+  /// Error -32011: the job did not end within the caller's timeout.
   /// - Parameter data: the job's state so far.
   public static func notFinished(_ message: String, data: JSON) -> JSONRPCError {
     JSONRPCError(code: -32011, message: message, data: data)
   }
-  /// There is no room for the answer, or for what it takes to make it.
+  /// Error -32009: the shared memory budget cannot cover the response or the work of building it.
   public static let noRoom = unavailable("too many bytes of answers are under way", retryAfterMilliseconds: 1000)
+  /// Error -32009: a temporary failure; the client may retry after the given delay.
   public static func unavailable(_ reason: String, retryAfterMilliseconds: Int) -> JSONRPCError {
     JSONRPCError(
       code: -32009, message: "Try again later: \(reason)",
       data: ["reason": .string(reason), "retry_after_ms": .int(Int64(retryAfterMilliseconds))])
   }
+  /// Error -32010: the batch has more than `limit` requests.
   public static func batchTooBig(limit: Int, count: Int) -> JSONRPCError {
     JSONRPCError(
       code: -32010, message: "The batch has \(count) requests, more than max_batch (\(limit))",
       data: ["limit": .int(Int64(limit)), "count": .int(Int64(count))])
   }
 
-  /// The error as the answer to a request.
+  /// Serializes a complete error response to the request `id`.
   public func answer(to id: RequestID) -> [UInt8] {
     var bytes = [UInt8](#"{"jsonrpc":"2.0","id":"#.utf8)
     id.write(into: &bytes)

@@ -1,9 +1,9 @@
-// What is known of JSON from its bytes alone, before anything is built of it.
+// Primitives for scanning JSON without parsing it.
 import Glibc
 
 extension UnsafeRawBufferPointer {
-  /// The offset behind a string's closing quote; `nil` when there is none.
-  /// - Parameter start: the offset behind its opening quote.
+  /// Returns the offset just past a string's closing quote, or `nil` if the string is unterminated.
+  /// - Parameter start: the offset just past the opening quote.
   func endOfString(from start: Int) -> Int? {
     var place = start
     while place < count, let found = memchr(baseAddress! + place, Int32(UInt8(ascii: "\"")), count - place) {

@@ -1,4 +1,4 @@
-// From values to bytes: appended straight to the answer that goes out.
+// Serializes JSON directly into an output buffer.
 
 extension JSON {
   /// Appends the compact form, in UTF-8.
@@ -8,7 +8,7 @@ extension JSON {
     case .bool(let value): bytes.append(value ? "true" : "false")
     case .int(let value): Self.write(value, into: &bytes)
     case .double(let value):
-      // JSON has no word for what is not finite; nothing here computes such a value.
+      // JSON cannot represent NaN or infinity; nothing here computes them.
       assert(value.isFinite, "\(value) has no form in JSON")
       // The shortest digits that read back as the same double; an integral one ends in `.0`.
       bytes.append(contentsOf: (value.isFinite ? value.description : "null").utf8)
@@ -83,8 +83,8 @@ extension JSON {
     return index
   }
 
-  /// Marks those of eight bytes that JSON does not allow in a string as they are: quote, backslash and what is below
-  /// a space. The lowest mark is exact, and a mark is the byte's highest bit.
+  /// Sets the high bit of each of eight bytes that needs escaping: quote, backslash or control character. Only the
+  /// lowest mark is exact.
   @inline(__always)
   static func escapedBytes(of word: UInt64) -> UInt64 {
     let quote = word ^ 0x2222_2222_2222_2222
@@ -139,7 +139,7 @@ extension [UInt8] {
     append(contentsOf: UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
   }
 
-  /// Makes room in steps that grow, unlike `reserveCapacity` alone.
+  /// Grows the capacity geometrically, unlike `reserveCapacity` alone.
   @inline(__always)
   mutating func reserveRoom(for more: Int) {
     if capacity - count < more { reserveCapacity(Swift.max(count + more, 2 * capacity)) }

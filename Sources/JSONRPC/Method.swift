@@ -2,16 +2,17 @@ import ExactText
 
 /// A method that clients may call.
 public struct Method<Context: Sendable>: Sendable {
+  /// Executes a call and returns its result as a value.
   public typealias Handler =
     @Sendable (Params, Context) async throws(JSONRPCError) -> JSON
   /// Appends the result, as JSON, to an answer.
   public typealias Writer =
     @Sendable (Params, Context, inout [UInt8]) async throws(JSONRPCError) -> Void
 
-  /// Begins a result that is too long to be held; what it throws is the answer.
+  /// Starts streaming a result that is too large to buffer. A thrown error becomes the response.
   public typealias Opener = @Sendable (Params, Context) async throws(JSONRPCError) -> Answer.Pieces
 
-  /// Is told of a call when it has been carried out, or has failed: its parameters, and its error if it had one.
+  /// A callback that receives each call's parameters, context and error, if any, after the method has run.
   public typealias Witness = @Sendable (Params, Context, JSONRPCError?) -> Void
 
   enum Body {
@@ -24,18 +25,22 @@ public struct Method<Context: Sendable>: Sendable {
   public let parameters: [String]
   /// Whether its one parameter is the object `params`.
   private let wrapsObject: Bool
-  /// These, and the optional ones of ours that are taken by name only, since positions are the contract's.
+  /// All accepted names: `parameters` plus our optional extensions, which are by name only because the contract fixes
+  /// the positions.
   private let names: [String]
-  /// The field of the object `params` that a string in its place stands for.
+  /// The field that receives a bare string passed instead of the `params` object.
   private let alone: String?
-  /// What to do when the answer is bigger than allowed.
+  /// Advice for the client when the response exceeds the size limit.
   public let tooBigHint: String
   private let body: Body
-  /// Carries out a notification, for which nobody waits; `nil` when it is carried out as a call is.
+  /// A separate handler for notifications; `nil` if they run like ordinary calls.
   private var notification: Handler?
   private(set) var witness: Witness?
 
-  /// - Parameter alone: for a method whose one parameter is the object `params`: the field that a string in its place is.
+  /// Creates a method that returns its result as a value.
+  /// - Parameters:
+  ///   - byName: additional parameters that cannot be passed by position.
+  ///   - alone: the field that receives a bare string passed instead of the `params` object.
   public init(
     parameters: [String] = [], byName: [String] = [], alone: String? = nil, tooBigHint: String = "ask for less",
     handler: @escaping Handler
@@ -48,7 +53,7 @@ public struct Method<Context: Sendable>: Sendable {
     body = .makes(handler)
   }
 
-  /// A method whose result may be large: it is written in pieces, and never is as a whole a value.
+  /// Creates a method that writes a possibly large result directly into the response, without building a JSON tree.
   public init(
     parameters: [String] = [], byName: [String] = [], tooBigHint: String, writer: @escaping Writer
   ) {
@@ -60,8 +65,7 @@ public struct Method<Context: Sendable>: Sendable {
     body = .writes(writer)
   }
 
-  /// A method whose result is sent piece by piece while it is made. In a batch it is made as a whole, within the bound for
-  /// answers.
+  /// Creates a method that streams its result. In a batch, the result is buffered and the response size limit applies.
   public init(parameters: [String] = [], byName: [String] = [], tooBigHint: String, opener: @escaping Opener) {
     self.parameters = parameters
     wrapsObject = parameters == ["params"]
@@ -71,25 +75,25 @@ public struct Method<Context: Sendable>: Sendable {
     body = .opens(opener)
   }
 
-  /// Whether its result, outside of a batch, has no bound.
+  /// Whether the result is streamed, and so has no size limit outside a batch.
   var isInPieces: Bool { if case .opens = body { true } else { false } }
 
-  /// The same method, whose notifications are carried out otherwise: where a call waits for something, a notification
-  /// must not keep the answers behind it waiting.
+  /// Returns a copy with a separate handler for notifications. Use it for a method that waits, so that a notification
+  /// does not delay later responses.
   public func notified(by handler: @escaping Handler) -> Method {
     var method = self
     method.notification = handler
     return method
   }
 
-  /// The same method, of whose calls somebody is told.
+  /// Returns a copy that reports each call to `witness`.
   public func witnessed(by witness: @escaping Witness) -> Method {
     var method = self
     method.witness = witness
     return method
   }
 
-  /// What carries out a call, or a notification.
+  /// Returns the implementation for a call or a notification.
   func body(isNotification: Bool) -> Body {
     if isNotification, let notification { .makes(notification) } else { body }
   }
@@ -97,7 +101,7 @@ public struct Method<Context: Sendable>: Sendable {
   /// Names the values of a request's `params`: by position, by name, or, for a method whose one parameter is the
   /// object `params`, that object's fields directly.
   ///
-  /// Methods with the one parameter `params` get the fields of that object, or the one that a string alone stands for.
+  /// A method whose only parameter is `params` receives that object's fields, or a bare string as the field `alone`.
   func params(from value: JSON?) throws(JSONRPCError) -> Params {
     switch value {
     case nil, .null?: return wrapsObject ? Params(JSONObject(), path: "params") : Params(JSONObject())

@@ -1,32 +1,36 @@
 import ExactText
 
-/// The parameters of one call: named values, whatever way the client chose to write them. Its accessors throw errors
-/// that name the field by its path.
+/// The parameters of one call by name, whether the client passed them by name or by position. The accessors throw error
+/// -32602 with the path of the offending field.
 public struct Params: Sendable {
-  /// Where the values stand in the request, for error messages; empty for parameters themselves.
+  /// The location of this object in the request, for error messages; empty at the top level.
   public let path: String
+  /// The raw, unvalidated fields.
   public let object: JSONObject
 
+  /// Wraps an object found at `path` in the request.
   public init(_ object: JSONObject, path: String = "") {
     self.object = object
     self.path = path
   }
 
+  /// Returns the full path of a field, such as `params.job.id`.
   public func field(_ name: String) -> String { path.isEmpty ? name : "\(path).\(name)" }
 
-  /// Throws when there is a field of another name.
+  /// Throws if any field is not listed in `names`.
   public func refuseOthers(than names: [String]) throws(JSONRPCError) {
     for key in object.keys where !names.containsExactly(key) {
       throw .invalidParams(field: field(key), expected: "one of \(names.joined(separator: ", "))")
     }
   }
 
-  /// A value that may be missing or null.
+  /// Returns a field's value, or `nil` if it is missing or null.
   public func optional(_ name: String) -> JSON? {
     guard let value = object[name], !value.isNull else { return nil }
     return value
   }
 
+  /// Returns a field's value, even if null. Throws if it is missing, with `expected` describing a valid value.
   public func required(_ name: String, _ expected: String) throws(JSONRPCError) -> JSON {
     guard let value = object[name] else {
       throw .invalidParams(field: field(name), expected: "\(expected), it is missing")
@@ -34,6 +38,7 @@ public struct Params: Sendable {
     return value
   }
 
+  /// Returns a required string. Throws if the field is missing or has another type.
   public func string(_ name: String) throws(JSONRPCError) -> String {
     let value = try required(name, "a string")
     guard case .string(let string) = value else {
@@ -42,10 +47,12 @@ public struct Params: Sendable {
     return string
   }
 
+  /// Returns a string, or `nil` if the field is missing or null. Throws for other types.
   public func optionalString(_ name: String) throws(JSONRPCError) -> String? {
     optional(name) == nil ? nil : try string(name)
   }
 
+  /// Returns a Boolean, or `fallback` if the field is missing or null. Throws for other types.
   public func bool(_ name: String, default fallback: Bool) throws(JSONRPCError) -> Bool {
     guard let value = optional(name) else { return fallback }
     guard case .bool(let bool) = value else {
@@ -54,6 +61,7 @@ public struct Params: Sendable {
     return bool
   }
 
+  /// Returns an integer in `range`, or `fallback` if the field is missing or null. Throws for any other value.
   public func int(_ name: String, in range: ClosedRange<Int64>, default fallback: Int64) throws(JSONRPCError) -> Int64 {
     guard let value = optional(name) else { return fallback }
     // 10.0 is an integer too (JSON Schema, section 6.1.1), and what some languages write for 10.
@@ -64,7 +72,7 @@ public struct Params: Sendable {
     return int
   }
 
-  /// An object, whose own fields are then named by their path.
+  /// Returns a required nested object, with `path` extended by its name.
   public func params(_ name: String) throws(JSONRPCError) -> Params {
     let value = try required(name, "an object")
     guard case .object(let object) = value else {

@@ -1,12 +1,13 @@
-// The id of a call comes back as it came. A number may be written in ways that no value of ours keeps: beyond 64 bits, with
-// a fraction, with an exponent. Those are taken from the text of the request.
-
-/// What a client calls its request by: a string, a number or null.
+/// The id of a request: a string, a number or null.
+///
+/// A response must echo it unchanged. `JSON` cannot preserve every number (beyond 64 bits, with a fraction or an
+/// exponent), so such ids are copied from the request text.
 public enum RequestID: Hashable, Sendable {
   case value(JSON)
   /// A number, as it was written.
   case number([UInt8])
 
+  /// The id of a response to a request whose own id could not be read.
   public static let null = RequestID.value(.null)
 
   /// Appends it as JSON.
@@ -18,13 +19,13 @@ public enum RequestID: Hashable, Sendable {
   }
 }
 
-/// The numbers that are ids in the text of a request.
+/// The numeric ids of a request or batch, exactly as written.
 struct WrittenIDs {
-  /// For each call that has one, by its place in the batch; a single call is at 0.
+  /// The byte range of each numeric id, by the call's index in the batch; a single call has index 0.
   private var places: [Int: Range<Int>] = [:]
   private let text: [UInt8]
 
-  /// - Parameter text: JSON, or what is taken for it.
+  /// - Parameter text: the request body, which need not be valid JSON.
   init(_ text: [UInt8]) {
     self.text = text
     text.withUnsafeBytes { bytes in
@@ -47,7 +48,7 @@ struct WrittenIDs {
 
   subscript(call: Int) -> RequestID? { places[call].map { .number(Array(text[$0])) } }
 
-  /// The same text with 0 for each of these numbers; all else is at its place.
+  /// The text with each numeric id replaced by 0, padded with spaces to preserve all offsets.
   var replaced: [UInt8] {
     var text = self.text
     for place in places.values {
@@ -68,7 +69,7 @@ struct WrittenIDs {
     }
   }
 
-  /// RFC 8259, section 6.
+  /// Returns whether the text is a JSON number (RFC 8259, section 6).
   static func isNumber(_ text: Slice<UnsafeRawBufferPointer>) -> Bool {
     var rest = text
     func digits() -> Bool {

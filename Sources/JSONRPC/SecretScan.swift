@@ -1,33 +1,36 @@
-// Whether a request carries a key, known from its bytes alone. Clients of the contract give their key inside the body, as
-// the field `secret` of `params`; nothing is built of a large body before a valid one is found. The scan reads each byte
-// once, follows the structure and nothing else: a `secret` in a payload, in variables or within a string is no key.
 import Glibc
 
-/// What a request says of its sender.
+/// Finds an API key in a request body without parsing it into values.
+///
+/// Clients of the contract send their key as `params.secret`, and a large body must not be parsed before a valid key is
+/// found. The scan takes linear time and follows the JSON structure: a `secret` in a payload, in variables or inside a
+/// string does not count.
 public struct SecretScan: Sendable {
+  /// The outcome of a scan.
   public enum Finding: Sendable {
-    /// A key that `isKey` knows.
+    /// `isKey` accepted a key.
     case key
-    /// One or more, none of which it knows.
+    /// The body has keys, but `isKey` accepted none.
     case unknownKeys
     case none
-    /// A name that the parser refuses too, since it occurs twice in one object.
+    /// `params` or `secret` occurs twice in one object, which the parser would reject too.
     case duplicate(JSONParseError)
   }
 
+  /// The outcome; `.none` if the body has no key at all.
   public private(set) var finding = Finding.none
-  /// The `id` of a single call; `nil` when it has none, or one that is too long or no id.
+  /// The `id` of a single call; `nil` if it is missing, too long or invalid.
   public private(set) var id: RequestID?
-  /// Whether this is a single call that wants no answer.
+  /// Whether the body is a single call without an `id`.
   public private(set) var isNotification = false
   private let maximumKeys: Int
   private var unknownKeys = 0
 
   /// Scans a body until a valid key is found, or to its end.
   /// - Parameters:
-  ///   - maximumKeys: after so many unknown ones no more are looked at.
-  ///   - isKey: asked for each `secret` of `params`: by name, of the one object, of that object by position, and
-  ///     of each call of a batch.
+  ///   - maximumKeys: the scan stops after this many unknown keys.
+  ///   - isKey: validates the `secret` of each call, which may be a named parameter or a field of the `params` object,
+  ///     passed by name or by position.
   public init(_ body: [UInt8], maximumKeys: Int = .max, isKey: (String) -> Bool) {
     self.maximumKeys = maximumKeys
     body.withUnsafeBytes { bytes in
@@ -70,7 +73,7 @@ public struct SecretScan: Sendable {
     }
   }
 
-  /// From the brace that begins a call; to its end, unless a key was found before.
+  /// Scans a call from its opening brace to its end, stopping early once the outcome is decided.
   private mutating func scanCall(_ cursor: inout JSONCursor, _ isKey: (String) -> Bool) {
     cursor.enter()
     cursor.id = nil
@@ -95,7 +98,7 @@ public struct SecretScan: Sendable {
   private mutating func scanParams(_ cursor: inout JSONCursor, _ isKey: (String) -> Bool) {
     switch cursor.next {
     case UInt8(ascii: "{"):
-      // `{"params": {…}}`, and nothing else, stands for the one object too (`Method.params`).
+      // An object whose only member is `params` wraps the actual parameters (`Method.params`).
       guard let inner = scanFields(&cursor, isKey), !isDecided else { return }
       var nested = cursor
       nested.place = inner

@@ -3,19 +3,19 @@ import JSONRPC
 import Supervisor
 import Synchronization
 
-/// What a method knows of the request besides its parameters, and what it says of the answer besides its result. The calls of a
-/// batch share it.
+/// The context of a request: the caller's identity, the memory budget, and notes for the response. The calls of a batch
+/// share one instance.
 public final class APICall: Sendable {
   /// The key of `Authorization: Bearer`, or the one with which its WebSocket was opened.
   public let bearer: String?
-  /// Who asked, for logs.
+  /// The client that sent the request.
   public let client: HTTPPeer
   let origin: RequestOrigin
-  /// Where a method takes room for what it builds.
+  /// The budget from which methods reserve memory.
   let room: BudgetShare?
-  /// Where a method makes subscriptions; `nil` for a call that came by a request of its own.
+  /// Opens subscriptions; `nil` over plain HTTP.
   let subscriptions: Subscriptions.Opener?
-  /// What the request belongs to; jobs that it makes belong to it as well.
+  /// The request's trace context, inherited by the jobs that it creates.
   let trace: TraceContext?
 
   private struct Notes {
@@ -23,10 +23,10 @@ public final class APICall: Sendable {
     var ignored: [String] = []
     var wrongKeys: [String: Int] = [:]
   }
-  /// `nil` as long as there is nothing to say.
+  /// `nil` until the first note is added.
   private let notes = Mutex<Notes?>(nil)
 
-  /// A call of a request.
+  /// Creates the context of an HTTP request.
   init(_ request: HTTPRequest) {
     bearer = HTTPEndpoint.bearer(request.headers)
     client = request.client
@@ -36,10 +36,10 @@ public final class APICall: Sendable {
     trace = request.headers["traceparent"].flatMap { TraceContext($0) }
   }
 
-  /// A call of a message.
+  /// Creates the context of a WebSocket message.
   /// - Parameters:
   ///   - opening: the request that opened its WebSocket.
-  ///   - bearer: the key that came with that.
+  ///   - bearer: the key sent with that request.
   init(_ opening: HTTPRequest, bearer: String?, room: BudgetShare, subscriptions: Subscriptions.Opener) {
     self.bearer = bearer
     client = opening.client
@@ -49,8 +49,8 @@ public final class APICall: Sendable {
     trace = nil
   }
 
-  /// Takes room for what is about to be read.
-  /// - Throws: -32009 when there is none.
+  /// Reserves memory for data that is about to be read.
+  /// - Throws: -32009 if the budget is exhausted.
   func take(_ bytes: Int) throws(JSONRPCError) {
     if let room, !room.take(bytes) { throw .noRoom }
   }
@@ -67,24 +67,24 @@ public final class APICall: Sendable {
     }
   }
 
-  /// Nodes that could not be asked, so that what they have is missing.
+  /// Notes unreachable nodes, whose data is missing from the response.
   func add(unreachable nodes: [NodeName]) {
     if !nodes.isEmpty { note { $0.unreachable.formUnion(nodes) } }
   }
 
-  /// Fields that meant nothing.
+  /// Notes request fields that were ignored.
   func add(ignored fields: [String]) {
     if !fields.isEmpty { note { $0.ignored += fields } }
   }
 
-  /// A key that is none, and why.
+  /// Notes that an invalid key was presented, and why it is invalid.
   func add(wrongKey reason: String) { note { $0.wrongKeys[reason, default: 0] += 1 } }
 
-  /// How often keys that are none were shown, by the reason; the request's calls were refused because of them.
+  /// The number of calls rejected for an invalid key, by reason.
   var wrongKeys: [String: Int] { notes.withLock { $0?.wrongKeys ?? [:] } }
 
-  /// `Hero-Unreachable` and `Hero-Ignored`, as far as there is something to say: names, separated by commas. What a name has
-  /// besides visible ASCII, and "," and "%", is percent-encoded (RFC 3986, section 2.1).
+  /// The headers `Hero-Unreachable` and `Hero-Ignored`, where non-empty, as comma-separated names. Commas, "%" and all
+  /// but visible ASCII in a name are percent-encoded (RFC 3986, section 2.1).
   var noteHeaders: [(String, String)] {
     guard let notes = notes.withLock({ $0 }) else { return [] }
     var headers: [(String, String)] = []

@@ -46,9 +46,10 @@ extension JSONRPCError {
     }
   }
 
+  /// Builds error -32005.
   /// - Parameters:
-  ///   - outcome: what is known of the call itself, where it is one that one node was to carry out.
-  ///   - job: one that a node has, and that cannot be asked for at present.
+  ///   - outcome: `not_done` or `unknown`, for a call that was routed to a single node.
+  ///   - job: a job that exists but is currently unreachable.
   private static func unreachable(
     _ nodes: [NodeName], _ reason: String, outcome: String? = nil, job: JobID? = nil
   ) -> JSONRPCError {
@@ -82,13 +83,13 @@ extension JSONRPCError {
 }
 
 extension SupervisorAPI {
-  /// Runs calls of the domain in the name of whoever made a call, so that the events of jobs tell who it was.
+  /// Runs `body` with the name of the caller's key as its origin, so that job events record who caused them.
   func named<Value>(_ grant: Grant, _ body: () async -> Value) async -> Value {
     let name = grant.label.map { audit?.name(of: $0) ?? "a key" } ?? "no key"
     return await ClusterSystem.$origin.withValue(name) { await body() }
   }
 
-  /// The same of one call, with its error as JSON-RPC has it.
+  /// Like `named`, but also converts a domain error to a JSON-RPC error.
   func changing<Value>(
     by grant: Grant, _ body: () async throws(SupervisorError) -> Value
   ) async throws(JSONRPCError) -> Value {
@@ -99,7 +100,7 @@ extension SupervisorAPI {
   }
 }
 
-/// Runs a call of the domain and states its error as JSON-RPC does.
+/// Runs `body` and converts a domain error to a JSON-RPC error.
 func answering<Value>(
   _ body: () async throws(SupervisorError) -> Value
 ) async throws(JSONRPCError) -> Value {

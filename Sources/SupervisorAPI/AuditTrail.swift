@@ -3,51 +3,54 @@ import HTTPServer
 import JSONRPC
 import Supervisor
 
-// Who did it: each call that changes something, and each whose key was refused, is told to whoever keeps the record.
-
-/// One call as the record has it: names and outcome, no payload, no variables, no key.
+/// One audited call. It holds names and the outcome, never a payload, variables or a secret.
 public struct AuditEntry: Hashable, Sendable {
-  /// Why a call is in the record.
+  /// Why a call is audited.
   public enum Kind: Sendable {
-    /// It makes, starts, stops, moves or forgets something, or was to.
+    /// The call changed something, or tried to.
     case change
-    /// Its key was missing, unknown, or not one for this method.
+    /// The key was missing, invalid, or not authorized for the call.
     case refusal
-    /// It has begun what it was told, and is answered when that has ended.
+    /// A long-running call was accepted; its response follows when the job ends.
     case acceptance
   }
 
+  /// Why the call was recorded.
   public let kind: Kind
-  /// `user key 2`, `key "ci"`, `local key`, `no key`, `unknown key`, `key "ci" expired`, `key "ci" revoked`.
+  /// Identifies the caller's key: `user key 2`, `key "ci"`, `local key`, `no key`, `unknown key`, `key "ci" expired` or
+  /// `key "ci" revoked`.
   public let key: String
-  /// `nil` for a call that came over no connection.
+  /// The client; `nil` if the call did not arrive over a connection.
   public let peer: HTTPPeer?
+  /// The JSON-RPC method, or a description of the request such as `GET /metrics`.
   public let method: String
+  /// The runners, jobs and other objects that the parameters named.
   public let subjects: [Subject]
-  /// The code of its error; `nil` when it did what it was told.
+  /// The JSON-RPC error code; `nil` on success.
   public let code: Int?
 
   /// `ok`, `accepted`, or the code of its error.
   public var outcome: String { code.map(String.init) ?? (kind == .acceptance ? "accepted" : "ok") }
 
-  /// What a call named.
+  /// An object that a call's parameters named.
   public struct Subject: Hashable, Sendable {
-    /// `runner`, `job`, `queue`, `node`, or `named` for a key.
+    /// The type of object, such as `runner`, `job`, `queue`, `node`, or `named` for a key.
     public let kind: String
-    /// As the caller wrote it, which need not be a valid name; at most 256 bytes.
+    /// The name as the caller sent it, possibly invalid, truncated to 256 bytes.
     public let name: String
   }
 }
 
-/// Which calls are told, and to whom.
+/// Reports every mutating call, and every call whose key was rejected, to the audit log.
 public struct AuditTrail: Sendable {
   private let hasOnlyLocalKey: Bool
   private let keeps: @Sendable (_ method: String) -> Bool
   private let record: @Sendable (AuditEntry) -> Void
 
+  /// Creates a trail that passes its entries to `record`.
   /// - Parameters:
-  ///   - hasOnlyLocalKey: whether the one key is the node's own, which nobody configured.
-  ///   - keeps: whether changes by this method are wanted; refusals always are.
+  ///   - hasOnlyLocalKey: whether the only key is the one that the node generated for itself.
+  ///   - keeps: returns whether to record a method's changes. Refusals are always recorded.
   ///   - record: gets each entry once its call has ended, or was accepted.
   public init(
     hasOnlyLocalKey: Bool, keeps: @escaping @Sendable (_ method: String) -> Bool,
@@ -58,8 +61,8 @@ public struct AuditTrail: Sendable {
     self.record = record
   }
 
-  /// Where each method that changes something names what it changes: paths of members, and what is there. One that is
-  /// not here only reads.
+  /// For each mutating method, the JSON path and kind of every parameter that names a subject. Methods not listed count
+  /// as read-only.
   private static let changes: [String: [(path: [String], kind: String)]] = [
     "register_runner": [(["name"], "runner"), (["queue"], "queue")],
     "remove_runner": [(["actor_id"], "runner")], "start_runner": [(["actor_id"], "runner")],
@@ -84,14 +87,14 @@ public struct AuditTrail: Sendable {
   private static let byFilter: [(path: [String], kind: String)] =
     Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
 
-  /// Their calls last as long as a job: they are told when they are accepted (`accepted`), so that who did it is known while
-  /// the job runs, and once more only when they fail.
+  /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
+  /// known while the job runs, and again only if they fail.
   private static let lasting: Set = ["job.run"]
 
   /// Whether the method changes something.
   static func changes(_ method: String) -> Bool { changes[method] != nil }
 
-  /// The method with its calls told.
+  /// Returns the method with auditing attached.
   func following(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
     let places = Self.changes[name]
     let keepsChanges = places != nil && keeps(name)
@@ -104,17 +107,17 @@ public struct AuditTrail: Sendable {
     }
   }
 
-  /// Tells of a call of a method that lasts, whose key and parameters are good.
+  /// Records a long-running call once its key and parameters have been validated.
   func accepted(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
     if keeps(method) { tell(.acceptance, method, params, call, keys, code: nil) }
   }
 
-  /// Tells that the key of a call was refused for some of its jobs.
+  /// Records that a call's key was rejected for some of its jobs.
   func refusedInPart(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
     tell(.refusal, method, params, call, keys, code: JSONRPCError.unauthorizedCode)
   }
 
-  /// Tells of a request that was refused for its key before it was a call, or that is none.
+  /// Records an unauthorized request that was rejected before parsing, or that is not JSON-RPC.
   func refused(_ method: String, key: Authenticator.Standing?, _ peer: HTTPPeer) {
     let code = JSONRPCError.unauthorizedCode
     record(AuditEntry(kind: .refusal, key: name(of: key), peer: peer, method: method, subjects: [], code: code))
@@ -134,13 +137,13 @@ public struct AuditTrail: Sendable {
 
   private static func text(at path: ArraySlice<String>, in object: JSONObject) -> String? {
     guard let key = path.first, let value = object[key] else { return nil }
-    // A lease is a capability: only its job is told.
+    // A lease is a capability, so record only its job.
     if key.isExactly("lease") { return value.stringValue.flatMap(WorkLease.init(text:))?.job.rawValue }
     if path.count == 1 { return summary(of: value)?.shortened(toBytes: 256) }
     return value.objectValue.flatMap { text(at: path.dropFirst(), in: $0) }
   }
 
-  /// A plain value as it is; of a list of jobs or ids, their number and the first ids.
+  /// Returns a scalar as text, and a list of jobs or ids as its count followed by the first ten ids.
   private static func summary(of value: JSON) -> String? {
     switch value {
     case .int, .bool: value.text
@@ -165,7 +168,7 @@ public struct AuditTrail: Sendable {
     }
   }
 
-  /// How a key is called, here and in the events of jobs.
+  /// Returns a key's display name for audit entries and job events.
   func name(of key: Authenticator.Standing.Label) -> String {
     switch key {
     case .created(let name): "key \"\(name)\""

@@ -7,42 +7,43 @@ import Supervisor
 
 /// What a key allows.
 public enum Scope: String, Sendable, CaseIterable {
-  /// Everything.
+  /// Allows every method.
   case admin
-  /// Jobs.
+  /// Allows creating, controlling and reading jobs.
   case user
-  /// Runners.
+  /// Allows registering and controlling runners.
   case register
-  /// What only reads: states, results, output, lists, metrics.
+  /// Allows read-only access: states, results, output, lists and metrics.
   case read
-  /// To execute jobs for a runner on another machine, and nothing else.
+  /// Allows only executing jobs as a remote worker.
   case worker
 }
 
 extension [Scope] {
-  /// For what reads jobs.
+  /// The scopes that may read jobs.
   static let jobReading: [Scope] = [.user, .read]
-  /// For what tells of runners and of the cluster.
+  /// The scopes that may read the state of runners and of the cluster.
   static let reading: [Scope] = [.user, .register, .read]
 }
 
-/// Knows the keys, and decides who may call what.
+/// Validates API keys and enforces their scopes and rate limits.
 public struct Authenticator: Sendable {
   private let keys: [(scope: Scope, secret: [UInt8])]
-  /// Those that were made at run time.
+  /// The keys created at run time.
   private let created: KeyDirectory
   private let decision: OpenMethods
   private let proxied: ProxiedRequests
   let guesses: GuessDelay
   private let rates: CallRates<Standing.Label>?
-  /// By the hash of the `caller_id`, which may be long.
+  /// Rate limits per `caller_id`, keyed by its hash because the id may be long.
   private let callerRates: CallRates<Int>?
 
+  /// Creates an authenticator that accepts both configured and run-time keys.
   /// - Parameters:
-  ///   - keys: those of the configuration.
-  ///   - created: those that were made at run time.
+  ///   - keys: the configured keys.
+  ///   - created: the keys created at run time.
   ///   - guesses: where wrong keys are counted.
-  ///   - callsPerSecond: of each key but those of the scope admin; `nil` for no bound.
+  ///   - callsPerSecond: the rate limit of each non-admin key; `nil` for no limit.
   ///   - callsPerSecondPerCaller: bounds the calls that create jobs of one `caller_id`; `nil` for no bound.
   public init(
     keys: [(scope: Scope, secret: String)], created: KeyDirectory, guesses: GuessDelay, openMethods: OpenMethods,
@@ -59,8 +60,8 @@ public struct Authenticator: Sendable {
     proxied = ProxiedRequests(logger: logger)
   }
 
-  /// To whom the methods are open whose contract has no secret. A key that was made at run time lets others in as a
-  /// configured one does.
+  /// Who may currently call the methods that have no secret in the contract. A key created at run time ends keyless
+  /// local access, just as a configured key does.
   public var openMethods: OpenMethods {
     guard decision == .toThisMachine, created.hasEverHadKeys else { return decision }
     var openings = OpenMethods.Openings()
@@ -68,8 +69,8 @@ public struct Authenticator: Sendable {
     return OpenMethods.decide(.automatic, openings)
   }
 
-  /// A method that takes a secret, as a parameter or as the request's bearer key.
-  /// - Parameter scopes: one of these must be the key's, or admin.
+  /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.
+  /// - Parameter scopes: the key must have one of these, or admin.
   func require(_ scopes: [Scope], secret: String?, _ call: APICall) throws(JSONRPCError) -> Grant {
     guard let given = Self.given(secret, call) else {
       throw .unauthorized("params.secret or the header Authorization: Bearer is missing")
@@ -77,11 +78,11 @@ public struct Authenticator: Sendable {
     return try check(given, scopes, call)
   }
 
-  /// A method whose contract has no secret: open, or with a key.
+  /// Authorizes a call that has no secret in the contract. It needs a key unless `openMethods` allows the caller.
   /// - Parameters:
-  ///   - scopes: one of these must be the key's, or admin.
-  ///   - params: may have a `secret` all the same.
-  ///   - isNew: not where a call that was counted is checked again (`CallRates`).
+  ///   - scopes: the key must have one of these, or admin.
+  ///   - params: may still contain a `secret`.
+  ///   - isNew: `false` when rechecking a call that already counted against the rate limit (`CallRates`).
   func admit(
     _ scopes: [Scope], _ params: Params, _ call: APICall, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
@@ -103,20 +104,21 @@ public struct Authenticator: Sendable {
     if !standing.isValid { throw .unauthorized(standing.words) }
   }
 
-  /// The metrics, for operators: open as those methods are, or with a key that may read of all runners.
+  /// Authorizes `GET /metrics` like an open method. A key must have read access to all runners.
   func admitToMetrics(_ call: APICall) throws(JSONRPCError) {
     try admit(.reading, secret: nil, call).requireAllRunners()
   }
 
-  /// Who made a call, as far as its key tells.
+  /// The identity and permissions of a caller's key.
   struct Holder {
-    /// The name of a key that was made at run time, or the scope of one of the configuration; `nil` without a key.
+    /// The name of a run-time key, or the scope of a configured key; `nil` without a key.
     var name: String?
     var scopes: Set<Scope> = []
     var grant = Grant.everything
   }
 
-  /// - Throws: -32001 for an unknown key, and without one where no method is open to the caller.
+  /// Identifies the caller.
+  /// - Throws: -32001 if the key is invalid, or is missing but required.
   func holder(secret: String?, _ call: APICall) throws(JSONRPCError) -> Holder {
     let grant = try admit(Scope.allCases, secret: secret, call)
     guard let given = Self.given(secret, call), case .valid(let scopes, _, let label) = standing(of: given) else {
@@ -142,15 +144,15 @@ public struct Authenticator: Sendable {
     secret.flatMap { $0.isEmpty ? nil : $0 } ?? call.bearer
   }
 
-  /// Why a request of which no call carries a key is not served; `nil` if it may be.
-  /// - Parameter words: what is missing.
+  /// Returns the error for a request without any key, or `nil` if the request is allowed.
+  /// - Parameter words: the part of the error message that says what is missing.
   func refusal(of call: APICall, withoutKey words: String) -> JSONRPCError? {
     guard let reason = openMethods.refusal(of: call.origin) else { return nil }
     if openMethods == .toThisMachine, case .proxy(let field) = call.origin { proxied.refused(call, field: field) }
     return .unauthorized(words, since: reason)
   }
 
-  /// What it counts, for `GET /metrics`.
+  /// The authentication metrics for `GET /metrics`.
   public var families: [Metrics.Family] {
     let counts = created.counts
     return [
@@ -187,15 +189,15 @@ public struct Authenticator: Sendable {
 
   // MARK: Keys
 
-  /// What a key is.
+  /// The result of looking up a key.
   enum Standing {
-    /// - Parameter label: what it is called in logs.
+    /// - Parameter label: identifies the key in logs.
     case valid(Set<Scope>, Grant, label: Label)
     case expired(KeyName)
     case revoked(KeyName)
     case unknown
 
-    /// How a key is called: by its name, or by its scope and its number among the configured ones of that scope, from 1.
+    /// Identifies a key by its name, or by its scope and 1-based position among the configured keys of that scope.
     enum Label: Hashable {
       case configured(Scope, number: Int)
       case created(KeyName)
@@ -203,7 +205,7 @@ public struct Authenticator: Sendable {
 
     var isValid: Bool { if case .valid = self { true } else { false } }
 
-    /// For whoever showed it.
+    /// The error message for the client.
     var words: String {
       switch self {
       case .expired: "the key has expired"
@@ -212,7 +214,7 @@ public struct Authenticator: Sendable {
       }
     }
 
-    /// For the metric.
+    /// The `reason` label of `hero_wrong_keys_total`.
     var reason: String {
       switch self {
       case .expired: "expired"
@@ -227,7 +229,7 @@ public struct Authenticator: Sendable {
     var scopes: Set<Scope> = []
     var label: Standing.Label?
     var counts: [Scope: Int] = [:]
-    // All are compared, each in constant time: how long it takes says nothing about them but their length.
+    // Compare against every key in constant time, so that timing reveals nothing but their lengths.
     for key in keys {
       counts[key.scope, default: 0] += 1
       guard key.secret.count == given.count, CRYPTO_memcmp(key.secret, given, given.count) == 0 else { continue }
@@ -247,7 +249,7 @@ public struct Authenticator: Sendable {
   /// Whether this is a key of any scope.
   func knows(_ secret: String) -> Bool { standing(of: secret).isValid }
 
-  /// Holds back the answer to a request that showed keys which are none, once too many came from where it comes from.
+  /// Delays the response to a request with invalid keys if its address has sent too many of them.
   func holdBack(_ call: APICall) async {
     await guesses.wait(for: call.client, reasons: call.wrongKeys)
   }

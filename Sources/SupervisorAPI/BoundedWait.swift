@@ -1,7 +1,7 @@
 import JSONRPC
 import Supervisor
 
-// `wait_seconds` of `job.run` and `job.result`: for clients behind proxies that end what takes long.
+// `wait_seconds` of `job.run` and `job.result`, for clients behind proxies that time out long requests.
 
 extension SupervisorAPI {
   /// The result of a job, if it ends in time.
@@ -18,7 +18,7 @@ extension SupervisorAPI {
     }
     if let found { return found }
     let job = try await summary(id, grant)
-    // It has ended, and only its result was on its way.
+    // The job has ended; only its result missed the timeout.
     if job.status.isFinal { return try await result() }
     throw .notFinished(
       "Job \"\(id)\" has not ended within \(seconds) s",

@@ -1,8 +1,8 @@
 import JSONRPC
 import Supervisor
 
-// Many jobs with one call. Those that are named, by `jobs.submit` and `jobs.start`, are answered each for itself, in the order of
-// the request; `jobs.stop`, `jobs.retry` and `jobs.delete` choose theirs by a filter.
+// Methods that act on many jobs. `jobs.submit` and `jobs.start` take a list and return one outcome per job, in request
+// order; `jobs.stop`, `jobs.retry` and `jobs.delete` select jobs by a filter.
 
 extension SupervisorAPI {
   private static let maximumJobs = 10_000
@@ -64,7 +64,7 @@ extension SupervisorAPI {
             error.map { .refused(.string(id.rawValue), JSONRPCError($0)) } ?? ["id": .string(id.rawValue)]
           })
       },
-      // Those that wait come first, so that none of them starts in the place of one that was stopped.
+      // Stop queued jobs first, so that none of them starts in a slot that a stopped job frees.
       "jobs.stop": choosing([.queued, .running], of: [.created, .queued, .running]) {
         (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
@@ -74,7 +74,7 @@ extension SupervisorAPI {
       "jobs.delete": choosing(
         [.completed, .failed, .timeout], of: [.created, .completed, .failed, .timeout]
       ) { (id, scope) async throws(SupervisorError) in
-        // Somebody may have run it again since it was chosen.
+        // The job may have been retried since it was selected.
         let status = try await registry.summary(id).status
         if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
         try await registry.delete(id, of: scope)
@@ -84,8 +84,8 @@ extension SupervisorAPI {
 
   /// A method that does something to all jobs that match a filter.
   /// - Parameters:
-  ///   - usual: the states in which jobs are chosen, unless the filter names one, in the order in which they have their turn.
-  ///   - possible: those that a filter may name.
+  ///   - usual: the states to select, in processing order, if the filter names none.
+  ///   - possible: the states that a filter may name.
   private func choosing(
     _ usual: [JobStatus], of possible: [JobStatus],
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
@@ -103,7 +103,7 @@ extension SupervisorAPI {
       }
       (query.limit, query.parts) = (1000, [])
       var ids: [JobID] = []
-      // One that starts while they are looked for is in two states.
+      // A job that starts during the search can appear under two states.
       var seen: Set<JobID> = []
       var isAll = true
       for status in query.status.map({ [$0] }) ?? usual {
@@ -144,7 +144,7 @@ extension Params {
 }
 
 extension JSON {
-  /// Why one of many was not done.
+  /// Encodes the failure of one job in a bulk call.
   fileprivate static func refused(_ id: JSON?, _ error: JSONRPCError) -> JSON {
     ["id": id ?? .null, "error": error.json]
   }

@@ -3,7 +3,7 @@ import Synchronization
 
 /// A token bucket for each key or caller, so that one client cannot take all of a node. Each call of a batch counts.
 final class CallRates<Client: Hashable & Sendable>: Sendable {
-  /// What a client has left, as it was at a time: a second's calls at most, which come back evenly.
+  /// A client's tokens as of `time`. The bucket holds one second's worth of calls and refills at a constant rate.
   private struct Allowance {
     var calls: Double
     var time: ContinuousClock.Instant
@@ -15,8 +15,8 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
   private let now: @Sendable () -> ContinuousClock.Instant
 
   /// - Parameters:
-  ///   - kind: what a refusal calls the client.
-  ///   - setting: the setting that a refusal names.
+  ///   - kind: the word for the client in the error message.
+  ///   - setting: the setting named in the error message.
   ///   - now: for tests.
   init(
     perSecond: Int, of kind: String, setting: String, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -26,12 +26,12 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
     self.now = now
   }
 
-  /// A call was made.
-  /// - Throws: -32009 if it is one too many, with the time until there is room for one.
+  /// Takes one token from the client's bucket.
+  /// - Throws: -32009, with the time until the next token, if the bucket is empty.
   func take(_ key: Client) throws(JSONRPCError) {
     let time = now()
     let missing = allowances.withLock { allowances -> Double in
-      // Clients choose their names. A bucket that has rested for a second is full, and need not be kept.
+      // Clients choose their names, so the table needs eviction. A bucket idle for a second is full and can be dropped.
       if allowances[key] == nil, allowances.count == allowances.capacity {
         allowances = allowances.filter { time - $0.value.time < .seconds(1) }
         allowances.reserveCapacity(2 * allowances.count)

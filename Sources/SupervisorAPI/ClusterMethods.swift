@@ -57,7 +57,7 @@ extension SupervisorAPI {
 }
 
 extension JSON {
-  /// A list for each thing that is told, with a number for each minute.
+  /// Encodes the history as one array per statistic, with one element per minute.
   fileprivate static func history(_ minutes: [JobMinute]) -> JSON {
     func mean(_ milliseconds: Int, _ count: Int) -> JSON {
       count == 0 ? .null : .double((Double(milliseconds) / Double(count)).rounded() / 1000)
@@ -110,7 +110,7 @@ extension JSON {
     ]
   }
 
-  /// A fault, by the member that hears nothing and the one that is not heard.
+  /// Encodes a path fault: traffic from the member `from` does not reach the member `to`.
   private static func link(_ report: ReportedFault) -> JSON {
     let (observer, peer) = (JSON.string(report.observer.rawValue), JSON.string(report.fault.peer.rawValue))
     let (from, to) = report.fault.kind == .noUDPTo ? (observer, peer) : (peer, observer)

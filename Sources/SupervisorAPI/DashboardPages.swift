@@ -5,7 +5,7 @@ import TLS
 
 /// Serves the dashboard: the page at `/`, and the files that it loads below `/dashboard/`.
 struct DashboardPages: Sendable {
-  /// What each path answers.
+  /// The prebuilt response for each path.
   private let answers: [ExactText: HTTPResponse]
 
   init() {
@@ -18,7 +18,7 @@ struct DashboardPages: Sendable {
 
   /// The file at the path of a GET, or 304 for a browser that has this version (RFC 9110, section 13.1.2); `nil` when
   /// there is none.
-  /// - Parameter members: where the page may go on when its node is lost.
+  /// - Parameter members: returns the members to which the page may fail over.
   func answer(to request: HTTPRequest, members: () -> [MemberSite]) -> HTTPResponse? {
     guard var response = answers[ExactText(request.path)] else { return nil }
     if request.path.utf8.count == 1 { response.contentSecurityPolicy = Self.policy(members()) }
@@ -38,8 +38,8 @@ struct DashboardPages: Sendable {
     return response
   }
 
-  /// The page loads its own files, and calls its own node and the members of its cluster, nothing else; and no text becomes
-  /// markup or a script (`trusted-types 'none'`), whatever jobs write.
+  /// Returns the Content Security Policy: the page may only load its own files and connect to cluster members.
+  /// `trusted-types 'none'` keeps job output from ever becoming markup or script.
   static func policy(_ members: [MemberSite]) -> String {
     let sources = (["'self'"] + Set(members.map(\.webSocketSource)).sorted()).joined(separator: " ")
     return """

@@ -1,7 +1,7 @@
 import JSONRPC
 import Supervisor
 
-// What happened: `job.get`, `job.history`, `events.list`; and another attempt, `job.retry`.
+// Methods about a job's history and attempts: `job.get`, `job.history`, `events.list` and `job.retry`.
 
 extension SupervisorAPI {
   var eventMethods: [String: Method<APICall>] {
@@ -10,7 +10,7 @@ extension SupervisorAPI {
         parameters: ["job_id"], byName: ["secret"], tooBigHint: "ask jobs.query for fewer fields"
       ) { (params, call) async throws(JSONRPCError) in
         let (details, grant) = try await details(params, call)
-        // Who waits for one that has completed waits no more.
+        // A completed job has no waiting dependents.
         let isAwaited = details.record.status != .completed
         let dependents =
           isAwaited ? await registry.dependents(of: details.record.job.id, limit: Self.maximumDependents) : []
@@ -53,7 +53,7 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Jobs that wait for one, of which `job.get` tells.
+  /// The maximum number of dependents that `job.get` lists.
   private static let maximumDependents = 100
 
   private func details(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> (job: JobDetails, Grant) {
@@ -65,7 +65,7 @@ extension SupervisorAPI {
 }
 
 extension Params {
-  /// Which events are asked for, as far as the key may see them.
+  /// Parses the event filter, restricted to the runners that the key may see.
   func eventFilter(_ grant: Grant) throws(JSONRPCError) -> EventFilter {
     var filter = EventFilter()
     filter.runners = grant.runners
@@ -94,12 +94,12 @@ extension Params {
 }
 
 extension JobEvent.Kind {
-  /// As the API names it.
+  /// The event's name in the API.
   var name: String { "job.\(rawValue)" }
 }
 
 extension JSON {
-  /// As `events.list` has it.
+  /// Encodes an event in the format of `events.list`.
   public static func event(_ logged: LoggedEvent) -> JSON {
     event(logged.event, of: logged.job, logged.runner, logged.trace)
   }

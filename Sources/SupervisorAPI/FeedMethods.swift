@@ -6,7 +6,7 @@ import Synchronization
 
 extension SupervisorAPI {
   var feedMethods: [String: Method<APICall>] {
-    // Who has no key learns nothing, not even that a subscription needs a WebSocket.
+    // Check the key first: an unauthorized caller does not even learn that a subscription needs a WebSocket.
     func admit(_ scopes: [Scope]) -> @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void {
       { (params, call, isNew) throws(JSONRPCError) in
         _ = try authenticator.admit(scopes, params, call, isNew: isNew)
@@ -51,7 +51,7 @@ extension SupervisorAPI {
   }
 }
 
-/// Events from a cursor on, one after the other. Those after which a client may go on elsewhere carry the cursor.
+/// Yields the events after a cursor. The last event of each page carries a cursor for resuming on any node.
 private actor EventFeed {
   private let registry: RunnerRegistry
   nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
@@ -65,7 +65,7 @@ private actor EventFeed {
     self.cursor = cursor
   }
 
-  /// Without a cursor it begins now.
+  /// Starts at the current end of the log if no cursor was given.
   func begin() async throws(JSONRPCError) {
     if cursor == nil { cursor = try await page(waiting: .zero, limit: 1).cursor }
   }
@@ -92,7 +92,7 @@ private actor EventFeed {
   }
 }
 
-/// What a job wrote, as one event a stream.
+/// Buffers a chunk of job output as one event per stream.
 private final class PendingOutput: Sendable {
   private let job: JobID
   private let events = Mutex<[JSON]>([])
@@ -123,7 +123,7 @@ private final class PendingOutput: Sendable {
 }
 
 extension JSONRPCError {
-  /// - Parameter cursor: one with which to go on.
+  /// - Parameter cursor: the oldest cursor from which the client can resume.
   static func eventsAreGone(_ cursor: String) -> JSONRPCError {
     .wrongState("Events behind this cursor are not kept any more", data: ["oldest": .string(cursor)])
   }

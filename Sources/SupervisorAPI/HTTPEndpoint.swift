@@ -3,24 +3,28 @@ import HTTPServer
 import JSONRPC
 import Supervisor
 
-// Which path answers what. JSON-RPC by POST; for operators and their tools GET.
-
-/// Answers the HTTP requests of a node.
+/// Routes a node's HTTP requests: JSON-RPC by POST; probes, metrics, the OpenRPC document and the dashboard by GET.
 public struct HTTPEndpoint: Sendable {
   private let dispatcher: Dispatcher<APICall>
   private let authenticator: Authenticator
   private let metrics: Metrics
   private let document: [UInt8]
   private let dashboard = DashboardPages()
-  /// Whether answers may miss what other nodes have.
+  /// Records unauthorized requests for the metrics.
   private let audit: AuditTrail?
-  /// `nil` when the node takes work, else why not.
+  /// Returns why the node is not ready, or `nil` if it is.
   private let unreadiness: @Sendable () async -> String?
-  /// What a node that takes work has to say all the same.
+  /// Returns a warning that a ready node appends to its `/ready` response.
   private let notice: @Sendable () async -> String?
-  /// Where else the dashboard may go on.
+  /// Returns the members to which the dashboard may fail over.
   private let members: @Sendable () -> [MemberSite]
 
+  /// Creates the router.
+  /// - Parameters:
+  ///   - document: served at `/openrpc.json`.
+  ///   - members: returns the members to which the dashboard may fail over.
+  ///   - unreadiness: returns why the node is not ready, or `nil` if it is.
+  ///   - notice: returns a warning to append to a successful `/ready` response.
   public init(
     dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, document: JSON,
     audit: AuditTrail? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
@@ -37,6 +41,7 @@ public struct HTTPEndpoint: Sendable {
     self.notice = notice
   }
 
+  /// Handles a request. An unknown path gets 404, an unsupported HTTP method 405.
   public func answer(_ request: HTTPRequest) async -> HTTPResponse {
     switch (request.method, ExactText(request.path)) {
     case (.post, "/"), (.post, "/rpc"): await rpc(request)
@@ -58,7 +63,7 @@ public struct HTTPEndpoint: Sendable {
   private static let nothing = HTTPResponse.text(
     "there is nothing at this path; JSON-RPC is answered at / by POST\n", status: 404)
 
-  /// RFC 9110, section 15.5.6: such an answer names the methods that would do.
+  /// Builds a 405 response, which must list the allowed methods (RFC 9110, section 15.5.6).
   private static func wrongMethod(allowed: String) -> HTTPResponse {
     var response = HTTPResponse.text("this path answers \(allowed) only\n", status: 405)
     response.headers.append(("Allow", allowed))
@@ -71,7 +76,7 @@ public struct HTTPEndpoint: Sendable {
       ("Connection", "Upgrade"), ("Upgrade", "websocket"), ("Content-Type", "text/plain; charset=utf-8"),
     ], body: Array("this path is a WebSocket's; JSON-RPC by POST is answered at /\n".utf8))
 
-  /// Whether a request is answered by `rpc` as calls.
+  /// Whether `rpc` would dispatch the request's body.
   static func isRPC(_ request: HTTPRequest) -> Bool {
     guard request.method == .post, isJSON(request), !isEncoded(request) else {
       return false
@@ -80,28 +85,28 @@ public struct HTTPEndpoint: Sendable {
     return path == "/" || path == "/rpc"
   }
 
-  /// Whether the body is said to be JSON, by its media type or one of those that clients of JSON-RPC send as well.
+  /// Whether `Content-Type` is `application/json` or one of the alternatives that JSON-RPC clients send.
   private static func isJSON(_ request: HTTPRequest) -> Bool {
     request.headers.isMediaType("application/json") || request.headers.isMediaType("application/json-rpc")
       || request.headers.isMediaType("application/jsonrequest")
   }
 
-  /// Whether the body is compressed, or otherwise not what its type says (RFC 9110, section 8.4).
+  /// Whether the body has a content coding, such as compression (RFC 9110, section 8.4).
   private static func isEncoded(_ request: HTTPRequest) -> Bool {
     guard let coding = request.headers["content-encoding"] else { return false }
     return !coding.utf8.isEmpty && !coding.utf8.lazy.map({ $0 | 0x20 }).elementsEqual("identity".utf8)
   }
 
-  // Each asynchronous function that is called for every request costs more than what most of them do.
+  // Inlined because it runs for every request, and an async call costs more than the work of most such functions.
   @inline(__always)
   private func rpc(_ request: HTTPRequest) async -> HTTPResponse {
-    // A page of a foreign origin can send a form or plain text without asking; it cannot send these types.
+    // Prevents CSRF: a cross-origin page can send a form or plain text without a preflight, but not these types.
     guard Self.isJSON(request) else {
       return .text("the Content-Type of a JSON-RPC request must be application/json\n", status: 415)
     }
     guard !Self.isEncoded(request) else {
       var response = HTTPResponse.text("a body with Content-Encoding is not read here; send it as it is\n", status: 415)
-      // RFC 9110, section 12.5.3: which codings would do.
+      // List the acceptable codings (RFC 9110, section 12.5.3).
       response.headers.append(("Accept-Encoding", "identity"))
       return response
     }
@@ -135,7 +140,7 @@ public struct HTTPEndpoint: Sendable {
     return .bytes(await metrics.exposition(), contentType: "text/plain; version=0.0.4; charset=utf-8")
   }
 
-  /// The key of `Authorization: Bearer KEY` (RFC 6750, section 2.1); the scheme's name in any case.
+  /// Returns the key in `Authorization: Bearer KEY` (RFC 6750, section 2.1). The scheme is case-insensitive.
   static func bearer(_ headers: HTTPHeaders) -> String? {
     guard let value = headers["authorization"]?.utf8, value.count > 7,
       value.prefix(6).lazy.map({ $0 | 0x20 }).elementsEqual("bearer".utf8), value.dropFirst(6).first == 0x20
@@ -149,7 +154,7 @@ public struct HTTPEndpoint: Sendable {
     return .text("ready; \(notice)\n")
   }
 
-  /// The body of an answer that the server gives by itself: a JSON-RPC error where clients look for one.
+  /// Returns a callback that formats the HTTP server's own 401, 413 and 503 responses as JSON-RPC errors.
   public static func errorBody(
     maxRequestBytes: Int
   ) -> @Sendable (_ status: Int, _ reason: String) -> (contentType: String, bytes: [UInt8])? {
@@ -167,7 +172,7 @@ public struct HTTPEndpoint: Sendable {
   }
 }
 
-/// Why an answer has no end, for the log.
+/// Why a streamed response was aborted, for the log.
 private struct CutOff: Error, CustomStringConvertible {
   let description: String
 }

@@ -2,10 +2,10 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// Jobs as the contract writes them, both ways.
+// Parses and encodes jobs in the contract's JSON format.
 
 extension Params {
-  /// A name of the domain.
+  /// Parses a required field as a validated name, such as a `JobID`.
   func name<N: Name>(_ field: String, as type: N.Type = N.self) throws(JSONRPCError) -> N {
     let text = try string(field)
     do { return try N(text) } catch {
@@ -19,8 +19,8 @@ extension Params {
     optional(field) == nil ? nil : try name(field)
   }
 
-  /// The `Job` in the field `job`; all ten fields of the schema are required, its timestamps are the node's to set. Ours
-  /// (`JobOptions`) are optional.
+  /// Parses the field `job`. All ten fields of the schema are required, although the node sets the timestamps itself.
+  /// Our extensions (`JobOptions`) are optional.
   func job() throws(JSONRPCError) -> Job { try params("job").asJob() }
 
   /// These fields as a job.
@@ -34,8 +34,8 @@ extension Params {
       timeoutSeconds: try timeout(), environment: try environment(), options: try jobOptions())
   }
 
-  /// A shell takes a byte order mark for the beginning of the first command's name, and nobody sees why it is not found.
-  /// Python, and whatever else an executor may be, knows what it is.
+  /// Parses the payload, rejecting a shell script with a byte order mark: the shell would read it as an invisible part
+  /// of the first command's name. Other executors, such as Python, handle it themselves.
   private func payload(for executor: ExecutorName) throws(JSONRPCError) -> String {
     let payload = try string("payload")
     if executor == .shell, payload.utf8.beginsWithByteOrderMark {
@@ -44,14 +44,14 @@ extension Params {
     return payload
   }
 
-  /// Any text that the environment of a process and a column of the store can hold.
+  /// Parses a string without NUL, which neither a process environment nor a store column can hold.
   private func label(_ name: String) throws(JSONRPCError) -> String {
     let text = try string(name)
     if text.utf8.contains(0) { throw .invalidParams(field: field(name), expected: "a string without NUL") }
     return text
   }
 
-  /// Seconds from 0; a bound that no clock of ours overflows.
+  /// Parses the timeout in seconds. The limit of one year keeps clock arithmetic from overflowing.
   private func timeout() throws(JSONRPCError) -> Double {
     let expected = "a number of seconds from 0 to 31536000"
     let value = try required("timeout", expected)
@@ -87,7 +87,7 @@ extension JSON {
     .object(JSONObject(members: JobField.contract.map { ($0.rawValue, job(record, $0) ?? .null) }))
   }
 
-  /// One field of a job, the contract's or ours; `nil` for what there is none of: a result, a time to wait for.
+  /// Encodes one field of a job. Returns `nil` for an absent `result` or `not_before`.
   static func job(_ record: JobRecord, _ field: JobField) -> JSON? {
     let job = record.job
     return switch field {
@@ -116,9 +116,8 @@ extension JSON {
         members: variables.sorted { $0.key < $1.key }.map { (key: $0.key.rawValue, value: .string($0.value)) }))
   }
 
-  /// The answer of `job.status`.
-  /// - Parameter onHold: why its queue starts nothing at present.
-  /// Written at once, since no other method is called as often.
+  /// Writes the result of `job.status` without building a JSON tree, since this is the most frequently called method.
+  /// - Parameter onHold: why the job's queue is currently not starting jobs.
   static func write(_ job: JobSummary, onHold: String?, into bytes: inout [UInt8]) {
     func add(_ text: StaticString) {
       bytes.append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))

@@ -1,30 +1,29 @@
 import JSONRPC
 import Supervisor
 
-/// The whole list of jobs as `jobs.list` answers it, made a page at a time while it is sent: however long it is, the node
-/// holds one page.
+/// Streams the result of `jobs.list` page by page, so that the node holds only one page however long the list is.
 ///
-/// The members that answer first make the list to its end. One that is lost midway ends it without an end, so that nobody
-/// takes a part for the whole.
+/// The members that supply the first page supply all later ones. If one is lost midway, the response is aborted, so
+/// that the client cannot mistake a partial list for a complete one.
 actor JobListing {
-  /// Of a page as it is read, from all members together; a job that is larger comes in a page of its own.
+  /// The size limit of a page, across all members. A larger job gets a page of its own.
   static let pageBytes = 256 * 1024
 
   private let registry: RunnerRegistry
   private let call: APICall
   private var query: JobQuery
-  /// Who makes the list; `nil` until the first page.
+  /// The members that supply the list; `nil` until the first page.
   private var nodes: [NodeName]?
   private var separator = UInt8(ascii: "[")
   private var isComplete = false
 
-  /// - Throws: -32009 when there is no room for its pages.
+  /// - Throws: -32009 if the memory for a page cannot be reserved.
   init(_ registry: RunnerRegistry, _ call: APICall, of grant: Grant) throws(JSONRPCError) {
     self.registry = registry
     self.call = call
     query = JobQuery(limit: 1000, maximumBytes: Self.pageBytes, parts: [.payload, .environment])
     query.runners = grant.runners
-    // Given back at the end of the list, or by its connection at the end of the answer.
+    // Released at the end of the list, or by the connection when the response ends.
     try call.take(Self.pageBytes)
   }
 
@@ -56,9 +55,9 @@ actor JobListing {
 }
 
 extension APICall {
-  /// A page has at least one job, of whatever size: takes room for what is in it beyond the room that was taken for it.
-  /// - Returns: what to give back.
-  /// - Throws: -32009 when there is none.
+  /// Reserves the bytes by which a page exceeds `room`, as it may because it holds at least one job of any size.
+  /// - Returns: the number of bytes that the caller must release.
+  /// - Throws: -32009 if the budget is exhausted.
   func takeExcess(of page: RunnerRegistry.Page, over room: Int) throws(JSONRPCError) -> Int {
     let excess = max(0, page.jobs.reduce(0) { $0 + $1.approximateBytes } - room)
     try take(excess)

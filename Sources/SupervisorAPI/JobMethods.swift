@@ -24,7 +24,7 @@ extension SupervisorAPI {
         return .result(
           try await changing(by: grant) { () async throws(SupervisorError) in try await registry.run(job) })
       }
-      // Nobody waits for the end: the answers behind it need not either.
+      // A notification only starts the job, so that it does not delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptRun(params, call)
         try await start(job, grant)
@@ -80,7 +80,7 @@ extension SupervisorAPI {
     ]
   }
 
-  /// The job of a `job.run` that its key may run.
+  /// Parses, authorizes, rate-limits and audits a `job.run` call.
   private func acceptRun(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
     let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
     let job = try params.job().traced(by: call.trace)
@@ -90,7 +90,7 @@ extension SupervisorAPI {
     return (job, grant)
   }
 
-  /// The state of a job that the key may see. Another one is not there, for whoever asks with such a key.
+  /// Returns a job's state. A job that the key may not see is reported as not found.
   func summary(_ id: JobID, _ grant: Grant) async throws(JSONRPCError) -> JobSummary {
     let job = try await answering { () async throws(SupervisorError) in try await registry.summary(id) }
     guard grant.allows(job.runner) else { throw .notFound("job", id.rawValue) }

@@ -2,7 +2,7 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// When and how often a job runs, as a client says it: optional fields of a job, and of a runner.
+// Parses and encodes the optional fields of jobs and runners that control when and how often a job runs.
 
 extension Params {
   /// The optional fields of a job; `nil` when there is none.
@@ -25,7 +25,7 @@ extension Params {
       let limit = try params("limit")
       try limit.refuseOthers(than: ["key", "concurrency", "rate"])
       let rate = try limit.startRate()
-      // Whoever says how often, and not how many at a time, means as many as there are.
+      // A rate without a concurrency implies the maximum concurrency.
       let concurrency = try limit.int("concurrency", in: 1...10_000, default: rate == nil ? 1 : 10_000)
       options.limit = ConcurrencyLimit(key: try limit.key(), concurrency: Int(concurrency), rate: rate)
     }
@@ -162,7 +162,7 @@ extension JobOptions {
     "backoff",
   ]
 
-  /// As `job.get` shows them: those that were said.
+  /// The options that were set, as `job.get` shows them.
   var members: [(key: String, value: JSON)] {
     var members: [(key: String, value: JSON)] = []
     if priority != 0 { members.append(("priority", .int(Int64(priority)))) }

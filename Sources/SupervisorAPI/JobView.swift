@@ -2,9 +2,6 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// What a list shows of each job. Payload, variables and result may be megabytes, and who looks through a list wants none
-// of them: it has them when it asks.
-
 /// A field of a job in a list, by its name in JSON.
 enum JobField: String, CaseIterable {
   case id
@@ -25,7 +22,7 @@ enum JobField: String, CaseIterable {
     .id, .callerID, .contextID, .payload, .runner, .executor, .timeout, .environment, .createdAt, .updatedAt,
   ]
 
-  /// What of a record has to be read for it.
+  /// The part of the record that the store must load for this field.
   fileprivate var part: JobParts {
     switch self {
     case .payload: .payload
@@ -35,11 +32,12 @@ enum JobField: String, CaseIterable {
     }
   }
 
-  /// Whether it has no bound of its own; all other fields of a job together are below 2 KiB.
+  /// Whether the field has no size limit of its own. All other fields together stay below 2 KiB.
   fileprivate var mayBeLarge: Bool { !part.isEmpty || self == .callerID || self == .contextID }
 }
 
-/// The fields that a list shows.
+/// The fields that a list shows for each job. Payload, variables and result may be megabytes, so they are included only
+/// on request.
 struct JobView: Sendable {
   fileprivate let fields: [JobField]
 
@@ -50,7 +48,7 @@ struct JobView: Sendable {
   /// What a store has to read.
   var parts: JobParts { fields.reduce(into: []) { $0.formUnion($1.part) } }
 
-  /// A large field is left out of a job that is too big for an answer, unless it is smaller than this.
+  /// `writeShortened` keeps fields of up to this many bytes.
   private static let smallBytes = 256
 
   /// Appends a job.
@@ -108,7 +106,7 @@ extension Params {
     guard case .array(let elements) = fields else {
       throw .invalidParams(field: field("fields"), expected: "an array of \(names)", got: fields)
     }
-    // Whatever is asked for, a job has its name.
+    // The id is always included.
     var wanted: Set<JobField> = [.id]
     for (index, element) in elements.enumerated() {
       guard let name = element.stringValue, let known = JobField(exactly: name) else {

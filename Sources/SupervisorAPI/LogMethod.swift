@@ -2,7 +2,7 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// `job.logs`: a part of what a job wrote, while it runs too.
+// `job.logs`: reads a range of a job's output, even while the job runs.
 
 extension SupervisorAPI {
   func logs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
@@ -39,7 +39,9 @@ extension SupervisorAPI {
     ]
   }
 
-  /// As text when it is UTF-8; a character that the part cuts is left for the next one. Else in base64.
+  /// Encodes output as text if it is UTF-8, otherwise as base64. With `mayEndEarly`, an incomplete last character is
+  /// left for the next read.
+  /// - Returns: the data, the name of its encoding, and the number of bytes consumed.
   private static func encoded(_ part: ArraySlice<UInt8>, mayEndEarly: Bool) -> (String, String, Int) {
     var text = part
     for _ in 0..<4 {
@@ -52,7 +54,7 @@ extension SupervisorAPI {
     return (base64(part), "base64", part.count)
   }
 
-  /// RFC 4648, section 4.
+  /// Encodes bytes as padded base64 (RFC 4648, section 4).
   public static func base64(_ bytes: ArraySlice<UInt8>) -> String {
     let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
     var text: [UInt8] = []

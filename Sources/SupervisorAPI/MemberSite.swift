@@ -1,13 +1,13 @@
 import Supervisor
 
-/// Where the API of a member of the cluster is, as browsers name it.
+/// The API address of a cluster member, in the form that browsers use.
 public struct MemberSite: Hashable, Sendable {
   /// `name:port`
   let host: String
   let isSecure: Bool
 
-  /// - Parameter address: as members tell it: `host:port`, or `https://host:port`.
-  /// - Returns: `nil` for what a page's policy cannot name (Content Security Policy, section 2.3.1): that has no IPv6.
+  /// - Parameter address: the advertised address, `host:port` or `https://host:port`.
+  /// - Returns: `nil` if a Content Security Policy (section 2.3.1) cannot express the address, as with IPv6.
   init?(_ address: String) {
     let secure = "https://"
     isSecure = address.utf8.starts(with: secure.utf8)
@@ -17,10 +17,11 @@ public struct MemberSite: Hashable, Sendable {
     guard parts.count == 2, !parts[0].isEmpty, isName, UInt16(Substring(parts[1])) != nil else { return nil }
   }
 
-  /// Where a page opens its WebSocket.
+  /// The `connect-src` entry that lets a page open a WebSocket to this member.
   var webSocketSource: String { "\(isSecure ? "wss" : "ws")://\(host)" }
 
-  /// Those of all members, also of such as are lost: their pages may go on elsewhere. On the loop of the node.
+  /// Returns the sites of all members, including lost ones, whose dashboards may fail over to another node.
+  /// - Precondition: runs on the node's event loop.
   public static func all(in registry: RunnerRegistry) -> [MemberSite] {
     registry.assumeIsolated { $0.apiAddresses }.compactMap(MemberSite.init)
   }

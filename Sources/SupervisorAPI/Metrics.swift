@@ -2,17 +2,15 @@ import EventLoop
 import Supervisor
 import Synchronization
 
-// What an operator's monitoring reads, in Prometheus' text format.
-
-/// Counts calls, and describes the node at one instant.
+/// Counts calls and renders the node's metrics in the Prometheus text format.
 public final class Metrics: Sendable {
   /// The calls of one method.
   private final class Calls: Sendable {
     let successes = Histogram(.short)
-    /// By code. A lock, since there is no telling which codes will come; it is taken for errors only.
+    /// Durations by error code. The codes are not known in advance, hence the lock; successful calls never take it.
     let errors = Mutex<[Int: Histogram]>([:])
 
-    /// By code, 0 for success.
+    /// Durations by code, with 0 for success.
     var outcomes: [(code: Int, times: Histogram)] {
       let found = [(0, successes)] + errors.withLock { $0 }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
       return found.filter { $0.1.count > 0 }
@@ -20,39 +18,47 @@ public final class Metrics: Sendable {
   }
 
   private let calls: [String: Calls]
-  /// Calls without a method that is known, by code.
+  /// Counts of calls without a known method, by error code.
   private let unknown = Mutex<[Int: Int]>([:])
   private let registry: RunnerRegistry
-  /// Lines of other parts: the server, the store.
+  /// Collects the metrics of other components, such as the server and the store.
   private let others: @Sendable () async -> [Family]
 
-  /// Runners that have samples of their own; the others share one without labels.
+  /// How many runners get their own samples; the rest share one without labels.
   static let maximumRunners = 500
 
+  /// Label names and values, in output order.
   public typealias Labels = [(String, String)]
 
   /// One metric with its samples.
   public struct Family: Sendable {
+    /// The full metric name, such as `hero_runners`.
     public let name: String
+    /// The Prometheus type: `counter`, `gauge` or `histogram`.
     public let type: String
+    /// The text of the `# HELP` line.
     public let help: String
+    /// One value per label set; empty for a histogram.
     public let samples: [(labels: Labels, value: Double)]
     fileprivate var histograms: [(labels: Labels, reading: Histogram.Reading)] = []
 
+    /// Creates a counter or gauge with labeled samples.
     public init(_ name: String, _ type: String, _ help: String, _ samples: [(labels: Labels, value: Double)]) {
       self.name = name
       self.type = type
       self.help = help
       self.samples = samples
     }
+    /// Creates a counter or gauge with one unlabeled sample.
     public init(_ name: String, _ type: String, _ help: String, _ value: Double) {
       self.init(name, type, help, [([], value)])
     }
-    /// Spans of time, in seconds.
+    /// Takes a snapshot of labeled histograms of durations, in seconds.
     public init(_ name: String, _ help: String, _ histograms: [(labels: Labels, times: Histogram)]) {
       self.init(name, "histogram", help, [])
       self.histograms = histograms.map { ($0.labels, $0.times.reading) }
     }
+    /// Takes a snapshot of one unlabeled histogram of durations, in seconds.
     public init(_ name: String, _ help: String, _ times: Histogram) { self.init(name, help, [([], times)]) }
     /// Counters with the label `outcome`.
     init<Outcome: RawRepresentable<String>>(_ name: String, _ help: String, outcomes: Tally<Outcome>) {
@@ -60,6 +66,7 @@ public final class Metrics: Sendable {
     }
   }
 
+  /// Creates the metrics of a node. Each scrape calls `others` for the metrics of other components.
   /// - Parameter methods: the names under which calls are counted.
   public init(
     registry: RunnerRegistry, methods: some Sequence<String>, others: @escaping @Sendable () async -> [Family]
@@ -69,7 +76,7 @@ public final class Metrics: Sendable {
     self.others = others
   }
 
-  /// Counts a call; the method is `nil` when there is none of that name.
+  /// Records a call. `method` is `nil` for an unknown method, and `code` is `nil` on success.
   /// - Parameter time: how long it took.
   public func count(method: String?, code: Int?, time: Duration = .zero) {
     guard let calls = method.flatMap({ calls[$0] }) else {
@@ -83,7 +90,7 @@ public final class Metrics: Sendable {
     }
   }
 
-  /// Everything, as `GET /metrics` answers it.
+  /// Renders the response body of `GET /metrics`.
   func exposition() async -> [UInt8] {
     var families = RunnerFamilies(await registry.localStatuses(), maximum: Self.maximumRunners).families
     families += await jobFamilies()
@@ -172,7 +179,7 @@ public final class Metrics: Sendable {
 
   private static func escaped(_ label: String) -> String {
     var bytes: [UInt8] = []
-    // Byte by byte: a quote with an accent upon it is one character of Swift's, and ends a label all the same.
+    // Escape bytes, not characters: a quote with a combining accent is one `Character` but still ends the label.
     for byte in label.utf8 {
       switch byte {
       case UInt8(ascii: "\\"), UInt8(ascii: "\""): bytes += [UInt8(ascii: "\\"), byte]

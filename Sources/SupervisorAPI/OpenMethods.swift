@@ -1,16 +1,16 @@
 import EventLoop
 import HTTPServer
 
-/// To whom the methods whose contract has no `secret` are open without a key.
+/// Who may call, without a key, the methods that have no `secret` in the contract.
 ///
-/// Clients of the contract send no key there, so a node of which nobody has configured anything is open to its own
-/// machine. As soon as an operator lets others in, by whatever setting, a key is needed.
+/// Clients of the contract send no key to these methods, so an unconfigured node accepts local calls. Once any setting
+/// exposes the node to others, a key is required.
 public enum OpenMethods: Hashable, Sendable {
-  /// To whoever reaches the node: the configuration says so.
+  /// Open to anyone who can reach the node, by explicit configuration.
   case toAll
-  /// To requests of this machine (`RequestOrigin.thisMachine`).
+  /// Open to local requests (`RequestOrigin.thisMachine`).
   case toThisMachine
-  /// To nobody.
+  /// Every caller needs a key.
   /// - Parameter reason: the setting that closed them, in words for the client and for the log.
   case closed(reason: String)
 
@@ -19,27 +19,32 @@ public enum OpenMethods: Hashable, Sendable {
     case automatic, always, never
   }
 
-  /// What lets others in than the users of this machine. Each is a reason to ask for a key.
+  /// The settings that expose the node beyond the users of this machine. Any one of them is a reason to require a key.
   public struct Openings: Sendable {
-    /// The settings that hold a key, such as `auth.user_secrets`. A key that the node made for itself is none.
+    /// The settings that hold a key, such as `auth.user_secrets`. The node's self-generated key does not count.
     public var keySettings: [String] = []
     /// Whether a key was made at run time.
     public var hasCreatedKeys = false
+    /// Whether `api.allowed_hosts` is set.
     public var hasAllowedHosts = false
+    /// Whether `api.cors_origins` is set.
     public var hasCORSOrigins = false
+    /// Whether `api.trusted_proxies` is set.
     public var hasTrustedProxies = false
+    /// Whether `api.tls` is set.
     public var hasTLS = false
-    /// Where the API is served by TCP.
+    /// The TCP addresses on which the API listens.
     public var listeners: [SocketAddress] = []
-    /// Executors whose jobs run as another user than the node's: a user of this machine who is not to read the API.
+    /// Executors whose jobs run as a different local user, who must not be able to read the API.
     public var executorsOfOtherUsers: [String] = []
-    /// Executors whose jobs run in a sandbox, which the node's network may be part of.
+    /// Executors whose jobs run in a sandbox, which may share the node's network.
     public var executorsWithSandbox: [String] = []
 
+    /// Describes a node that nothing exposes.
     public init() {}
   }
 
-  /// The rule.
+  /// Resolves the setting. `automatic` allows local requests unless `openings` has a reason to require a key.
   public static func decide(_ setting: Setting, _ openings: Openings) -> OpenMethods {
     switch setting {
     case .always: .toAll
@@ -62,7 +67,7 @@ public enum OpenMethods: Hashable, Sendable {
 }
 
 extension OpenMethods.Openings {
-  /// The first that there is.
+  /// The first reason to require a key, if any.
   fileprivate var reason: String? {
     if let setting = keySettings.first { return "\(setting) is set" }
     if hasCreatedKeys { return "a key was created" }

@@ -1,8 +1,9 @@
 import Logging
 import Synchronization
 
-/// Requests without a key that came through a proxy to a node that is open to its own machine only. Each is refused and
-/// counted; the log has a line a minute, since whoever set up the proxy is to find it and strangers are not to fill it.
+/// Counts the keyless requests that a local-only node rejected because they came through a proxy.
+///
+/// Logs at most one line a minute: the operator can find the cause, but unauthenticated clients cannot flood the log.
 final class ProxiedRequests: Sendable {
   private struct State {
     var count = 0
@@ -17,7 +18,7 @@ final class ProxiedRequests: Sendable {
 
   var count: Int { state.withLock { $0.count } }
 
-  /// - Parameter field: the header field by which the proxy was known.
+  /// - Parameter field: the header that revealed the proxy.
   func refused(_ call: APICall, field: String) {
     let omitted: Int? = state.withLock { state in
       state.count += 1

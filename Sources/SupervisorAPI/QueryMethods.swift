@@ -29,10 +29,10 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Writes as much of a page as an answer holds, at least one job of it: a job that is too big by itself comes without
-  /// its large fields.
+  /// Writes as many jobs of a page as fit in a response, and at least one. A job that is too big by itself is written
+  /// without its large fields.
   private func write(_ page: RunnerRegistry.Page, _ view: JobView, into bytes: inout [UInt8]) {
-    // One byte ends the answer behind its result.
+    // Leave one byte for the response's closing brace.
     let limit = maximumResponseBytes - 1
     bytes.append(contentsOf: #"{"jobs":["#.utf8)
     let start = bytes.count
@@ -66,8 +66,8 @@ extension Params {
     try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields"])
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
-    // What is read is counted before: most jobs are smaller than 4 KiB, and with payloads and outputs a page ends where its
-    // room does.
+    // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
+    // its reservation.
     let room = max(limit * 4096, view.parts.isEmpty ? 0 : JobListing.pageBytes)
     var query = try jobFilter(grant)
     (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, room), view.parts)
@@ -75,12 +75,12 @@ extension Params {
     return (query, view)
   }
 
-  /// The names of the fields that choose jobs.
+  /// The names of the filter fields.
   static let jobFilters = [
     "runner", "status", "caller_id", "context_id", "created_from", "created_before", "min_attempts",
   ]
 
-  /// What these fields say, as far as a key may see jobs.
+  /// Parses the filter fields into a query restricted to the runners that the key may see.
   func jobFilter(_ grant: Grant) throws(JSONRPCError) -> JobQuery {
     var query = JobQuery()
     query.runner = try optionalName("runner")

@@ -3,11 +3,11 @@ import ExactText
 import Gossip
 import JSONRPC
 
-// What methods change for the whole cluster: keys, schedules, settings of runners. Each is a record.
+// Cluster-wide changes. Keys, schedules and runner settings are replicated records.
 
 extension SupervisorAPI {
-  /// Changes a record; returns when that is on this node's disk, and known to the peers that can be reached.
-  /// - Parameter decide: gets what is known of the subject, and all that is known. What it throws is the answer.
+  /// Changes a record. Returns once the change is on this node's disk and known to all reachable peers.
+  /// - Parameter decide: computes the change from the current record and the map of all records. Its error is rethrown.
   func changeRecord(
     _ kind: RecordKind, _ name: String,
     _ decide: @escaping @Sendable (Record?, RecordMap) throws(JSONRPCError) -> RecordKeeper.Change?

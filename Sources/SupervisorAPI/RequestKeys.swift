@@ -1,17 +1,18 @@
-// Who sends a large request, known before anything is built of it. A small one is cheap to parse, and its methods check
-// its key themselves (`Authenticator`); they do so here too, whatever is found out now.
-
 import HTTPServer
 import JSONRPC
 
-/// Tells requests that carry a valid key, in the header or as `secret` of their calls, from those of strangers.
+/// Authenticates a large request before it is parsed, by a key in its header or in the `secret` of a call.
+///
+/// Small requests are cheap to parse and skip this step. Either way, each method still checks the key itself
+/// (`Authenticator`).
 public struct RequestKeys: KeyJudge {
   private let authenticator: Authenticator
   private let metrics: Metrics
   private let maximumBatch: Int
   private let audit: AuditTrail?
 
-  /// - Parameter maximumBatch: of as many calls the keys are looked at; what has more is refused in any case.
+  /// Creates a judge that reports its rejections to `metrics` and `audit`.
+  /// - Parameter maximumBatch: how many keys to check per request; a larger batch is rejected anyway.
   public init(authenticator: Authenticator, metrics: Metrics, maximumBatch: Int, audit: AuditTrail? = nil) {
     self.authenticator = authenticator
     self.metrics = metrics
@@ -19,17 +20,19 @@ public struct RequestKeys: KeyJudge {
     self.audit = audit
   }
 
+  /// Returns whether the `Authorization` header has a valid key of any scope.
   public func showsKey(_ headers: HTTPHeaders) -> Bool {
     HTTPEndpoint.bearer(headers).map(authenticator.knows) ?? false
   }
 
+  /// Scans the body for a valid key and decides whether the request may be parsed.
   public func judge(_ request: HTTPRequest) -> KeyJudgement {
-    // Nobody reads the body of any other.
+    // Only JSON-RPC bodies are ever parsed.
     guard HTTPEndpoint.isRPC(request) else { return .needsNoKey }
     return judge(request.body, APICall(request))
   }
 
-  /// Judges a large text of calls whose sender has shown no valid key before.
+  /// Judges a large JSON-RPC body whose sender has not yet presented a valid key.
   func judge(_ text: [UInt8], _ call: APICall) -> KeyJudgement {
     var wrong: [Authenticator.Standing] = []
     if let bearer = call.bearer { wrong.append(authenticator.standing(of: bearer)) }

@@ -1,7 +1,7 @@
 import Supervisor
 
-/// What `GET /metrics` says of each runner. Its size has a bound: the first runners by name have samples of their own, and the
-/// numbers of all others are summed in one sample without labels.
+/// The per-runner metrics. To bound cardinality, only the first runners by name get their own samples; the rest are
+/// summed in a sample without a runner label.
 struct RunnerFamilies {
   private let all: [RunnerStatus]
   private let named: ArraySlice<RunnerStatus>
@@ -28,7 +28,7 @@ struct RunnerFamilies {
     let otherEnds = ends.map { name, count in
       (labels: [("status", name)], value: Double(others.reduce(0) { $0 + count($1.ended) }))
     }
-    // All runners of a queue say the same of it.
+    // Runners that share a queue report the same backlog, so count each queue once.
     let queues = Dictionary(others.map { ($0.queue, $0.queued) }, uniquingKeysWith: { first, _ in first })
     return [
       .init("hero_runners", "gauge", "Runners that live on this node.", Double(all.count)),

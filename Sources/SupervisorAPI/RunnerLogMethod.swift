@@ -4,9 +4,9 @@ import Supervisor
 // `get_runner_logs`: what the jobs of a runner wrote last.
 
 extension SupervisorAPI {
-  /// Of the jobs that were created last, so many are looked at.
+  /// How many of the newest jobs are searched.
   private static let logJobs = 100
-  /// No further job is looked at once so many bytes were read.
+  /// The search stops after reading this many bytes.
   private static let logBytes = 8 << 20
 
   func runnerLogs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
@@ -82,12 +82,12 @@ extension SupervisorAPI {
   }
 }
 
-/// A line, of which the beginning is kept.
+/// A line of output, truncated to `limit` bytes.
 private struct LogLine {
-  /// In the order in which they follow one another in an answer.
+  /// The level reported for stdout and for stderr, in response order.
   enum Level: String, CaseIterable { case info, error }
 
-  /// Bytes that are kept.
+  /// The maximum number of bytes kept per line.
   static let limit = 4096
 
   private var start: [UInt8] = []

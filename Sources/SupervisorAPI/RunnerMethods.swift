@@ -25,7 +25,7 @@ extension SupervisorAPI {
         try grant.require(name)
         try grant.require(queue)
         let isAdjusted = RunnerOverrides.fields.contains { params.object[$0] != nil }
-        // What is not valid registers no runner.
+        // Validate first, so that invalid settings do not leave a runner registered.
         if isAdjusted { _ = try params.runnerOverrides(over: registry.overrides[name]) }
         try await answering { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
         if isAdjusted {
@@ -75,7 +75,7 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Whether a runner is paused is a record that every node has.
+  /// Encodes a status, taking the paused flag from the local copy of the replicated record.
   private func status(_ status: RunnerStatus) -> JSON {
     .runnerStatus(status, isPaused: registry.overrides[status.name].isPaused)
   }
@@ -103,7 +103,7 @@ extension SupervisorAPI {
     }
   }
 
-  /// The same for every runner that the key may touch, at the same time; `[[name, "success" or the error]…]`.
+  /// Runs `body` concurrently for every runner that the key may access. Returns `[[name, "success" or the error]…]`.
   private func forAll(
     _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(SupervisorError) -> Void
   ) async -> JSON {

@@ -4,8 +4,8 @@ import Gossip
 import JSONRPC
 import Supervisor
 
-// How a runner works, at run time: `runner.get`, `runner.update`, `runner.pause`, `runner.resume`. What is said here is a
-// record: in force at every node at once, and after each restart and failover.
+// Run-time settings of runners: `runner.get`, `runner.update`, `runner.pause`, `runner.resume`. They are replicated
+// records, so they apply on every node and survive restarts and failovers.
 
 extension SupervisorAPI {
   var runnerSettingMethods: [String: Method<APICall>] {
@@ -48,13 +48,13 @@ extension SupervisorAPI {
     }
   }
 
-  /// The runner that is to be changed, if there is one.
+  /// Returns the runner that the call names, after checking that it exists and that the key may change it.
   private func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> RunnerName {
     let grant = try authenticator.require([.register], secret: try params.optionalString("secret"), call)
     let name: RunnerName = try params.name("name")
     try grant.require(name)
     guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
-    // The others of its queue go where it goes.
+    // A placement change also moves the other runners of the queue.
     if ["require", "prefer", "reset"].contains(where: { params.object[$0] != nil }) { try grant.require(queue) }
     return name
   }
@@ -64,8 +64,8 @@ extension SupervisorAPI {
     return .runnerSettings(settings, of: name)
   }
 
-  /// Says something else of a runner, beside its configuration.
-  /// - Parameter change: gets what was said before.
+  /// Updates the settings that override a runner's configuration.
+  /// - Parameter change: maps the current overrides to the new ones.
   func say(
     of name: RunnerName, _ change: @escaping @Sendable (RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides
   ) async throws(JSONRPCError) {
@@ -79,14 +79,14 @@ extension SupervisorAPI {
     }
   }
 
-  /// A runner was removed: one that gets its name later begins anew.
+  /// Drops a removed runner's overrides, so that a later runner of the same name does not inherit them.
   func forgetOverrides(of name: RunnerName) async {
     try? await changeRecord(RunnerDirectory.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
       known?.isRemoved == false ? .remove(body: []) : nil
     }
   }
 
-  /// The contract lets clients send more than a method reads; who meant something by it hears that it meant nothing.
+  /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
   func ignore(_ params: Params, but known: [String], _ call: APICall) {
     let ignored = params.object.keys.filter { !known.containsExactly($0) }.prefix(20).map { $0.shortened(toBytes: 64) }
     guard !ignored.isEmpty else { return }
@@ -98,7 +98,7 @@ extension SupervisorAPI {
 }
 
 extension Params {
-  /// What a call says of a runner, over what was said before. Null takes back what was said.
+  /// Applies the call's settings on top of `present`. A null value clears an override.
   func runnerOverrides(over present: RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides {
     var overrides = present
     for name in RunnerOverrides.fields where object[name] != nil {
@@ -176,7 +176,7 @@ extension Params {
 }
 
 extension RunnerOverrides {
-  /// The names of what may be said.
+  /// The names of the settings that a call may override.
   static let fields = [
     "concurrency", "executors", "on_node_loss", "max_attempts", "retry_on", "backoff", "default_timeout_seconds",
     "workers", "lease_seconds", "rate", "require", "prefer",

@@ -4,8 +4,7 @@ import Gossip
 import JSONRPC
 import Supervisor
 
-// Jobs that run again and again: `schedule.…`. A schedule is a record: every node knows it, and the owner of its runner makes
-// its jobs.
+// Recurring jobs: `schedule.…`. A schedule is a replicated record; the owner of its runner creates its jobs.
 
 extension SupervisorAPI {
   private static let maximumSchedules = 2000
@@ -82,7 +81,7 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Checks that a key may create a job. The ids of a schedule's jobs can be foreseen: a key for other runners must not take
+  /// Checks that a key may create a job. A schedule's job ids are predictable, so a key for other runners must not take
   /// them, or the schedule could not fire.
   func authorize(_ job: Job, _ grant: Grant) throws(JSONRPCError) {
     try grant.require(job)
@@ -99,7 +98,7 @@ extension SupervisorAPI {
     return (grant, try params.name("name"))
   }
 
-  /// Another one is not there, for whoever asks with a key of other runners.
+  /// Looks up a schedule. One that the key may not see is reported as not found.
   private func schedule(_ name: ScheduleName, _ grant: Grant) throws(JSONRPCError) -> ScheduleDirectory.Entry {
     guard let entry = registry.schedules[name], grant.allows(entry.schedule.job.runner) else {
       throw .notFound("schedule", name.rawValue)
@@ -121,7 +120,7 @@ extension SupervisorAPI {
     }
   }
 
-  /// Changes a schedule that is there.
+  /// Updates an existing schedule.
   private func change(
     _ name: ScheduleName, _ change: @escaping @Sendable (Schedule) throws(JSONRPCError) -> Schedule
   ) async throws(JSONRPCError) {
@@ -136,8 +135,8 @@ extension SupervisorAPI {
 }
 
 extension Schedule {
-  /// A schedule of a configuration, with the fields of `schedule.create`.
-  /// - Parameter path: where it stands, for errors.
+  /// Parses a schedule from the configuration, which uses the fields of `schedule.create`.
+  /// - Parameter path: its location in the configuration, for error messages.
   public init(configured json: JSON, path: String) throws(JSONRPCError) {
     guard case .object(let object) = json else { throw .invalidParams(field: path, expected: "an object", got: json) }
     let params = Params(object, path: path)
@@ -146,10 +145,10 @@ extension Schedule {
     _ = try checkedBody()
   }
 
-  /// The names of what a call may say, beside the job.
+  /// The fields that a call may set besides `name` and `job`.
   static let fields = ["cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up"]
 
-  /// - Throws: for a job that has no room in a record.
+  /// - Throws: -32602 if the schedule and its job do not fit in a record.
   fileprivate func checkedBody() throws(JSONRPCError) -> [UInt8] {
     let body = body
     guard body.count <= Record.maximumBodyBytes else {
@@ -163,14 +162,14 @@ extension Schedule {
 }
 
 extension Params {
-  /// - Parameter present: whose fields hold where this says nothing.
+  /// - Parameter present: the existing schedule, which supplies the omitted fields.
   fileprivate func schedule(named name: ScheduleName, over present: Schedule?) throws(JSONRPCError) -> Schedule {
     let job: Job
     if let present, optional("job") == nil { job = present.job } else { job = try params("job").scheduledJob(name) }
     let timing = try timing(over: present?.timing)
     var schedule = Schedule(
       name: name, timing: timing,
-      // Another timing begins now: it has missed nothing.
+      // A changed timing starts now, so it has no missed firings to catch up on.
       createdAt: present?.timing == timing ? present!.createdAt : Timestamp.now.milliseconds / 1000, job: job)
     schedule.isPaused = present?.isPaused ?? false
     schedule.jitterSeconds = Int(
@@ -215,7 +214,7 @@ extension Params {
     return word
   }
 
-  /// A job without an id and times of its own; what is left out says who asks.
+  /// Parses a job template, which has no id or times. `caller_id` defaults to `schedule:NAME`.
   private func scheduledJob(_ name: ScheduleName) throws(JSONRPCError) -> Job {
     let allowed = ["runner", "payload", "executor", "timeout", "env_vars", "caller_id", "context_id"]
     let options = JobOptions.fields.filter {

@@ -1,6 +1,6 @@
 import JSONRPC
 
-// Methods about the store of the node that is asked.
+// Methods about the store of the node that receives the call.
 
 extension SupervisorAPI {
   var storeMethods: [String: Method<APICall>] {

@@ -5,24 +5,25 @@ import JSONRPC
 import Logging
 import Supervisor
 
-/// The methods of `openrpc.json` over the domain, a group a file.
+/// Implements the methods of `openrpc.json` on top of the domain. Each group of methods has its own file.
 public struct SupervisorAPI: Sendable {
   let registry: RunnerRegistry
   let authenticator: Authenticator
   let maximumResponseBytes: Int
-  /// As text: its values would take ten times the room.
+  /// The OpenRPC document, serialized: the parsed tree would take ten times the memory.
   private let document: [UInt8]
   let records: RecordKeeper?
   let audit: AuditTrail?
   let logger: Logger
-  /// Takes the date for right, and answers how far it had leapt, in milliseconds.
+  /// Accepts the current wall clock as correct and returns how far it had jumped, in milliseconds.
   let confirmClock: @Sendable () async -> Int64
 
+  /// Creates the API of one node.
   /// - Parameters:
   ///   - records: where keys, schedules and settings of runners are changed at run time.
   ///   - document: `openrpc.json`, served by `rpc.discover`.
-  ///   - audit: who is told of changes and refusals.
-  ///   - confirmClock: takes the date for right, and answers how far it had leapt, in milliseconds.
+  ///   - audit: records changes and rejected keys.
+  ///   - confirmClock: accepts the wall clock as correct and returns how far it had jumped, in milliseconds.
   public init(
     registry: RunnerRegistry, authenticator: Authenticator, records: RecordKeeper? = nil, maximumResponseBytes: Int,
     document: JSON,
@@ -39,7 +40,7 @@ public struct SupervisorAPI: Sendable {
     self.document = document.serialized()
   }
 
-  /// `openrpc.json` as the binary carries it.
+  /// The `openrpc.json` embedded in the binary, parsed on each access.
   public static var openRPCDocument: JSON {
     let file = hero_openrpc_document()!.pointee
     do { return try JSON.parse(Array(UnsafeBufferPointer(start: file.bytes, count: file.count))) } catch {
@@ -47,7 +48,7 @@ public struct SupervisorAPI: Sendable {
     }
   }
 
-  /// The rules of the records that its methods make, for `RecordKeeper`.
+  /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
     CreatedKey.kind: CreatedKey.rule, RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,

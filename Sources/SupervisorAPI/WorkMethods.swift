@@ -83,7 +83,7 @@ extension SupervisorAPI {
     return lease
   }
 
-  /// All at once. One whose node cannot be asked fails the call, since nobody knows its state.
+  /// Renews the leases concurrently. Fails if any lease's node is unreachable, since its state is then unknown.
   private func renew(_ leases: [WorkLease]) async throws(JSONRPCError) -> [RenewalState] {
     let answers = await withTaskGroup(of: (Int, Result<RenewalState, SupervisorError>).self) { group in
       for (place, lease) in leases.enumerated() {
@@ -134,7 +134,7 @@ extension Params {
     var output = JobOutput(stdout: try bytes("stdout"), stderr: try bytes("stderr"))
     output.stdoutDropped = Int(try int("stdout_dropped", in: 0...(1 << 40), default: 0))
     output.stderrDropped = Int(try int("stderr_dropped", in: 0...(1 << 40), default: 0))
-    // What comes with a count of dropped bytes came after them.
+    // The bytes in this piece follow the dropped ones.
     if output.stdoutDropped > 0 { output.stdoutEnd = output.stdout.count }
     if output.stderrDropped > 0 { output.stderrEnd = output.stderr.count }
     return OutputPiece(number: Int(try int("number", in: 0...Int64(Int32.max), default: 0)), output: output)

@@ -3,17 +3,17 @@ import TLS
 
 /// Why a call has no result. The description is a sentence for a terminal.
 public enum ClientError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// No node was reached, so nothing was done. Of several endpoints this is the last; the reason tells of the others.
+  /// No node was reached, so nothing was done. `endpoint` is the last one tried; `reason` lists the others.
   case cannotConnect(endpoint: Endpoint, reason: String)
-  /// The node was reached, but not by TLS in a way that both ends accept; so nothing was done.
+  /// The TLS handshake failed, so nothing was done.
   case notSecured(endpoint: Endpoint, reason: TLSError)
   /// The node may have received the call, and may have carried it out.
   case connectionLost(endpoint: Endpoint, reason: String)
-  /// What answered is not a node, or refused the request before it became a call.
+  /// The server is not a node, or it rejected the request at the HTTP level.
   case httpStatus(endpoint: Endpoint, status: Int, reason: String)
   /// The node's own error (JSON-RPC 2.0 §5.1).
   case rpc(code: Int, message: String, data: JSON?)
-  /// What answered does not speak JSON-RPC 2.0.
+  /// The response is not valid JSON-RPC 2.0.
   case invalidAnswer(endpoint: Endpoint, reason: String)
   /// No answer within the time that the caller gave; the node may still carry the call out.
   case timedOut(endpoint: Endpoint, after: Duration)
@@ -38,14 +38,14 @@ public enum ClientError: Error, Hashable, Sendable, CustomStringConvertible {
 
 extension ClientError {
   /// Whether the next endpoint may be tried after this.
-  /// - Parameter isSafe: whether the request may reach two nodes.
+  /// - Parameter isSafe: whether the request is idempotent.
   func letsAnotherNodeTry(isSafe: Bool) -> Bool {
     switch self {
     case .cannotConnect, .notSecured: true
     case .connectionLost, .timedOut: isSafe
-    // Whoever answered has sent nothing to anybody.
+    // The node did not forward the call, so a retry is always safe.
     case .rpc(code: -32005, _, let data) where data?["outcome"] == "not_done": true
-    // The owner cannot be reached from there; that node takes no work now.
+    // The node cannot reach the owner, or is temporarily unavailable.
     case .rpc(code: -32005, _, _), .rpc(code: -32009, _, _): isSafe
     // That node has too many connections, or a proxy has no node behind it, or lost it (RFC 9110, section 15.6).
     case .httpStatus(_, status: 502...504, _): isSafe
@@ -53,7 +53,7 @@ extension ClientError {
     }
   }
 
-  /// Whether a node was asked and has not answered, as a proxy says by 502 and 504.
+  /// Whether the request was sent but no node responded. A proxy reports this as 502 or 504.
   var isLoss: Bool {
     switch self {
     case .connectionLost, .timedOut, .httpStatus(_, status: 502, _), .httpStatus(_, status: 504, _): true
@@ -61,7 +61,7 @@ extension ClientError {
     }
   }
 
-  /// Whether the endpoint is not the one to turn to next.
+  /// Whether the endpoint is lost or unavailable, so that the next request should start elsewhere.
   var isOfAway: Bool {
     switch self {
     case .rpc(code: -32009, _, _), .httpStatus(_, status: 503, _): true
@@ -69,7 +69,7 @@ extension ClientError {
     }
   }
 
-  /// Whether a node spoke.
+  /// Whether the error is a response from a node.
   var isAnswer: Bool {
     switch self {
     case .rpc, .httpStatus: !isLoss

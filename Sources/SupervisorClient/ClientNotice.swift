@@ -1,14 +1,13 @@
-/// What a client does about a node that is silent or lost, for whoever wants to know. The description is a sentence for a
-/// terminal.
+/// A report of how the client is handling a silent or lost node. The description is a sentence for a terminal.
 public enum ClientNotice: Hashable, Sendable, CustomStringConvertible {
-  /// An endpoint has said nothing for a while.
-  /// - Parameter next: the one that is asked as well; `nil` when there is no other.
+  /// An endpoint has not responded for a while.
+  /// - Parameter next: the endpoint that is now tried in parallel, if any.
   case silent(Endpoint, after: Duration, next: Endpoint?)
-  /// Whoever was asked to wait for a job does not answer any more; the job is asked for by its id from now on.
+  /// The node handling a wait stopped responding; the client now asks for the job by id.
   case waitGoesOn(job: String, reason: String)
-  /// The job, or what is known of it, is on nodes that cannot be reached; it is waited for until they are back.
+  /// The job is on unreachable nodes; the client waits for them to return.
   case jobIsAway(job: String, reason: String)
-  /// No node can say anything of the job at present, as while their database is away; it is waited for until one can.
+  /// No node can report on the job, for example during a database outage; the client keeps waiting.
   case jobCannotBeSeen(job: String, reason: String)
 
   public var description: String {

@@ -1,19 +1,21 @@
-/// Where a node's API is: `host:port`, `host`, `[::1]:8082`, `http://host:port/path`, `https://host:port/path` for TLS, or,
-/// for a node of this machine, `unix:PATH` of its socket.
+/// The address of a node's API: `host:port`, `host`, `[::1]:8082`, `http://host:port/path`, `https://host:port/path`
+/// for TLS, or `unix:PATH` for a local node's socket.
 public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   /// The port of the API unless another is named.
   public static let defaultPort: UInt16 = 8082
 
   /// A name or a numeric address, without brackets.
   public let host: String
+  /// The TCP port; 0 for a unix socket.
   public let port: UInt16
   /// The path that takes JSON-RPC; `/` unless another is named.
   public let path: String
   /// The path of a unix socket; `nil` for TCP.
   public let socket: String?
-  /// Whether it is called by TLS.
+  /// Whether connections use TLS.
   public let isSecure: Bool
 
+  /// Creates a TCP endpoint without validating its parts.
   public init(
     host: String, port: UInt16 = Endpoint.defaultPort, path: String = "/", isSecure: Bool = false
   ) {
@@ -24,7 +26,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     socket = nil
   }
 
-  /// A node of this machine, by the unix socket in its data directory.
+  /// Creates an endpoint for a local node, reached through the unix socket in its data directory.
   /// - Parameter socket: a path of any length.
   public init(socket: String) {
     host = "localhost"
@@ -34,7 +36,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     self.socket = socket
   }
 
-  /// Reads an endpoint as people write it.
+  /// Parses `host`, `host:port`, an HTTP(S) URL or `unix:PATH`.
   /// - Throws: `EndpointError`, whose description says what is wrong.
   public init(parsing text: String) throws(EndpointError) {
     if text.hasPrefix("unix:") {
@@ -103,8 +105,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   /// The value of the Host field.
   public var authority: String { socket == nil ? Self.authority(name, port) : host }
 
-  /// The host as its node knows it: without the zone of an address, which says through which interface this machine
-  /// reaches it and means nothing elsewhere (RFC 6874, section 4).
+  /// The host without its IPv6 zone, which names a local interface and means nothing to the node (RFC 6874, section 4).
   public var name: String {
     guard host.contains(":"), let zone = host.firstIndex(of: "%") else { return host }
     return String(host[..<zone])
@@ -115,9 +116,11 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// A text that is no endpoint.
+/// A failure to parse an endpoint.
 public struct EndpointError: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The rejected input.
   public let text: String
+  /// What is wrong with the input, as a phrase for the user.
   public let reason: String
   public var description: String {
     "\"\(text)\" is not an endpoint (HOST:PORT, http://HOST:PORT/, https://HOST:PORT/ or unix:PATH): \(reason)"

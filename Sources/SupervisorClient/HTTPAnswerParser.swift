@@ -1,4 +1,3 @@
-// Bytes to answers, over llhttp: heads, bodies by length, in chunks, or until the connection ends.
 import CLLHTTP
 
 struct HTTPAnswer: Sendable {
@@ -10,7 +9,8 @@ struct HTTPAnswer: Sendable {
   var unreachable = ""
 }
 
-/// An incremental parser of the answers on one connection.
+/// Incrementally parses the HTTP responses of one connection with llhttp. Supports bodies that have a length, are
+/// chunked, or end with the connection.
 final class HTTPAnswerParser {
   enum Step {
     case needsMore
@@ -22,7 +22,7 @@ final class HTTPAnswerParser {
   private let maxBodyBytes: Int
   private let raw: UnsafeMutablePointer<llhttp_t>
   private var body: [UInt8] = []
-  /// The name of the field that is being read, in small letters, as far as it may be the one that matters.
+  /// The current header name, lowercased and truncated to what is needed to recognize `Hero-Unreachable`.
   private var fieldName: [UInt8] = []
   private var isFieldValue = false
   private var unreachable: [UInt8] = []
@@ -40,7 +40,7 @@ final class HTTPAnswerParser {
 
   deinit { raw.deallocate() }
 
-  /// Takes bytes up to the end of an answer; nothing may follow it, since one call is on its way at a time.
+  /// Consumes bytes up to the end of a response. Nothing may follow it, since only one request is in flight.
   func parse(_ bytes: UnsafeRawBufferPointer) -> Step {
     guard let start = bytes.baseAddress?.assumingMemoryBound(to: CChar.self) else { return .needsMore }
     var offset = 0
@@ -53,7 +53,7 @@ final class HTTPAnswerParser {
       guard code == HPE_PAUSED else { return .malformed(reason: reason(code)) }
       offset = UnsafePointer(raw.pointee.error_pos)! - start
       llhttp_resume(raw)
-      // 100 (Continue) and its like only announce the answer.
+      // Interim responses, such as 100 (Continue), are skipped.
       if let answer = complete() { return .answer(answer) }
     }
     return .needsMore
@@ -63,7 +63,7 @@ final class HTTPAnswerParser {
   func end() -> Step {
     switch llhttp_finish(raw) {
     case HPE_PAUSED, HPE_OK: isInBody ? complete().map { .answer($0) } ?? .needsMore : .needsMore
-    // In the middle of an answer: its node was lost, which is no fault of what it said.
+    // EOF within a response means a lost connection, not a malformed response.
     case HPE_INVALID_EOF_STATE: .needsMore
     case let code: .malformed(reason: reason(code))
     }
@@ -91,17 +91,17 @@ final class HTTPAnswerParser {
 
   private static let unreachableField = Array("hero-unreachable".utf8)
 
-  /// A part of a field's name; what follows a body (a trailer) is left aside.
+  /// Handles a fragment of a header name. Trailers are ignored.
   fileprivate func onFieldName(_ bytes: UnsafeRawBufferPointer) {
     guard !isInBody else { return }
     if isFieldValue { fieldName = [] }
     isFieldValue = false
-    // One byte more than wanted tells a longer name from the one that matters.
+    // Keep one extra byte, so that a longer name with the same prefix does not match.
     let room = Self.unreachableField.count + 1 - fieldName.count
     fieldName += bytes.prefix(room).map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
   }
 
-  /// A part of a field's value. The same field again continues the list (RFC 9110, section 5.3).
+  /// Handles a fragment of a header value. A repeated header continues the list (RFC 9110, section 5.3).
   fileprivate func onFieldValue(_ bytes: UnsafeRawBufferPointer) {
     guard !isInBody else { return }
     let isFirstPart = !isFieldValue

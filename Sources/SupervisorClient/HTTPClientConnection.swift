@@ -1,30 +1,30 @@
-// One keep-alive connection to a node: a request out, its answer back, never two at a time.
 import EventLoop
 import TLS
 
-/// Why an exchange has no answer.
+/// Why a request got no response.
 enum HTTPClientFailure: Error, Equatable {
   case lost(reason: String)
-  /// By TLS 1.3 a node refuses the client's certificate only after the client's handshake; it has read nothing then.
+  /// In TLS 1.3 a node rejects a client certificate only after the client's handshake. It has not read the request.
   case notSecured(TLSError)
   case malformed(reason: String)
   case timedOut
-  /// Nothing moved for as long as the caller bears.
+  /// No bytes were transferred within the idle timeout.
   case silent
   case cancelled
 }
 
+/// One keep-alive connection to a node, with at most one request in flight.
 actor HTTPClientConnection {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let stream: any DuplexStream
   private let parser: HTTPAnswerParser
-  /// Of the exchange under way.
+  /// The outcome of the request in flight.
   private var outcome: Promise<Result<HTTPAnswer, HTTPClientFailure>>?
-  /// An answer that came without a request: a node that is full refuses a connection before it reads.
+  /// A response that arrived before any request: a node at its connection limit rejects without reading.
   private var early: HTTPAnswer?
   private var receivedBytes = 0
-  /// Grows while anything of a request or an answer moves.
+  /// A progress counter that grows as bytes are sent or received.
   var movedBytes: Int { receivedBytes - stream.queuedBytes }
   /// Whether one more request may be sent.
   private(set) var isUsable = true
@@ -41,8 +41,8 @@ actor HTTPClientConnection {
 
   /// Sends a request and waits for its answer.
   /// - Parameters:
-  ///   - timeout: for the whole answer; nil waits for ever, as a call that waits for a job must.
-  ///   - silence: for how long nothing may move.
+  ///   - timeout: the limit for the whole response; `nil` waits forever, as a call that waits for a job must.
+  ///   - silence: the idle timeout.
   func exchange(
     _ request: [UInt8], timeout: Duration?, silence: Duration? = nil
   ) async -> Result<HTTPAnswer, HTTPClientFailure> {
@@ -72,7 +72,7 @@ actor HTTPClientConnection {
     return .failure(failure)
   }
 
-  /// Ends the exchange under way, if there is one, as cancelled.
+  /// Closes the connection and cancels any request in flight.
   func close() {
     finish(.failure(.cancelled))
     isUsable = false
@@ -112,7 +112,7 @@ actor HTTPClientConnection {
     }
   }
 
-  /// Ends the exchange, if there is one, and the connection.
+  /// Fails any request in flight and closes the connection.
   private func fail(_ failure: HTTPClientFailure) {
     finish(.failure(failure))
     close()

@@ -1,8 +1,9 @@
-// How a wait for a job goes on when a node is lost. The job is asked for by its id, at whichever node answers, and created
-// again only when every node that could have it says that it has not, and none has shown it before.
 import JSONRPC
 
-/// What a call that waits for a job does after a failure; a value.
+/// The state machine that decides how a call that waits for a job continues after a failure.
+///
+/// It asks any reachable node for the job by id. It resubmits the job only if every node that could have it reports it
+/// missing and no node has reported it before.
 struct JobWait: Sendable {
   enum Step: Hashable, Sendable {
     /// Ask again, by this method, after a pause.
@@ -12,9 +13,9 @@ struct JobWait: Sendable {
 
   private static let run = "job.run"
   private static let result = "job.result"
-  /// Between two rounds over all endpoints.
+  /// The pause between two rounds over all endpoints.
   private static let pause = Duration.seconds(1)
-  /// For how many rounds it goes on when no node at all can be reached, as while the only one is started again.
+  /// How many rounds to try while no node is reachable, for example while the only node restarts.
   private static let lonelyRounds = 10
 
   let job: String
@@ -22,18 +23,18 @@ struct JobWait: Sendable {
   /// Whether the call was one that creates the job.
   private let creates: Bool
   private var method: String
-  /// Set once a node may have begun to work on it: an answer that the job cannot be found is no answer from then on.
+  /// Whether a node may have started the job. If so, the wait continues while nodes are unreachable or unavailable.
   private var mayHaveBegun = false
-  /// Whether a node has shown the job. One that cannot be found afterwards was deleted or forgotten, and has run.
+  /// Whether a node has reported the job. If it is missing later, it was deleted or purged and must not run again.
   private var hasSeenJob = false
-  /// Why it was not run; it stands if nobody has the job.
+  /// The error that rejected `job.run`, reported if no node turns out to have the job.
   private var refusal: ClientError?
   private var refusals = 0
   private var rounds = 0
-  /// How often `job.run` was answered that nobody knows what became of it.
+  /// How many times `job.run` failed with -32005 without stating an outcome.
   private var unsureRuns = 0
   private var hasToldAway = false
-  /// The first loss of a node, which is told of, and is the error if no node can be reached any more.
+  /// The first loss of a node. It is reported as a notice, and becomes the error if all nodes stay unreachable.
   private var loss: ClientError?
 
   init(_ method: String, job: String, endpoints: Int) {
@@ -43,18 +44,18 @@ struct JobWait: Sendable {
     creates = method == Self.run
   }
 
-  /// A node has shown the job.
+  /// Records that a node has reported the job.
   mutating func sawJob() { hasSeenJob = true }
 
-  /// Decides what follows a failure of what was asked last.
-  /// - Parameter time: how long that took.
+  /// Returns the next step after the latest request failed.
+  /// - Parameter time: how long the request took.
   mutating func after(_ error: ClientError, lasting time: Duration) -> Step {
     switch error {
     case .cannotConnect, .notSecured:
       guard mayHaveBegun else { return .fail(error) }
       return lonely(error)
     case _ where error.isLoss:
-      // A node that waited with us for a while was one.
+      // A request that stayed open this long had reached a live node, so reset the count.
       if time >= Self.pause * Self.lonelyRounds { rounds = 0 }
       (mayHaveBegun, refusal) = (true, nil)
       return lonely(error)
@@ -62,27 +63,27 @@ struct JobWait: Sendable {
       (mayHaveBegun, refusal, rounds) = (true, nil, 0)
       return away(message)
     case .rpc(code: -32005, let message, let data) where method == Self.run && data?["outcome"] != "not_done":
-      // What is not said to be undone may have begun. A node that says this of every try must not keep the wait for ever.
+      // Without `not_done`, the job may have started. Limit the retries in case every attempt fails this way.
       unsureRuns += 1
       guard unsureRuns <= Self.lonelyRounds else { return .fail(error) }
       (mayHaveBegun, refusal) = (true, nil)
       if data?["job"] != nil { sawJob() }
       return away(message)
     case .rpc(code: -32005, let message, let data) where method == Self.result && mayHaveBegun:
-      // A job that waits for the new owner of its runner.
+      // If the error names the job, it exists and is waiting for its runner's new owner.
       if data?["job"] != nil { sawJob() }
       rounds = 0
       return away(message)
     case .rpc(code: -32009, _, _), .httpStatus(_, status: 503, _):
       rounds = 0
       if method == Self.run {
-        // It may have been at it, and stops now.
+        // The node may have accepted the job before it began to shut down.
         (refusal, mayHaveBegun) = (error, true)
         return again()
       }
       return mayHaveBegun ? again(after: Self.pause) : .fail(error)
     case .rpc(code: -32002, _, _) where method == Self.result && creates && !hasSeenJob:
-      // Nobody has it, and nobody who is away can have it.
+      // No reachable node has the job, and no unreachable node can have it.
       if let refusal {
         refusals += 1
         guard refusals < endpoints else { return .fail(refusal) }
@@ -99,7 +100,7 @@ struct JobWait: Sendable {
     return again(after: Self.pause, hasToldAway ? nil : .jobIsAway(job: job, reason: reason))
   }
 
-  /// No node has answered. Of the first one that was lost it is said that it was.
+  /// Handles a round in which no node responded. Only the first loss produces a notice.
   private mutating func lonely(_ error: ClientError) -> Step {
     rounds += 1
     guard rounds <= Self.lonelyRounds else { return .fail(loss ?? error) }
@@ -115,8 +116,7 @@ struct JobWait: Sendable {
 }
 
 extension JobWait {
-  /// The job that a call waits for, and the key that it carries; `nil` of a method that waits for none, or whose
-  /// parameters do not name one.
+  /// Returns the job that a call waits for and the call's key; `nil` for other methods or if no job is named.
   static func subject(of method: String, _ params: JSON) -> (job: String, secret: String?)? {
     guard method == run || method == result else { return nil }
     let fields = params["params"] ?? params.arrayValue?.last ?? params

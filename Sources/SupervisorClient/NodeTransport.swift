@@ -1,43 +1,42 @@
-// Requests to whichever node answers: a pool of connections per endpoint, and the rules of failover.
 import EventLoop
 import Synchronization
 import TLS
 
-/// Sends HTTP requests to the first of several endpoints that can be reached.
+/// Sends HTTP requests with failover between endpoints, keeping a connection pool for each.
 ///
 /// - A refused connection: the next endpoint is tried at once, since nothing was sent.
-/// - A connection lost under way, or an answer that another node may give better: the next endpoint is tried only when
-///   the caller says that the request is safe to repeat.
+/// - A connection lost in flight, or an error that another node may not have: the next endpoint is tried only if the
+///   request is idempotent.
 /// - An endpoint that is silent: the next one is asked as well, under the same condition; the first answer counts.
 /// - The endpoint that answered last is asked first the next time.
 actor NodeTransport {
   struct Request {
     var method = "POST"
-    /// nil: the endpoint's own path.
+    /// The request path; `nil` uses the endpoint's own.
     var path: String?
     var body: [UInt8] = []
-    /// For the whole answer, whoever gives it.
+    /// The overall timeout, across all endpoints.
     var timeout: Duration?
-    /// For how long an endpoint may send nothing; nil for a request that waits.
+    /// The idle timeout; `nil` for a request that waits for a job.
     var silence: Duration?
-    /// For how long the node was asked to wait, during which its silence means nothing. It is a part of `silence`.
+    /// The long-poll duration, during which silence is expected. It is included in `silence`.
     var wait = Duration.zero
-    /// Whether it does no harm when two nodes get it.
+    /// Whether the request is idempotent, so that two nodes may receive it.
     var isSafe = false
-    /// The endpoint to begin with, by its number, in place of the preferred one.
+    /// The index of the endpoint to try first, instead of the preferred one.
     var first: Int?
-    /// The one endpoint to ask, in place of all.
+    /// The index of the only endpoint to try.
     var only: Int?
-    /// Told which endpoint is asked. Whoever wants to know that also decides what follows the loss of that endpoint.
+    /// Tracks the current endpoint. A caller that sets this handles the loss of that endpoint itself.
     var place: Place?
   }
 
-  /// Where a request is, for whoever watches over it.
+  /// Exposes a request's current endpoint and progress to the task that monitors it.
   final class Place: Sendable {
     private let attempt = Mutex<(number: Int, progress: Progress)?>(nil)
     /// The number of the endpoint that was asked last.
     var current: Int? { attempt.withLock { $0?.number } }
-    /// Grows while anything moves between it and us.
+    /// A progress counter that grows as bytes are sent to or received from that endpoint.
     var movedBytes: Int { get async { await attempt.withLock { $0?.progress }?.movedBytes ?? 0 } }
     fileprivate func move(to number: Int, _ progress: Progress) { attempt.withLock { $0 = (number, progress) } }
   }
@@ -47,7 +46,7 @@ actor NodeTransport {
   private let endpoints: [Endpoint]
   private let secret: String?
   private let limits: SupervisorClient.Limits
-  /// Whom connections by TLS believe; `nil` until it is known that none was given.
+  /// The TLS context. If none was given, the default one is created on first use.
   private var tls: TLSContext?
   private var pool: [Endpoint: [HTTPClientConnection]] = [:]
   private var open: [ObjectIdentifier: HTTPClientConnection] = [:]
@@ -71,16 +70,16 @@ actor NodeTransport {
   nonisolated var endpointCount: Int { endpoints.count }
   nonisolated func endpoint(_ number: Int) -> Endpoint { endpoints[number % endpoints.count] }
 
-  /// Turns away from the endpoint at which a request waits.
-  /// - Returns: that endpoint; nil when the request has not got to any.
+  /// Makes later requests start at the endpoint after the one where this request is waiting.
+  /// - Returns: the abandoned endpoint; `nil` if the request has not been assigned one.
   func leave(_ place: Place) -> Endpoint? {
     guard let number = place.current else { return nil }
     preferred = (number + 1) % endpoints.count
     return endpoints[number]
   }
 
-  /// Sends a request and returns what `read` makes of the answer.
-  /// - Parameter read: throws the error that an answer means, on which the next endpoint may be tried.
+  /// Sends a request and returns the response as decoded by `read`.
+  /// - Parameter read: decodes a response. The error that it throws determines whether the next endpoint is tried.
   func send<Answer: Sendable>(
     _ request: Request, reading read: @escaping @Sendable (HTTPAnswer, Endpoint) throws(ClientError) -> Answer
   ) async throws(ClientError) -> Answer {
@@ -128,7 +127,7 @@ actor NodeTransport {
           underWay -= 1
           failures.add(error)
           if !error.letsAnotherNodeTry(isSafe: request.isSafe) || error.isLoss && request.place != nil {
-            // Whoever watches over it asks elsewhere next.
+            // The monitoring caller will retry, so point it at the next endpoint.
             if request.place != nil, error.isOfAway {
               preferred = (order[position] + 1) % endpoints.count
             } else if error.isAnswer, request.only == nil {
@@ -138,7 +137,7 @@ actor NodeTransport {
           }
           let hasTime = deadline.map { SuspendingClock.now < $0 } ?? true
           if position == latest, latest + 1 < order.count, hasTime {
-            // On a machine that is out of breath this may come before `silent`.
+            // On an overloaded machine the connect timeout may arrive before the `silent` event.
             if case .cannotConnect = error, begun.duration(to: .now) >= limits.connectTimeout { saySilent(true) }
             askNext()
           }
@@ -157,7 +156,7 @@ actor NodeTransport {
   }
 
   private enum Event<Answer: Sendable>: Sendable {
-    /// The attempt at the endpoint with this place in the order is over.
+    /// The attempt at this position in the endpoint order has ended.
     case ended(Int, Result<Answer, ClientError>)
     case silent(Int)
     case spoke
@@ -171,10 +170,10 @@ actor NodeTransport {
     var movedBytes: Int { get async { await connection.withLock(\.self)?.movedBytes ?? 0 } }
   }
 
-  /// Returns once nothing has moved for `Limits.patience`; `false` when it is cancelled before.
+  /// Returns `true` once no bytes have been transferred for `Limits.patience`, or `false` if cancelled first.
   /// - Parameters:
-  ///   - mayRest: that nothing comes means nothing once the request was sent: only the connection is looked at.
-  ///   - wait: for so long it means nothing.
+  ///   - mayRest: whether silence is expected after sending; if so, only checks that the connection was established.
+  ///   - wait: the additional silence to allow for a long poll.
   private func isSilent(_ progress: Progress, mayRest: Bool, _ wait: Duration) async -> Bool {
     var (seen, wasConnected) = (await progress.movedBytes, progress.isConnected)
     while (try? await loop.sleep(for: limits.patience + (wasConnected ? wait : .zero))) != nil {
@@ -211,8 +210,8 @@ actor NodeTransport {
     }
   }
 
-  /// Of the errors of two endpoints, the one to report: what a node answered says more than that another is away, and a
-  /// connection lost under way may have done something, which one that never came about has not.
+  /// Picks the more informative error. A node's response outranks a lost connection, which outranks a failure to
+  /// connect because the call may have been executed.
   private static func moreTelling(_ earlier: ClientError?, _ later: ClientError) -> ClientError {
     func weight(_ error: ClientError) -> Int {
       switch error {
@@ -279,13 +278,13 @@ actor NodeTransport {
     return connection
   }
 
-  /// Why no connection came about.
+  /// Why connecting failed.
   private enum ConnectFailure: Error {
     case transport(UVError)
     case tls(TLSError)
   }
 
-  /// Looks the name up, tries its addresses in turn, and makes the TLS handshake if there is one, all of it within `timeout`.
+  /// Resolves the host, tries its addresses in turn and performs any TLS handshake, all within `timeout`.
   private func connect(to endpoint: Endpoint, within timeout: Duration) async throws(ClientError) -> any DuplexStream {
     let loop = loop
     let tls = endpoint.isSecure ? try tlsContext(for: endpoint) : nil

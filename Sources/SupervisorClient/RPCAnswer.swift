@@ -1,6 +1,6 @@
-// What a node answered over HTTP, read as JSON-RPC 2.0.
 import JSONRPC
 
+/// Decodes HTTP responses as JSON-RPC 2.0.
 enum RPCAnswer {
   static func json(_ answer: HTTPAnswer, from endpoint: Endpoint) throws(ClientError) -> JSON {
     do {
@@ -11,7 +11,7 @@ enum RPCAnswer {
     }
   }
 
-  /// One answer of JSON-RPC; `id` nil takes any, as an error about the request as a whole has `null`.
+  /// Decodes one response. A `nil` id matches any, since an error about the whole request has a null id.
   static func outcome(_ json: JSON, id: Int64?, status: Int, from endpoint: Endpoint) -> Result<JSON, ClientError> {
     if let error = json["error"], let code = error["code"]?.intValue {
       let message = error["message"]?.stringValue ?? "the node gave no message"

@@ -1,25 +1,24 @@
-// Which calls may be made twice. A connection that is lost under way leaves open whether the node carried the call out, and
-// a node that answers "not now" or "not from here" may have carried out a part. Such a call is made again, at the next
-// endpoint, only when the second time can do no harm; else the caller decides, who knows what it was for.
-
-/// The one place that says it, method by method.
+/// The table of which methods are idempotent, and so safe to retry.
+///
+/// After a lost connection the outcome of a call is unknown, and a node that is unavailable or cannot reach the owner
+/// may have executed part of it. The client retries at the next endpoint only if that is harmless; otherwise the caller
+/// decides.
 enum SafeCalls {
-  /// Whether the method may be called again without knowing what became of the first time.
+  /// Whether the method may be retried when the outcome of the first attempt is unknown.
   static func contains(_ method: String) -> Bool { methods[method]?.isSafe ?? false }
 
   /// Whether there is a row for the method; those of the contract all have one.
   static func knows(_ method: String) -> Bool { methods[method] != nil }
 
-  /// Whether the answer may take as long as a job does, so that silence means nothing. Of a method that is not known here
-  /// nobody knows it.
+  /// Whether the response may take as long as a job, so that no idle timeout applies. True for unknown methods.
   static func waits(_ method: String) -> Bool { methods[method].map { _ in waiting.contains(method) } ?? true }
 
   private enum Repetition {
     /// It changes nothing.
     case reads
-    /// It names what it makes: the second time finds that and answers the same.
+    /// The call identifies what it creates, so a retry finds it and returns the same result.
     case namesWhatItMakes
-    /// The second time could do harm, or would be refused although the first was not.
+    /// A retry could do harm, or could fail although the first attempt succeeded.
     case once
 
     var isSafe: Bool { self != .once }
@@ -36,49 +35,49 @@ enum SafeCalls {
     "schedule.get": .reads, "schedule.list": .reads,
 
     "jobs.create": .namesWhatItMakes,  // The job's id: the same job again answers its id.
-    // The job's id: a queued or running job stays as it is, and a finished one is refused, never run again.
+    // A queued or running job is unaffected, and a finished one is rejected, never run again.
     "job.start": .namesWhatItMakes,
     "jobs.submit": .namesWhatItMakes, "jobs.start": .namesWhatItMakes,
     "register_runner": .namesWhatItMakes,  // The runner's name: with the same queue it changes nothing.
 
-    // A new owner of the runner may not know that the job runs already: it is asked for by its id instead (`JobWait`).
+    // A new owner may not know that the job is already running, so `JobWait` looks it up by id instead.
     "job.run": .once,
     // Refused the second time, since the job has ended.
     "job.stop": .once,
-    // A third attempt, if the second one has ended meanwhile.
+    // A repeat would start a third attempt if the second has already ended.
     "job.retry": .once,
     // Other jobs may match the filter by then.
     "jobs.stop": .once, "jobs.retry": .once, "jobs.delete": .once,
-    // The id is free again: the second time could hit another job that was given it meanwhile.
+    // A retry could delete another job that has reused the id.
     "job.delete": .once,
-    // So is the runner's name.
+    // A retry could remove another runner that has reused the name.
     "remove_runner": .once,
     // The second time could undo what someone else did meanwhile; a stop may have waited for hours.
     "start_runner": .once, "stop_runner": .once, "start_all": .once, "stop_all": .once,
     "node.drain": .once, "runner.move": .once, "runner.update": .once, "runner.pause": .once, "runner.resume": .once,
     "schedule.update": .once, "schedule.pause": .once, "schedule.resume": .once, "schedule.delete": .once,
-    // Refused the second time, or another job.
+    // A repeated create is rejected; a repeated trigger creates another job.
     "schedule.create": .once, "schedule.trigger": .once,
     // Refused the second time, since the node is forgotten.
     "cluster.forget": .once,
-    // They name a lease: its second end changes nothing, and its second renewal renews it. Jobs that were fetched by an answer
-    // that was lost are back when their leases end, whatever is done meanwhile.
+    // Ending or renewing a lease twice is harmless. If a fetch response is lost, its jobs come back when their leases
+    // expire.
     "work.fetch": .namesWhatItMakes, "work.renew": .namesWhatItMakes, "work.finish": .namesWhatItMakes,
     "work.release": .namesWhatItMakes,
-    // Pieces have numbers.
+    // Pieces are numbered, so duplicates are detected.
     "work.output": .namesWhatItMakes,
-    // Refused the second time, and the key of the first is known to nobody.
+    // A retry is rejected, and the secret in the first response is lost.
     "key.create": .once,
     // Over HTTP they are refused.
     "events.subscribe": .once, "events.unsubscribe": .once, "job.subscribe": .once, "job.unsubscribe": .once,
     "cluster.subscribe": .once, "cluster.unsubscribe": .once,
-    // Its name may be another key's meanwhile.
+    // Another key may have reused the name.
     "key.revoke": .once,
-    // About the node that is asked, and no other.
+    // It applies only to the node that receives it.
     "store.confirm_clock": .once,
   ]
 
-  /// Those that wait for jobs to end.
+  /// The methods that wait for jobs to end.
   private static let waiting: Set<String> = [
     "job.run", "job.result", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner", "node.drain",
     "runner.move",

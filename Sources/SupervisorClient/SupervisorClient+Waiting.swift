@@ -1,5 +1,6 @@
-// Calls that wait for a job, which may take hours and the loss of nodes. While one is under way, its node and another are
-// asked now and then; when the node is silent, or owes the answer, the wait goes on at the other.
+// Calls that wait for a job, possibly for hours and across node failures. The client periodically checks the job's
+// status on the call's node and on another. It fails over if the node is silent, or if the job has ended but no
+// response arrives.
 import EventLoop
 import JSONRPC
 import Synchronization
@@ -38,13 +39,13 @@ extension SupervisorClient {
     }
   }
 
-  /// Whether a node has shown the job since the wait began, and what was said of nodes that cannot.
+  /// The state that a wait shares with its status checks, chiefly whether any node has reported the job.
   private final class Sight: Sendable {
     private let seen = Atomic(false)
-    /// Whether a node has refused the call for now: somebody asks earlier how things are.
+    /// Whether a node rejected the call as temporarily unavailable, which brings the first status check forward.
     let isRefused = Atomic(false)
     private let hasTold = Atomic(false)
-    /// Whether it is the first time.
+    /// Returns `true` on the first call only, so that the notice is sent once.
     func tell() -> Bool { !hasTold.exchange(true, ordering: .relaxed) }
     var hasJob: Bool { seen.load(ordering: .relaxed) }
     func sawJob() { seen.store(true, ordering: .relaxed) }
@@ -52,12 +53,12 @@ extension SupervisorClient {
 
   private enum Event: Sendable {
     case ended(Result<Answer, ClientError>)
-    /// Another node may do better than the one that is asked.
+    /// The wait should fail over to another node.
     case moves
     case stays
   }
 
-  /// Makes one call that waits, and watches over its node.
+  /// Makes one waiting call while monitoring its node.
   private func ask(
     _ method: String, _ params: JSON, status: JSON, _ sight: Sight, timeout: Duration?
   ) async throws(ClientError) -> Answer {
@@ -86,8 +87,8 @@ extension SupervisorClient {
     return try result.get()
   }
 
-  /// Looks after the node where a call waits, every `Limits.waitCheck`; sooner when no node has answered.
-  /// - Returns: whether the wait shall go on elsewhere; `false` when it is cancelled.
+  /// Checks the call's node every `Limits.waitCheck`, or sooner if no node responded.
+  /// - Returns: `true` if the wait should fail over; `false` if cancelled.
   private func watch(_ place: NodeTransport.Place, _ params: JSON, _ sight: Sight) async -> Bool {
     var hasTold = false
     var pause = sight.isRefused.load(ordering: .relaxed) ? min(limits.patience, limits.waitCheck) : limits.waitCheck
@@ -110,9 +111,8 @@ extension SupervisorClient {
     return false
   }
 
-  /// Lets an answer that is on its way come, however large it is and slow the link.
-  /// - Returns: whether nothing has moved for a second; `false` when the call has gone on to another endpoint, or is
-  ///   cancelled.
+  /// Waits while a response is still arriving, however large it is or slow the link.
+  /// - Returns: `true` after a second without progress; `false` if the call moved to another endpoint or was cancelled.
   private func isStill(_ place: NodeTransport.Place, at index: Int) async -> Bool {
     var seen = await place.movedBytes
     while (try? await loop.sleep(for: .seconds(1))) != nil, place.current == index {
@@ -134,7 +134,7 @@ extension SupervisorClient {
     return await view(params, sight) { $0.first = index + 1 }
   }
 
-  /// What a node says of the job; that it knows nothing of it is an answer too.
+  /// Queries the job's status. An error response, such as "not found", still shows that the node is alive.
   private func view(
     _ params: JSON, _ sight: Sight, _ change: (inout NodeTransport.Request) -> Void
   ) async -> JobView {

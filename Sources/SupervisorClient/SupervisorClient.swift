@@ -1,9 +1,8 @@
-// JSON-RPC 2.0 to a node of the cluster, whichever can be reached.
 import EventLoop
 import JSONRPC
 import TLS
 
-/// A client of Hero Supervisor.
+/// A JSON-RPC 2.0 client of Hero Supervisor that fails over between the nodes of a cluster.
 ///
 /// ```swift
 /// let client = SupervisorClient(endpoints: [try Endpoint(parsing: "127.0.0.1:8082")], secret: key, loop: loop)
@@ -13,26 +12,27 @@ import TLS
 /// Calls may be made from any task, several at a time: each takes a connection of its own. `close` must be awaited
 /// before the loop is stopped.
 public actor SupervisorClient {
-  /// What the client bears with.
+  /// The client's timeouts and size limit.
   public struct Limits: Sendable {
-    /// The largest answer, in bytes.
+    /// The maximum size of a response body, in bytes.
     public var maxAnswerBytes = 64 * 1024 * 1024
-    /// How long to look up a name and connect to it, before the next endpoint is tried. Longer than `patience`, so that it
-    /// is said which endpoint is silent.
+    /// The timeout for resolving and connecting, after which the next endpoint is tried. Longer than `patience`, so
+    /// that the silent endpoint is reported first.
     public var connectTimeout: Duration = .seconds(6)
-    /// How long an endpoint may be silent before the next one is asked as well, if the call may be made twice. Beyond the
-    /// three seconds in which nodes find a new owner of a runner.
+    /// How long an endpoint may be silent before an idempotent call is also sent to the next one. Longer than the three
+    /// seconds that nodes need to find a runner's new owner.
     public var patience: Duration = .seconds(5)
-    /// How long an endpoint may send nothing of an answer that waits for no job, before the call ends without a result.
-    /// Nodes wait up to ten seconds for each other.
+    /// The idle timeout of calls that do not wait for a job, doubled for non-idempotent ones. Longer than the ten
+    /// seconds that nodes wait for each other.
     public var silence: Duration = .seconds(15)
-    /// How often somebody is asked about a job that is waited for.
+    /// The interval between status checks while waiting for a job.
     public var waitCheck: Duration = .seconds(10)
-    /// How soon they are asked again when none has answered, since another may only have been slow.
+    /// The shorter interval after a check that no node answered, since another node may only have been slow.
     public var recheck: Duration = .seconds(2)
-    /// How long that question may take; the node where the call waits is taken for silent then.
+    /// The timeout of a status check, after which the node counts as silent.
     public var checkTime: Duration = .milliseconds(1500)
 
+    /// Creates the default limits.
     public init() {}
   }
 
@@ -43,14 +43,14 @@ public actor SupervisorClient {
   nonisolated let onNotice: @Sendable (ClientNotice) -> Void
   private var lastID: Int64 = 0
 
+  /// Creates a client. Connections are opened on demand.
   /// - Parameters:
-  ///   - endpoints: at least one; tried in order, and the one that answered last first.
+  ///   - endpoints: tried in order, starting with the one that responded last.
   ///   - secret: a key, sent as `Authorization: Bearer`.
   ///     Control characters in it (the newline at the end of a file) are left out: no key has them.
-  ///   - tls: whom endpoints by `https://` must prove to be, and who the client is to them; without one the system's
-  ///     authorities are believed.
+  ///   - tls: the trusted CAs and client certificate for `https://` endpoints; `nil` trusts the system's CAs.
   ///   - loop: a running loop, whose thread does the work.
-  ///   - onNotice: hears, on the loop, of nodes that are silent or lost while others are asked in their place.
+  ///   - onNotice: called on the loop when a node is silent or lost and the client keeps trying.
   /// - Precondition: `endpoints` is not empty.
   public init(
     endpoints: [Endpoint], secret: String? = nil, tls: TLSContext? = nil, loop: EventLoop, limits: Limits = Limits(),
@@ -64,34 +64,35 @@ public actor SupervisorClient {
       endpoints: endpoints, secret: secret, tls: tls, loop: loop, limits: limits, onNotice: onNotice)
   }
 
-  /// What a node answered, and what it could not know.
+  /// A call's result, with the members whose data it lacks.
   public struct Answer: Hashable, Sendable {
+    /// The `result` member of the JSON-RPC response.
     public let result: JSON
-    /// The members of the cluster that could not be reached: what they have is missing in an answer about the whole
-    /// cluster (`Hero-Unreachable`). By name; empty when nothing is missing.
+    /// The names of the unreachable members whose data is missing from a cluster-wide result (`Hero-Unreachable`).
+    /// Empty if the result is complete.
     public let unreachable: [String]
   }
 
   /// Calls a method and returns its result.
   ///
-  /// When an endpoint refuses the connection, or does not prove by TLS who it is, the next one is called at once. When the connection is lost under way,
-  /// or the node answers that it cannot reach the owner or that it takes no work now (-32005, -32009, status 503), or a
-  /// proxy that it reached no node or lost it (502, 504), the next endpoint is called only if the method may be called twice: `SafeCalls`. So is, beside one that has been silent
-  /// for `Limits.patience`, the next; the first answer counts. Each endpoint is called once.
+  /// If connecting or the TLS handshake fails, the client tries the next endpoint at once. Only idempotent methods
+  /// (`SafeCalls`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
+  /// unavailable (-32005, -32009, status 503), or a proxy fails (502, 504). They are also sent to the next endpoint
+  /// after `Limits.patience` of silence; the first response wins. Each endpoint is tried once.
   ///
-  /// `job.run` and `job.result` wait for as long as their job takes, across the loss of nodes (`JobWait`).
-  /// A node that was asked to wait, by `wait_seconds`, may be silent for so much longer.
+  /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`). A `wait_seconds`
+  /// parameter extends the idle timeout by that much.
   /// - Parameters:
   ///   - params: an array or an object; `.null` sends none.
-  ///   - timeout: from sending to the whole answer; nil: `Limits.silence` for calls that do not wait for jobs, and no limit
-  ///     for those that do.
+  ///   - timeout: the limit from sending to the complete response. With `nil`, only `Limits.silence` applies, and calls
+  ///     that wait for jobs have no limit.
   public func call(
     _ method: String, _ params: JSON = .null, timeout: Duration? = nil
   ) async throws(ClientError) -> JSON {
     try await answer(to: method, params, timeout: timeout).result
   }
 
-  /// As `call`, with what the answer is missing.
+  /// Like `call`, but also returns the unreachable members.
   public func answer(
     to method: String, _ params: JSON = .null, timeout: Duration? = nil
   ) async throws(ClientError) -> Answer {
@@ -101,10 +102,10 @@ public actor SupervisorClient {
     return try await plainAnswer(to: method, params, timeout: timeout)
   }
 
-  /// Calls a method as `SafeCalls` says of it, and nothing more.
+  /// Calls a method with the failover that `SafeCalls` allows, without following a job.
   /// - Parameters:
-  ///   - place: told which endpoint is asked.
-  ///   - change: of the request.
+  ///   - place: tracks which endpoint has the request.
+  ///   - change: adjusts the request before it is sent.
   func plainAnswer(
     to method: String, _ params: JSON, timeout: Duration?, at place: NodeTransport.Place? = nil,
     _ change: (inout NodeTransport.Request) -> Void = { _ in }
@@ -136,7 +137,7 @@ public actor SupervisorClient {
 
   /// Calls several methods in one request (JSON-RPC 2.0 §6); it goes to another endpoint as a whole or not at all.
   /// - Returns: an outcome for each call, in the order of the calls.
-  /// - Throws: what befell the request as a whole.
+  /// - Throws: an error that affects the whole request.
   public func batch(
     _ calls: [(method: String, params: JSON)], timeout: Duration? = nil
   ) async throws(ClientError) -> [Result<JSON, ClientError>] {
@@ -165,7 +166,7 @@ public actor SupervisorClient {
 
   private func request(_ body: JSON, _ methods: [String], _ timeout: Duration?) -> NodeTransport.Request {
     let isSafe = methods.allSatisfy(SafeCalls.contains)
-    // Nobody can say what became of a call that may not be made twice, so it gets more time.
+    // A timeout leaves the outcome of a non-idempotent call unknown, so allow it more time.
     let silence = methods.contains(where: SafeCalls.waits) ? nil : isSafe ? limits.silence : limits.silence * 2
     return NodeTransport.Request(body: body.serialized(), timeout: timeout, silence: silence, isSafe: isSafe)
   }
@@ -185,7 +186,7 @@ public actor SupervisorClient {
 }
 
 extension Substring {
-  /// Without the characters at its ends that are of a kind.
+  /// Removes the leading and trailing characters that match the predicate.
   fileprivate func trimming(_ isTrimmed: (Character) -> Bool) -> String {
     let rest = drop(while: isTrimmed)
     return rest.lastIndex { !isTrimmed($0) }.map { String(rest[...$0]) } ?? ""

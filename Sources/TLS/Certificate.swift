@@ -6,23 +6,23 @@ struct Certificate: Sendable {
   let owned: Owned
   var raw: OpaquePointer { owned.raw }
 
-  /// - Parameter raw: taken over.
+  /// Takes ownership of an `X509` reference.
   init(owning raw: OpaquePointer?) { owned = Owned(raw) { X509_free($0) } }
 
-  /// All certificates of a PEM file (RFC 7468), in its order; blocks of other kinds are passed over.
-  /// - Throws: OpenSSL's words for a block that is no certificate.
+  /// Parses all certificates in a PEM file (RFC 7468) in order, skipping blocks of other kinds.
+  /// - Throws: OpenSSL's error message for a malformed certificate block.
   static func all(in pem: [UInt8]) throws(UnreadablePEM) -> [Certificate] {
     try readAll(pem) { PEM_read_bio_X509($0, nil, noPassphrase, nil) }.map(Certificate.init(owning:))
   }
 
   var pem: [UInt8] { written { PEM_write_bio_X509($0, raw) } }
 
-  /// The last second in which it is valid, since 1970.
+  /// The end of the validity period, in seconds since 1970.
   var notAfter: Int64 { seconds(X509_get0_notAfter(raw)) }
-  /// The first second in which it is valid, since 1970.
+  /// The start of the validity period, in seconds since 1970.
   var notBefore: Int64 { seconds(X509_get0_notBefore(raw)) }
 
-  /// `CN = node-1`.
+  /// The subject name, such as `CN = node-1`.
   var subject: String { Self.text(of: X509_get_subject_name(raw)) }
   var issuer: String { Self.text(of: X509_get_issuer_name(raw)) }
 
@@ -33,9 +33,9 @@ struct Certificate: Sendable {
     return shown(written { X509V3_EXT_print($0, entry, 0, 0) })
   }
 
-  /// Whether one of its alternative names is that name of DNS itself, and no pattern for it.
+  /// Returns whether a subject alternative name equals this DNS name. Wildcards do not match.
   func isFor(_ name: String) -> Bool {
-    // A leading dot would ask for any name below.
+    // OpenSSL would treat a leading dot as matching any subdomain.
     guard !name.utf8.isEmpty, !name.utf8.starts(with: ".".utf8), !name.utf8.contains(0) else { return false }
     let flags = UInt32(X509_CHECK_FLAG_NO_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
     return X509_check_host(raw, name, name.utf8.count, flags, nil) == 1
@@ -46,7 +46,7 @@ struct Certificate: Sendable {
   }
 }
 
-/// Why bytes are not what a PEM file should hold.
+/// A PEM parsing failure.
 struct UnreadablePEM: Error { let reason: String }
 
 /// Reads objects until there are no more blocks of their kind.
@@ -64,7 +64,7 @@ func readAll(
   return objects
 }
 
-/// A node cannot ask anybody for a passphrase; without this OpenSSL would ask the terminal.
+/// A passphrase callback that always fails. Without it, OpenSSL would prompt on the terminal.
 let noPassphrase: @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 = {
   _, _, _, _ in -1
 }
@@ -88,7 +88,7 @@ func withSerialNumber<Value>(_ text: String, _ body: (UnsafeMutablePointer<ASN1_
   return body(integer)
 }
 
-/// A time in seconds since 1970 for people, such as `2026-12-18 21:04:00Z`.
+/// Formats seconds since 1970 as a date, such as `2026-12-18 21:04:00Z`.
 func dateText(_ seconds: Int64) -> String {
   let time = ASN1_TIME_set(nil, time_t(seconds))
   defer { ASN1_STRING_free(time) }

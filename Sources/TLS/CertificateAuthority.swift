@@ -1,27 +1,29 @@
 import COpenSSL
 import Glibc
 
-/// An authority of one's own: it signs certificates for nodes and clients, and takes them back. Keys are ECDSA on P-256.
+/// A private certificate authority that issues and revokes node and client certificates. Keys are ECDSA on P-256.
 public struct CertificateAuthority: Sendable {
-  /// Why it does not do what it was asked for, as a sentence.
+  /// The reason why a certificate could not be issued.
   public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
   }
 
   /// What a certificate is for.
   public enum Purpose: Hashable, Sendable {
-    /// A node is reached by these names and numeric addresses; it may also be a client, of its peers.
+    /// A server with these DNS names and IP addresses, which also acts as a client toward its peers.
     case node(names: [String], addresses: [String])
     case client
   }
 
   /// A certificate with its key, in PEM.
   public struct Issued: Sendable {
+    /// The signed certificate in PEM.
     public let certificate: [UInt8]
+    /// The unencrypted private key in PEM.
     public let key: [UInt8]
-    /// In hexadecimal digits; no other certificate has it.
+    /// The unique serial number, in hexadecimal.
     public let serial: String
-    /// The last second in which it is valid, since 1970.
+    /// The end of the validity period, in seconds since 1970.
     public let notAfter: Int64
   }
 
@@ -32,9 +34,9 @@ public struct CertificateAuthority: Sendable {
   private static let clockSkew = 3600
   private static let secondsOfDay = 86_400
 
-  /// A new authority.
+  /// Creates an authority with a new key and a self-signed certificate.
   /// - Parameters:
-  ///   - name: for people; it should not be the name of another authority, also of an earlier one.
+  ///   - name: the common name, which should differ from that of any other authority, past or present.
   ///   - days: how long it is valid.
   public init(named name: String, days: Int) {
     let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
@@ -42,7 +44,7 @@ public struct CertificateAuthority: Sendable {
     X509_set_issuer_name(certificate.raw, X509_get_subject_name(certificate.raw))
     Self.add(
       [
-        // It signs certificates of nodes and clients, and none of another authority.
+        // pathlen:0 allows it to sign leaf certificates but no intermediate authorities.
         (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"), (NID_key_usage, "critical,keyCertSign,cRLSign"),
         (NID_subject_key_identifier, "hash"),
       ], to: certificate, issuer: certificate)
@@ -51,10 +53,8 @@ public struct CertificateAuthority: Sendable {
     self.key = key
   }
 
-  /// An authority that was made before.
-  /// - Parameters:
-  ///   - certificate: PEM.
-  ///   - key: PEM.
+  /// Loads an existing authority from its PEM certificate and key.
+  /// - Throws: `InvalidPEM` if either is unreadable, they do not match, or the certificate is not a CA certificate.
   public init(certificate: [UInt8], key: [UInt8]) throws(InvalidPEM) {
     let identity = try TLSIdentity(certificate: certificate, key: key)
     guard X509_check_ca(identity.certificate.raw) == 1 else {
@@ -64,23 +64,25 @@ public struct CertificateAuthority: Sendable {
     self.key = identity.key
   }
 
+  /// The certificate to distribute to everyone who should trust this authority.
   public var certificatePEM: [UInt8] { certificate.pem }
+  /// The unencrypted signing key, which must be kept secret.
   public var keyPEM: [UInt8] { Self.pem(of: key) }
-  /// The last second in which it is valid, since 1970.
+  /// The end of the authority's validity period, in seconds since 1970.
   public var notAfter: Int64 { certificate.notAfter }
 
   // MARK: Certificates
 
   /// Signs a certificate for a new key.
   /// - Parameters:
-  ///   - name: of the node or the client, for people, of at most 64 bytes.
+  ///   - name: the common name of the node or client, at most 64 bytes.
   ///   - days: how long it is valid, but never longer than the authority.
-  /// - Throws: for a purpose's name or address that is none, and when the authority has expired.
+  /// - Throws: `Refusal` if a name or address in `purpose` is invalid, or if the authority has expired.
   public func issue(_ name: String, for purpose: Purpose, days: Int) throws(Refusal) -> Issued {
     try issue(name, for: purpose, seconds: days * Self.secondsOfDay)
   }
 
-  /// The same for a time in seconds.
+  /// Like `issue(_:for:days:)`, with the validity period in seconds.
   public func issue(_ name: String, for purpose: Purpose, seconds: Int) throws(Refusal) -> Issued {
     let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
     let certificate = Self.draft(subject: name, key: key, seconds: seconds)
@@ -111,8 +113,8 @@ public struct CertificateAuthority: Sendable {
       notAfter: certificate.notAfter)
   }
 
-  /// A name of DNS: labels of letters, digits, `-` and `_`; the first may be `*`. So nothing of it can be taken for something
-  /// else by who reads the names of a certificate.
+  /// Validates a DNS name: labels of letters, digits, `-` and `_`, the first of which may be `*`. This excludes
+  /// characters that a parser of certificate names could misinterpret.
   private static func isHostName(_ name: String) -> Bool {
     guard (1...253).contains(name.utf8.count) else { return false }
     let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
@@ -176,12 +178,12 @@ public struct CertificateAuthority: Sendable {
 
   // MARK: Revocation
 
-  /// A revocation list (RFC 5280, section 5) that is valid as long as the authority: who reads it need not be told of a new
-  /// one in time, but of a revocation.
+  /// Signs a revocation list (RFC 5280, section 5). It is valid as long as the authority, so it needs redistributing
+  /// only after a revocation.
   /// - Parameters:
-  ///   - serials: certificates to take back, in hexadecimal digits.
-  ///   - previous: PEM: the list so far, whose certificates stay taken back.
-  /// - Returns: PEM; how many of the certificates were not on the list before.
+  ///   - serials: the hexadecimal serial numbers to revoke.
+  ///   - previous: the current list in PEM, whose entries are kept.
+  /// - Returns: the new list in PEM and the number of entries added.
   public func revocationList(
     adding serials: [String] = [], to previous: [UInt8]? = nil
   ) throws(InvalidPEM) -> (pem: [UInt8], added: Int) {
@@ -190,7 +192,7 @@ public struct CertificateAuthority: Sendable {
     X509_CRL_set_issuer_name(list.raw, X509_get_subject_name(certificate.raw))
     let now = ASN1_TIME_set(nil, time(nil))
     defer { ASN1_STRING_free(now) }
-    // As a certificate's: a reader whose clock is a little behind would take it for a list of the future, and believe nobody.
+    // Backdate it like a certificate, or a verifier with a slow clock would find it not yet valid and reject everyone.
     let begin = ASN1_TIME_set(nil, time(nil) - Self.clockSkew)
     defer { ASN1_STRING_free(begin) }
     X509_CRL_set1_lastUpdate(list.raw, begin)
@@ -213,7 +215,7 @@ public struct CertificateAuthority: Sendable {
     return Owned(list) { X509_CRL_free($0) }
   }
 
-  /// Gives the list the number after that of the one before (section 5.2.3).
+  /// Increments the CRL number (RFC 5280, section 5.2.3).
   private func renumber(_ list: Owned) {
     var number: Int64 = 0
     if let raw = X509_CRL_get_ext_d2i(list.raw, NID_crl_number, nil, nil) {

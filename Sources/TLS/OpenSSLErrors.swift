@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// What OpenSSL put into the error queue of this thread, the oldest first: the first is mostly the cause.
+/// The contents of this thread's OpenSSL error queue, oldest first. The first entry is usually the cause.
 ///
 /// The queue is emptied by whoever makes a call that may fail, before it (`clear`) and after it (`take`): an error that
 /// stays there would be attributed to the next call, perhaps on another connection (SSL_get_error(3)).
@@ -25,7 +25,7 @@ struct OpenSSLErrors {
     codes.contains { ERR_GET_LIB($0) == library && ERR_GET_REASON($0) == reason }
   }
 
-  /// OpenSSL's words for the cause.
+  /// OpenSSL's message for the first error.
   var text: String {
     guard let code = codes.first else { return "no reason given" }
     return ERR_reason_error_string(code).map { String(cString: $0) } ?? "error \(String(code, radix: 16))"

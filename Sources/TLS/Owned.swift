@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// An object of OpenSSL, freed with this one.
+/// Owns an OpenSSL object and frees it on deallocation.
 final class Owned: @unchecked Sendable {
   // @unchecked: whoever makes an object fills it in before others see it, and nobody changes it afterwards; OpenSSL's
   // reference counts are atomic.
@@ -8,7 +8,7 @@ final class Owned: @unchecked Sendable {
   let raw: OpaquePointer
   private let free: @Sendable (OpaquePointer?) -> Void
 
-  /// - Precondition: OpenSSL had the memory.
+  /// - Precondition: `raw` is not `nil`, which would mean that OpenSSL ran out of memory.
   init(_ raw: OpaquePointer?, _ free: @escaping @Sendable (OpaquePointer?) -> Void) {
     guard let raw else { preconditionFailure("OpenSSL has no memory") }
     self.raw = raw
@@ -28,7 +28,7 @@ func withReader<Result>(of bytes: [UInt8], _ body: (OpaquePointer) -> Result) ->
   }
 }
 
-/// What a body writes into a BIO.
+/// Returns the bytes that `body` writes to a memory BIO.
 func written(by body: (OpaquePointer) -> Void) -> [UInt8] {
   let bio = Owned(BIO_new(BIO_s_mem())) { BIO_free($0) }
   body(bio.raw)
@@ -37,7 +37,7 @@ func written(by body: (OpaquePointer) -> Void) -> [UInt8] {
   return Array(UnsafeRawBufferPointer(start: start, count: max(0, count)))
 }
 
-/// Text out of a certificate, which a stranger may have made: printable ASCII on one line, cut after 300 bytes.
+/// Sanitizes untrusted certificate text for display: one line of printable ASCII, truncated after 300 bytes.
 func shown(_ bytes: [UInt8]) -> String {
   let printable = bytes.prefix(300).map { $0 >= 0x20 && $0 < 0x7F ? $0 : UInt8(ascii: "?") }
   return String(decoding: printable, as: UTF8.self) + (bytes.count > 300 ? "..." : "")

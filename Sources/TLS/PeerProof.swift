@@ -1,18 +1,19 @@
 import COpenSSL
 
-/// What the peer of one connection has shown of itself: a key, or what was wrong with its certificate. OpenSSL forgets a
-/// certificate that does not convince, and an operator needs its names; so they are kept while it is looked at.
+/// Records how a peer authenticated: which pre-shared key it used, or why its certificate was rejected.
+///
+/// OpenSSL discards a rejected certificate, but an operator needs its names, so they are captured during verification.
 final class PeerProof {
-  /// The name or address that was called, at a client.
+  /// On a client, the name or address that the server's certificate must match.
   let wanted: String
-  /// The first thing that was wrong.
+  /// The first verification failure.
   private(set) var distrust: TLSError.Distrust?
-  /// Of the key that both ends are about to use, or used.
+  /// The identity of the pre-shared key offered or selected for this connection.
   var keyIdentity: [UInt8]?
 
   init(wanted: String) { self.wanted = wanted }
 
-  /// Has OpenSSL find this object for a connection, which must not outlive it.
+  /// Makes this object available to the callbacks of a connection, which must not outlive it.
   func attach(to ssl: OpaquePointer) {
     SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque())
   }
@@ -21,7 +22,7 @@ final class PeerProof {
     SSL_get_ex_data(ssl, 0).map { Unmanaged<PeerProof>.fromOpaque($0).takeUnretainedValue() }
   }
 
-  /// SSL_CTX_set_verify(3); the verdict stays OpenSSL's.
+  /// The SSL_CTX_set_verify(3) callback. It records failures and keeps OpenSSL's verdict, except on CRL dates.
   static let callback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { verdict, context in
     let verdict = RevocationLists.overlookDates(verdict, context)
     guard verdict == 0, let ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx())
@@ -42,9 +43,9 @@ final class PeerProof {
 
 extension TLSError.Distrust {
   /// - Parameters:
-  ///   - code: of X509_STORE_CTX_get_error(3).
-  ///   - certificate: the one that it is about.
-  ///   - wanted: the name or address that was called.
+  ///   - code: the result of X509_STORE_CTX_get_error(3).
+  ///   - certificate: the certificate that failed verification.
+  ///   - wanted: the expected name or address.
   init(_ code: Int32, _ certificate: Certificate?, wanted: String = "") {
     let names = certificate?.alternativeNames ?? ""
     self =

@@ -1,23 +1,26 @@
 import COpenSSL
 
-/// A key that both ends have from elsewhere (RFC 8446, section 4.2.11), with the name by which the server finds it.
+/// A key shared out of band (RFC 8446, section 4.2.11).
 public struct PreSharedKey: Sendable {
+  /// The public name by which the server looks up the key.
   public let identity: [UInt8]
+  /// The secret key material.
   public let key: [UInt8]
 
+  /// Pairs a secret with its identity.
   /// - Parameters:
-  ///   - identity: travels in clear; it must not tell anything about the key.
+  ///   - identity: sent in plaintext, so it must reveal nothing about the key.
   ///   - key: uniformly random, of 32 bytes at least.
   public init(identity: [UInt8], key: [UInt8]) {
     self.identity = identity
     self.key = key
   }
 
-  /// The one suite of connections by keys: a key belongs to the hash of one.
+  /// The only cipher suite for pre-shared keys, since each key is bound to one hash algorithm.
   static let suiteName = "TLS_AES_256_GCM_SHA384"
   private static let suite: [UInt8] = [0x13, 0x02]
 
-  /// The key as OpenSSL wants it: as the session of an earlier connection.
+  /// Wraps the key in an `SSL_SESSION`, which is how OpenSSL represents pre-shared keys.
   private func session(for ssl: OpaquePointer?) -> OpaquePointer? {
     guard let session = SSL_SESSION_new() else { return nil }
     let isMade =
@@ -31,8 +34,8 @@ public struct PreSharedKey: Sendable {
     return session
   }
 
-  /// SSL_CTX_set_psk_find_session_callback(3): without a key of that name the handshake fails, since a server that has keys
-  /// has no certificate.
+  /// The callback for SSL_CTX_set_psk_find_session_callback(3). An unknown identity fails the handshake, because the
+  /// server has no certificate to fall back on.
   static let find:
     @convention(c) (
       OpaquePointer?, UnsafePointer<UInt8>?, Int, UnsafeMutablePointer<OpaquePointer?>?

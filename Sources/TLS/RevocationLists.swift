@@ -1,17 +1,18 @@
 import COpenSSL
 import Glibc
 
-/// The certificates that authorities have taken back (RFC 5280, section 5).
+/// A set of certificate revocation lists (RFC 5280, section 5).
 ///
-/// A list counts until another takes its place, whatever its dates say. It comes to a node by the hand of an operator, so its
-/// end keeps no revoked certificate out; it would only refuse everybody at once. Who uses a list says when it is out of date.
+/// A list applies until it is replaced, regardless of its dates. Operators install lists manually, so enforcing expiry
+/// would only lock out everyone at once. Callers should report a stale list instead (`outOfForce(at:)`).
 public final class RevocationLists: Sendable {
   let lists: [Owned]
 
   /// How far the clock of an authority may be ahead of this one's, in seconds.
   private static let clockSkew: Int64 = 3600
 
-  /// - Parameter pem: PEM: one or more lists.
+  /// Parses one or more lists.
+  /// - Throws: `InvalidPEM` if there is no list or one is malformed.
   public init(pem: [UInt8]) throws(InvalidPEM) {
     do throws(UnreadablePEM) {
       lists = try readAll(pem) { PEM_read_bio_X509_CRL($0, nil, noPassphrase, nil) }.map {
@@ -25,10 +26,10 @@ public final class RevocationLists: Sendable {
     }
   }
 
-  /// When the first of the lists is out of date, in seconds since 1970; `nil` when none will ever be.
+  /// The earliest `nextUpdate` of the lists, in seconds since 1970; `nil` if none has one.
   public var notAfter: Int64? { lists.compactMap { X509_CRL_get0_nextUpdate($0.raw) }.map { seconds($0) }.min() }
 
-  /// Whether one of the lists is that of one of the authorities; else these would vouch for nobody.
+  /// Returns whether any of the authorities signed any of the lists. If not, every certificate would be rejected.
   public func areSigned(by authorities: TrustedAuthorities) -> Bool {
     defer { OpenSSLErrors.clear() }
     return lists.contains { list in
@@ -36,7 +37,7 @@ public final class RevocationLists: Sendable {
     }
   }
 
-  /// Whether a certificate was taken back.
+  /// Returns whether any list revokes this serial number.
   /// - Parameter serial: in hexadecimal digits.
   public func contains(_ serial: String) -> Bool {
     let isIn = withSerialNumber(serial) { number in
@@ -46,7 +47,7 @@ public final class RevocationLists: Sendable {
     return isIn ?? false
   }
 
-  /// Why a list is not in force at a time, since 1970 in seconds, if so.
+  /// Returns a warning if a list is stale or not yet valid at `now`, in seconds since 1970; otherwise `nil`.
   public func outOfForce(at now: Int64) -> String? {
     if lists.contains(where: { seconds(X509_CRL_get0_lastUpdate($0.raw)) > now + Self.clockSkew }) {
       return "the revocation list begins later than now; compare the clocks of this machine and the authority's"
@@ -55,7 +56,7 @@ public final class RevocationLists: Sendable {
     return "the revocation list is out of date since \(dateText(notAfter)); get the authority's present one"
   }
 
-  /// For X509_STORE_CTX_set_verify_cb(3): the dates of a list are no reason to refuse a certificate.
+  /// A verification callback (X509_STORE_CTX_set_verify_cb(3)) that ignores errors about a list's dates.
   static func overlookDates(_ verdict: Int32, _ context: OpaquePointer?) -> Int32 {
     let dates = [X509_V_ERR_CRL_HAS_EXPIRED, X509_V_ERR_CRL_NOT_YET_VALID]
     guard verdict == 0, dates.contains(X509_STORE_CTX_get_error(context)) else { return verdict }

@@ -1,21 +1,22 @@
 import COpenSSL
 
-/// What OpenSSL reads and writes in place of a socket: sealed bytes as they come from the connection, borrowed for one call,
-/// and those that are to be sent. Unlike OpenSSL's own BIO of memory it copies nothing that is read at once, and keeps no
-/// memory while nothing is under way.
+/// The ciphertext buffers that OpenSSL reads and writes in place of a socket.
+///
+/// Input is borrowed for the duration of one call. Unlike OpenSSL's memory BIO, this does not buffer input that is
+/// consumed immediately, and keeps at most a small output buffer while idle.
 final class SealedBytes {
   /// Valid while `lend` runs.
   private var lent = UnsafeRawBufferPointer(start: nil, count: 0)
-  /// Came, and was not read: the reader paused.
+  /// Input left unread because the reader paused.
   private var kept: [UInt8] = []
   private var keptStart = 0
-  /// To be sent.
+  /// Ciphertext waiting to be sent.
   private var output: [UInt8] = []
 
-  /// Bytes that came and were not read.
+  /// The size of the buffer of unread input.
   var keptBytes: Int { kept.count }
 
-  /// Whether everything that came was read.
+  /// Whether all input has been read.
   var isEmpty: Bool { lent.isEmpty && keptStart == kept.count }
 
   /// Makes the BIO of one connection, which must not outlive this object.
@@ -37,26 +38,26 @@ final class SealedBytes {
     }
   }
 
-  /// Hands on what is to be sent.
-  /// - Returns: how many bytes that were.
+  /// Passes the pending output to `write`.
+  /// - Returns: the number of bytes passed.
   func send(_ write: ([UInt8]) -> Void) -> Int {
     let count = output.count
     guard count > 0 else { return 0 }
     write(output)
-    // A short buffer serves the next time too, unless whoever writes keeps it.
+    // Reuse a small buffer, unless the writer still references it.
     output.removeAll(keepingCapacity: output.capacity <= Self.keptOutputBytes)
     return count
   }
 
   private static let keptOutputBytes = 4096
 
-  /// Makes room for the records that so many bytes become: at most 22 more for each 16 KiB (RFC 8446, section 5.2), in TLS
-  /// 1.2 a few more.
+  /// Reserves output capacity for `count` plaintext bytes. Each 16 KiB record adds 22 bytes (RFC 8446, section 5.2), or
+  /// a few more in TLS 1.2.
   func reserve(for count: Int) { output.reserveCapacity(output.count + count + (count / 16_384 + 1) * 40) }
 
-  // MARK: As OpenSSL sees it
+  // MARK: BIO callbacks
 
-  // Unsafe only in that OpenSSL's table is no value of Swift: it is filled once and never written again.
+  // Safe to share: the method table is filled once and never written again.
   nonisolated(unsafe) private static let method: OpaquePointer = {
     guard let method = BIO_meth_new(BIO_get_new_index() | Int32(BIO_TYPE_SOURCE_SINK), "sealed bytes") else {
       preconditionFailure("OpenSSL has no memory")
@@ -73,7 +74,7 @@ final class SealedBytes {
       count!.pointee = size
       return 1
     }
-    // libssl wants its output flushed; all else that may be asked of a BIO is not there.
+    // libssl requires flush to succeed; no other control command is supported.
     BIO_meth_set_ctrl(method) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }
     return method
   }()

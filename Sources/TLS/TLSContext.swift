@@ -1,37 +1,39 @@
 import COpenSSL
 
-/// What all connections of one end have in common: who it is, whom it believes, and how it speaks TLS: 1.2 or 1.3, by suites
-/// with forward secrecy and authenticated encryption only, without renegotiation, compression and early data.
+/// The credentials, trust and protocol settings that an endpoint's connections share.
 ///
-/// Constant. Who changes certificates makes another one; connections keep the one that they began with.
+/// It allows TLS 1.2 and 1.3 with forward-secret AEAD suites only, and no renegotiation, compression or early data.
+///
+/// A context is immutable. To rotate certificates, create a new one; existing connections keep the old one.
 public final class TLSContext: @unchecked Sendable {
   // @unchecked: an SSL_CTX, which is set up in `init`, and which any thread may make connections from afterwards
   // (openssl-threads(7)).
 
   let raw: OpaquePointer
-  /// The protocols above TLS, as ALPN writes them (RFC 7301); OpenSSL's callback points here.
+  /// The application protocols in ALPN wire format (RFC 7301). OpenSSL receives pointers into this buffer.
   private let protocols: UnsafeMutableBufferPointer<UInt8>
   let isServer: Bool
-  /// Whether the ends are of equal right, and no name is verified within the handshake.
+  /// Whether this is for peer links, which authenticate mutually and verify no host name during the handshake.
   let isForPeers: Bool
-  /// What ends prove themselves with in place of certificates; a client has one.
+  /// The pre-shared keys used instead of certificates. A client has at most one.
   let keys: [PreSharedKey]
-  /// Of a client's key; OpenSSL points here.
+  /// The identity of a client's pre-shared key, at a stable address for OpenSSL.
   let identity: UnsafeMutableBufferPointer<UInt8>
 
-  /// How long a client may go on with a session without another whole handshake.
+  /// How long a client can resume a session without a full handshake.
   private static let ticketSeconds = 7200
 
-  /// A server's.
+  /// Creates a server context that presents a certificate.
   /// - Parameters:
-  ///   - clients: with any, each client must have a certificate of theirs.
-  ///   - protocols: one that the server speaks must be among those that a client names, if it names any.
+  ///   - clients: if set, every client must present a certificate from one of these authorities.
+  ///   - protocols: the supported ALPN protocols. A client that uses ALPN must offer one of them.
+  /// - Throws: `InvalidPEM` if the certificate is too weak or unusable for TLS.
   public static func server(
     _ identity: TLSIdentity, clients: TrustedAuthorities? = nil, protocols: [String] = ["http/1.1"]
   ) throws(InvalidPEM) -> TLSContext {
     let context = TLSContext(isServer: true, protocols)
     try context.use(identity)
-    // Resumed sessions count for those only to whom this context gave them: each makes keys of its own for its tickets.
+    // Each context has its own ticket keys, so it resumes only sessions that it issued.
     hero_ssl_keep_no_sessions(context.raw)
     SSL_CTX_set_session_id_context(context.raw, "hero", 4)
     SSL_CTX_set_timeout(context.raw, ticketSeconds)
@@ -45,11 +47,11 @@ public final class TLSContext: @unchecked Sendable {
     return context
   }
 
-  /// A client's.
+  /// Creates a client context that verifies the server's certificate.
   /// - Parameters:
-  ///   - servers: whose certificates are believed; `nil` for the system's authorities (`SSL_CERT_FILE`, `SSL_CERT_DIR`, or
-  ///     OpenSSL's own files).
-  ///   - identity: shown to a server that asks for it.
+  ///   - servers: the trusted authorities; `nil` uses the system's (`SSL_CERT_FILE`, `SSL_CERT_DIR` or OpenSSL's
+  ///     default paths).
+  ///   - identity: the client certificate, presented if the server requests one.
   public static func client(
     servers: TrustedAuthorities? = nil, identity: TLSIdentity? = nil, protocols: [String] = ["http/1.1"]
   ) throws(InvalidPEM) -> TLSContext {
@@ -61,7 +63,7 @@ public final class TLSContext: @unchecked Sendable {
     return context
   }
 
-  /// A server's that talks to whoever has one of these keys, by TLS 1.3. It has no certificate.
+  /// Creates a TLS 1.3 server context that accepts any of these pre-shared keys. It has no certificate.
   public static func server(keys: [PreSharedKey], protocols: [String]) -> TLSContext {
     let context = TLSContext(isServer: true, protocols, keys: keys)
     hero_ssl_keep_no_sessions(context.raw)
@@ -72,18 +74,18 @@ public final class TLSContext: @unchecked Sendable {
     return context
   }
 
-  /// A client's that talks to a server which has this key, by TLS 1.3.
+  /// Creates a TLS 1.3 client context that authenticates both ends with a pre-shared key.
   public static func client(key: PreSharedKey, protocols: [String]) -> TLSContext {
     let context = TLSContext(isServer: false, protocols, keys: [key])
     SSL_CTX_set_psk_use_session_callback(context.raw, PreSharedKey.use)
-    // A server that does not have the key could show a certificate instead: none is believed.
+    // A server without the key could present a certificate instead; the empty trust store rejects it.
     SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER, PeerProof.callback)
     SSL_CTX_set_alpn_protos(context.raw, context.protocols.baseAddress, UInt32(context.protocols.count))
     return context
   }
 
-  /// A server's that talks by TLS 1.3 to ends with a certificate of these authorities. Whose it is, is for the caller to
-  /// judge. Each connection has a whole handshake, so that what was taken back is of no use from then on.
+  /// Creates a mutual TLS 1.3 server context that trusts certificates from `peers`. The caller must check the peer's
+  /// name. Resumption is disabled, so that a revocation applies to every new connection.
   public static func server(
     _ identity: TLSIdentity, peers: TrustedAuthorities, protocols: [String]
   ) throws(InvalidPEM) -> TLSContext {
@@ -98,7 +100,7 @@ public final class TLSContext: @unchecked Sendable {
     return context
   }
 
-  /// The other end of the same.
+  /// Creates the client counterpart of `server(_:peers:protocols:)`. The caller must check the peer's name.
   public static func client(
     _ identity: TLSIdentity, peers: TrustedAuthorities, protocols: [String]
   ) throws(InvalidPEM) -> TLSContext {
@@ -129,7 +131,7 @@ public final class TLSContext: @unchecked Sendable {
     let identity = isServer ? [] : keys.first?.identity ?? []
     self.identity = .allocate(capacity: identity.count)
     _ = self.identity.initialize(from: identity)
-    // Said here for all, so that nothing depends on the system's openssl.cnf.
+    // Set these explicitly, so that nothing depends on the system's openssl.cnf.
     let lowest = self.isForPeers ? TLS1_3_VERSION : TLS1_2_VERSION
     let suites = keys.isEmpty ? Self.suitesOf13 : PreSharedKey.suiteName
     let isReady =
@@ -139,7 +141,7 @@ public final class TLSContext: @unchecked Sendable {
     precondition(isReady, "OpenSSL has not what TLS needs: \(OpenSSLErrors.take().text)")
     SSL_CTX_set_security_level(raw, 2)
     hero_ssl_harden(raw)
-    // Those of peers are few and busy.
+    // Peer links are few and busy, so they keep their buffers.
     if !self.isForPeers { hero_ssl_release_buffers(raw) }
     SSL_CTX_set_ex_data(raw, 0, Unmanaged.passUnretained(self).toOpaque())
   }
@@ -169,7 +171,7 @@ public final class TLSContext: @unchecked Sendable {
     }
   }
 
-  /// RFC 7301, section 3.2: the first of the server's that the client knows; none at all ends the handshake.
+  /// Selects the server's first protocol that the client offers, or fails the handshake (RFC 7301, section 3.2).
   private static let selectProtocol:
     @convention(c) (
       OpaquePointer?, UnsafeMutablePointer<UnsafePointer<UInt8>?>?, UnsafeMutablePointer<UInt8>?,

@@ -1,17 +1,17 @@
 import COpenSSL
 import EventLoop
 
-/// Why a TLS connection did not come about, or ended. The description is a clause for a log or a terminal.
+/// The reason a TLS handshake or connection failed. The description is a clause for a log or a terminal.
 public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The peer's certificate does not convince.
+  /// The peer's certificate failed verification.
   case untrusted(Distrust)
-  /// The peer gave no certificate, and needs one.
+  /// The peer did not present the required certificate.
   case noCertificate
-  /// The peer ended the connection by an alert (RFC 8446, section 6), by its number.
+  /// The peer ended the connection with this alert code (RFC 8446, section 6).
   case refused(alert: UInt8)
   /// The client spoke HTTP without TLS.
   case plainHTTP
-  /// What came is no TLS.
+  /// The received data is not TLS.
   case notTLS
   /// The two have no version, suite, curve or application protocol in common.
   case incompatible(reason: String)
@@ -21,22 +21,22 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
   case truncated
   /// No handshake within the time allowed.
   case timedOut
-  /// The connection below failed.
+  /// The underlying TCP connection failed.
   case transport(UVError)
   /// It was closed, or the task was cancelled, before the handshake was done.
   case closed
 
   /// What is wrong with a certificate.
   public enum Distrust: Hashable, Sendable {
-    /// It has these names, and not the one that was called.
+    /// None of the certificate's `names` matches the expected host.
     case wrongName(wanted: String, names: String)
-    /// Nobody who is believed has signed it.
+    /// No trusted authority signed it.
     case unknownAuthority(issuer: String)
-    /// It was valid until then, in seconds since 1970.
+    /// It expired at `notAfter`, in seconds since 1970.
     case expired(names: String, notAfter: Int64)
     case notYetValid
     case revoked
-    /// Anything else, in OpenSSL's words.
+    /// Any other failure, with OpenSSL's message.
     case other(String)
   }
 
@@ -65,7 +65,7 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// A word for it, as the label of a metric.
+  /// The error's category, for use as a metric label.
   public var label: String {
     switch self {
     case .untrusted, .noCertificate: "certificate"
@@ -79,20 +79,20 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Whether the peer refused this end's certificate, or the lack of one. By TLS 1.3 a client hears of that after its
-  /// handshake; whatever it has sent by then was never read.
+  /// Whether the peer rejected this end's certificate, or its absence. In TLS 1.3 a client learns this only after its
+  /// own handshake completes; the server has not read any data sent until then.
   public var isRefusedCertificate: Bool {
     if case .refused(let alert) = self { return Self.certificateAlerts.contains(alert) }
     return false
   }
 
-  /// bad_certificate, unsupported_certificate, certificate_revoked, certificate_expired, certificate_unknown, unknown_ca,
-  /// access_denied, certificate_required (RFC 8446, section 6.2).
+  /// bad_certificate, unsupported_certificate, certificate_revoked, certificate_expired, certificate_unknown,
+  /// unknown_ca, access_denied, certificate_required (RFC 8446, section 6.2).
   private static let certificateAlerts: Set<UInt8> = [42, 43, 44, 45, 46, 48, 49, 116]
 
   private static func name(of alert: UInt8) -> String { String(cString: SSL_alert_desc_string_long(Int32(alert))) }
 
-  /// The same as an error of a stream.
+  /// The equivalent error for `DuplexStream` callers.
   var asStreamError: UVError {
     switch self {
     case .transport(let error): error
@@ -103,13 +103,13 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension TLSError {
-  /// What made a call of libssl fail.
+  /// Classifies the failure of a libssl call.
   init(_ errors: OpenSSLErrors, _ proof: PeerProof) {
     if let distrust = proof.distrust {
       self = .untrusted(distrust)
       return
     }
-    // A reason from 1000 on is an alert of the peer (SSL_AD_REASON_OFFSET).
+    // Reason codes from 1000 encode an alert from the peer (SSL_AD_REASON_OFFSET).
     if let alert = errors.reasons.first(where: { (1000...1255).contains($0) }) {
       self = .refused(alert: UInt8(alert - 1000))
       return

@@ -1,29 +1,33 @@
 import COpenSSL
 
-/// Why a PEM file of an identity or of authorities is of no use; `reason` completes "<path>: …" and never quotes the file.
+/// An unusable PEM file of certificates, a key or revocation lists.
 public struct InvalidPEM: Error, Hashable, Sendable {
-  /// Which of the files.
+  /// The role of a PEM file.
   public enum Part: Hashable, Sendable { case certificate, key, authorities, revocations }
 
+  /// The file that is at fault.
   public let part: Part
+  /// A message that completes "<path>: …" and never quotes the file.
   public let reason: String
 
+  /// Creates an error; `reason` must not contain key material.
   public init(part: Part, reason: String) {
     self.part = part
     self.reason = reason
   }
 }
 
-/// What one end proves itself with: a certificate, the certificates between it and its authority, and its private key.
+/// An endpoint's credentials: its certificate, any intermediates, and its private key.
 public final class TLSIdentity: Sendable {
   let chain: [Certificate]
   let key: Owned
   var certificate: Certificate { chain[0] }
 
+  /// Parses a certificate chain and its key.
   /// - Parameters:
-  ///   - certificate: PEM: the certificate, then those between it and its authority.
-  ///   - key: PEM: the certificate's private key, without a passphrase.
-  /// - Throws: what is wrong with either, or that they do not belong together.
+  ///   - certificate: the leaf certificate followed by any intermediates, in PEM.
+  ///   - key: the leaf's private key in PEM, without a passphrase.
+  /// - Throws: `InvalidPEM` if either is unreadable or they do not match.
   public init(certificate: [UInt8], key: [UInt8]) throws(InvalidPEM) {
     do throws(UnreadablePEM) { chain = try Certificate.all(in: certificate) } catch {
       throw InvalidPEM(part: .certificate, reason: "a certificate in it cannot be read: \(error.reason)")
@@ -49,21 +53,21 @@ public final class TLSIdentity: Sendable {
       throw InvalidPEM(
         part: .key, reason: "the key has a passphrase, for which nobody can be asked; store it without one")
     }
-    // OpenSSL says of it only that nothing knows it.
+    // OpenSSL reports a missing key only as an unsupported format.
     if !pem.contains(Array("PRIVATE KEY-----".utf8)) {
       throw InvalidPEM(part: .key, reason: "there is no private key in it (expected PEM: BEGIN PRIVATE KEY)")
     }
     throw InvalidPEM(part: .key, reason: "the key in it cannot be read: \(errors.text)")
   }
 
-  /// The last second in which the certificate is valid, since 1970.
+  /// The end of the certificate's validity period, in seconds since 1970.
   public var notAfter: Int64 { certificate.notAfter }
-  /// The first second in which it is valid, since 1970.
+  /// The start of the certificate's validity period, in seconds since 1970.
   public var notBefore: Int64 { certificate.notBefore }
-  /// `DNS:node-1.example, IP Address:10.0.0.1`; empty without a subjectAltName.
+  /// The subject alternative names, such as `DNS:node-1.example, IP Address:10.0.0.1`; empty if there are none.
   public var names: String { certificate.alternativeNames }
-  /// Whether one of these is that name of DNS itself.
+  /// Returns whether a subject alternative name equals this DNS name. Wildcards do not match.
   public func isFor(_ name: String) -> Bool { certificate.isFor(name) }
-  /// `CN = node-1`.
+  /// The subject name, such as `CN = node-1`.
   public var subject: String { certificate.subject }
 }

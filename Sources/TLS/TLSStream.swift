@@ -1,16 +1,16 @@
 import COpenSSL
 import EventLoop
 
-/// TLS over a TCP connection, on the loop: bytes of the connection go through OpenSSL in memory, and what comes out goes to
-/// whoever reads, or back to the connection. It reads and writes as a `TCPStream` does, once the handshake is done.
+/// A TLS connection over a `TCPStream`. OpenSSL works in memory, and the loop does the I/O. After the handshake, it
+/// reads and writes like a `TCPStream`.
 ///
-/// Memory is bounded as with a `TCPStream`: while nobody reads, no more than what the loop read at once is kept, and what is
-/// written waits in the connection's queue (`drained`).
+/// Memory is bounded in the same way: while reading is paused it keeps at most one read's worth of input, and output
+/// waits in the TCP write queue (`drained`).
 public final class TLSStream: DuplexStream, @unchecked Sendable {
-  // @unchecked: touched on the loop's thread only; the TCP stream's entrances check that.
+  // @unchecked: accessed on the loop's thread only; the TCP stream's entry points check that.
 
   private let tcp: TCPStream
-  /// OpenSSL's callbacks use it.
+  /// Retained because OpenSSL's callbacks use it.
   private let context: TLSContext
   private let ssl: OpaquePointer
   private let sealed = SealedBytes()
@@ -22,34 +22,33 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   private var isReading = false
   /// The handshake is done, and nothing has failed.
   private var isOpen = false
-  /// The peer said that it sends no more.
+  /// Whether the peer has sent close_notify.
   private var peerEnded = false
   /// Whether `close` or `reset` was called.
   public private(set) var isClosed = false
-  /// Why nothing can be read and written any more.
+  /// The error that ended the connection, if any.
   public private(set) var failure: TLSError?
-  /// OpenSSL has the beginning of a record, whose end has not come.
+  /// Whether OpenSSL may be holding an incomplete record.
   private var holdsPart = false
-  /// Bytes that the peer has made this end send, such as updates of keys, since the peer took all there was to send.
+  /// The bytes of protocol replies, such as key updates, sent since the write queue was last empty.
   private var provokedBytes = 0
 
-  /// A peer that makes this end send more than this, and reads nothing, is cut off: the queue would grow without end.
+  /// A peer that triggers more replies than this without reading is disconnected, to bound the write queue.
   private static let maxProvokedBytes = 65_536
 
   /// The most that one record holds (RFC 8446, section 5.1).
   private static let recordBytes = 16_384
-  /// The most memory that OpenSSL has for one end during its handshake: a buffer for a record each way, one for a message of
-  /// the handshake, and its state.
+  /// The memory that OpenSSL needs for a handshake: a record buffer per direction, a message buffer, and its state.
   public static let handshakeBytes = 3 * recordBytes
 
-  /// The server's end of a connection that was accepted.
+  /// Wraps an accepted connection as the server. Call `handshake` next.
   public convenience init(accepting tcp: TCPStream, _ context: TLSContext) {
     precondition(context.isServer, "a server needs a server's context")
     self.init(tcp, context, wanted: "")
     SSL_set_accept_state(ssl)
   }
 
-  /// The client's end.
+  /// Wraps a connection as the client. Call `handshake` next.
   /// - Parameter host: the name (sent as SNI) or the numeric address that the server's certificate must have.
   public convenience init(connecting tcp: TCPStream, to host: String, _ context: TLSContext) {
     precondition(!context.isServer, "a client needs a client's context")
@@ -65,7 +64,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     }
   }
 
-  /// The client's end, to a server that has a key of the context, or a certificate, whose name is for the caller to judge.
+  /// Wraps a connection as the client of a peer link. With certificates, the caller must check the server's name.
   public convenience init(connecting tcp: TCPStream, _ context: TLSContext) {
     precondition(!context.isServer && context.isForPeers, "a client without a name to verify is a peer")
     self.init(tcp, context, wanted: "")
@@ -88,13 +87,13 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   // MARK: Handshake
 
   /// Begins the handshake. Nothing is delivered before it is done, and nothing may be written.
-  /// - Parameter done: gets `nil`, or why there is no connection; called once, unless the stream is deallocated. After an
-  ///   error the TCP connection is open still, and is to be closed by the caller.
+  /// - Parameter done: receives `nil` on success, or the error; called once, unless the stream is deallocated. After an
+  ///   error the caller must close the TCP connection.
   public func handshake(_ done: @escaping (TLSError?) -> Void) {
     precondition(onHandshake == nil && !isOpen, "a handshake is made once")
     onHandshake = done
     tcp.startReading { [self] in received($0) }
-    // The client speaks first, and OpenSSL has some 40 KiB for a handshake from its first step on.
+    // A server waits for the client's first bytes, because OpenSSL allocates about 40 KiB on the first step.
     if !context.isServer { advance() }
   }
 
@@ -107,7 +106,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
       tcp.stopReading()
       let isAwaited = isReading
       endHandshake(nil)
-      // Whoever began to read during the handshake.
+      // Honor a `startReading` call made during the handshake.
       if isAwaited { tcp.loop.execute { self.readFurther() } }
       return
     }
@@ -120,10 +119,10 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     done?(error)
   }
 
-  /// The identity of the key by which both ends have proved themselves; `nil` when they did so by certificates.
+  /// The identity of the pre-shared key that authenticated the connection; `nil` if certificates did.
   public var keyIdentity: [UInt8]? { isResumed ? proof.keyIdentity : nil }
 
-  /// What the other end has shown, after the handshake.
+  /// The peer's certificate; `nil` before the handshake completes, after a failure, or if it presented none.
   public var peerCertificate: PeerCertificate? { isOpen ? PeerCertificate(of: ssl) : nil }
 
   /// Whether the session of an earlier connection was resumed.
@@ -146,7 +145,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     guard !isReading else { return }
     isReading = true
     guard isOpen else { return }
-    // What is here already comes first, but not within the call.
+    // Deliver buffered input first, but never synchronously.
     if sealed.isEmpty { readFurther() } else { tcp.loop.execute { self.readFurther() } }
   }
 
@@ -158,11 +157,11 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   public func stopReading() {
     isReading = false
-    // A handshake goes on.
+    // A handshake in progress must keep reading.
     if onHandshake == nil { tcp.stopReading() }
   }
 
-  /// Opens what has come, as long as the reader wants it.
+  /// Decrypts and delivers the available input until the reader pauses.
   private func open() {
     // It has room for a whole record (RFC 8446, section 5.1).
     let buffer = tcp.loop.workBuffer
@@ -172,7 +171,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
       let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
       if result == 1 {
         handler?(.bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count])))
-        // Without another look, which would find nothing: records are taken one by one, and each as a whole.
+        // Skip a read that would find nothing: OpenSSL consumes exactly one whole record at a time.
         if sealed.isEmpty && SSL_pending(ssl) == 0 {
           holdsPart = false
           return answerPeer()
@@ -193,7 +192,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     }
   }
 
-  /// Sends what reading has made OpenSSL say.
+  /// Sends the protocol replies that OpenSSL generated while reading.
   private func answerPeer() {
     guard !isClosed else { return }
     if queuedBytes == 0 { provokedBytes = 0 }
@@ -201,13 +200,13 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     if provokedBytes > Self.maxProvokedBytes { fail(.violation(reason: "it asks and does not read the answers")) }
   }
 
-  /// OpenSSL's buffer is as large as a record can be, however little of one has come.
+  /// The memory held for unread input. A partial record counts in full, as OpenSSL allocates a full-size buffer.
   public var undeliveredBytes: Int { isClosed ? 0 : sealed.keptBytes + (holdsPart ? Self.recordBytes : 0) }
 
   // MARK: Writing
 
   public var queuedBytes: Int { tcp.queuedBytes }
-  /// Bytes given to the connection so far, as `queuedBytes` counts them.
+  /// The total ciphertext bytes passed to the TCP stream, comparable with `queuedBytes`.
   public private(set) var writtenBytes = 0
   public var peerAddress: SocketAddress? { tcp.peerAddress }
   public var peerHasEnded: Bool { tcp.peerHasEnded }
@@ -220,17 +219,17 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     sealed.reserve(for: bytes.count)
     OpenSSLErrors.clear()
     var count = 0
-    // The connection takes any number of bytes at once: this writes all, or the connection is broken.
+    // The BIO accepts any amount, so this either writes everything or fails for good.
     guard SSL_write_ex(ssl, bytes, bytes.count, &count) == 1 else {
       let error = TLSError(.take(), proof)
-      // Not from within `write`: its caller does not expect to be called.
+      // Report later: the caller of `write` does not expect a reentrant callback.
       return tcp.loop.execute { self.fail(error) }
     }
     flush()
   }
 
-  /// Hands what OpenSSL has to say to the connection.
-  /// - Returns: how many bytes that were.
+  /// Writes OpenSSL's pending output to the TCP stream.
+  /// - Returns: the number of bytes written.
   @discardableResult
   private func flush() -> Int {
     let count = sealed.send { tcp.write($0) }
@@ -270,7 +269,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     guard failure == nil, !isClosed else { return }
     failure = error
     isOpen = false
-    // The alert that tells the peer why.
+    // Send the alert that tells the peer why.
     flush()
     isReading = false
     tcp.stopReading()
@@ -283,7 +282,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     tcp.reset()
   }
 
-  /// Says so to the peer, and closes the connection; what is queued is lost.
+  /// Attempts to send close_notify, then closes the connection. Queued bytes are discarded.
   public func close() {
     guard !isClosed else { return }
     sayGoodbye()
@@ -300,8 +299,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 }
 
 extension TLSStream {
-  /// Makes the handshake.
-  /// - Throws: why there is no connection, `.closed` when the task is cancelled. The stream is closed then.
+  /// Performs the handshake, and closes the stream if it fails.
+  /// - Throws: the handshake's error, or `.closed` if the task is cancelled.
   public func handshake() async throws(TLSError) {
     let outcome = Promise<TLSError?>(on: tcp.loop)
     handshake { outcome.resolve($0) }

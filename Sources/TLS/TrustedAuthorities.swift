@@ -1,15 +1,16 @@
 import COpenSSL
 import Glibc
 
-/// Whose certificates are believed: authorities, and what they have taken back.
+/// A trust store: certificate authorities and their revocation lists.
 public final class TrustedAuthorities: Sendable {
   let authorities: [Certificate]
   let revocations: RevocationLists?
 
+  /// Loads a trust store from PEM data.
   /// - Parameters:
-  ///   - pem: PEM: one or more certificates of authorities.
-  ///   - revocations: PEM: their revocation lists. With any, each certificate is looked up in the list of its authority, and
-  ///     refused when there is none.
+  ///   - pem: one or more CA certificates.
+  ///   - revocations: their revocation lists. If given, each certificate is checked against its issuer's list, and
+  ///     rejected if the issuer has none.
   public convenience init(pem: [UInt8], revocations: [UInt8]? = nil) throws(InvalidPEM) {
     let authorities: [Certificate]
     do throws(UnreadablePEM) { authorities = try Certificate.all(in: pem) } catch {
@@ -28,13 +29,13 @@ public final class TrustedAuthorities: Sendable {
     self.revocations = revocations
   }
 
-  /// The same authorities with other lists.
+  /// Returns a copy with different revocation lists.
   public func with(_ revocations: RevocationLists?) -> TrustedAuthorities {
     TrustedAuthorities(authorities, revocations)
   }
 
-  /// Why whoever believes these authorities would refuse an end with that certificate, whatever the date; `nil` if it would
-  /// not, and if the certificate was taken back: then the lists do what they are for.
+  /// Returns why this trust store would reject `identity`, ignoring dates, or `nil` if it would accept it. A revoked
+  /// certificate also yields `nil`, because revocation is not a configuration error.
   public func refusal(of identity: TLSIdentity) -> String? {
     let chain = Owned(hero_new_chain()) { hero_free_chain($0) }
     for certificate in identity.chain.dropFirst() {
@@ -46,8 +47,8 @@ public final class TrustedAuthorities: Sendable {
     return String(cString: X509_verify_cert_error_string(Int(verdict)))
   }
 
-  /// - Parameter chain: the certificates that may stand between it and its authority.
-  /// - Returns: `X509_V_OK`, or why the certificate is not believed (X509_STORE_CTX_get_error(3)).
+  /// Verifies `leaf`, using the intermediates in `chain`.
+  /// - Returns: `X509_V_OK` or the verification error (X509_STORE_CTX_get_error(3)).
   func verdict(on leaf: Certificate, through chain: Owned, atAnyTime: Bool = false) -> Int32 {
     let store = Owned(X509_STORE_new()) { X509_STORE_free($0) }
     install(inStore: store.raw)
@@ -61,7 +62,7 @@ public final class TrustedAuthorities: Sendable {
     }
   }
 
-  /// Has a context believe them, and nobody else.
+  /// Adds the authorities and revocation lists to the certificate store of an `SSL_CTX`.
   func install(in context: OpaquePointer) {
     install(inStore: SSL_CTX_get_cert_store(context))
   }

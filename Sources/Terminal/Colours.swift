@@ -1,7 +1,7 @@
 import Glibc
 
-/// States in tables, in colour: red for what has failed, yellow for what wants a look, green for what is well. On a terminal only,
-/// and not where `NO_COLOR` says so (no-color.org).
+/// Colours states in tables: red for failed, yellow for needing attention, green for healthy. Applies only on a
+/// terminal, and honours `NO_COLOR` (no-color.org).
 package enum Colours {
   private static let codes: [(code: Int, words: [String])] = [
     (31, ["failed", "timeout", "unavailable"]),
@@ -14,13 +14,13 @@ package enum Colours {
     return Screen.isThere && value("NO_COLOR").isEmpty && value("TERM") != "dumb"
   }
 
-  /// - Parameter text: lines of tables, whose cells stand two spaces apart.
+  /// - Parameter text: table rows whose cells are separated by two spaces.
   static func painted(_ text: String) -> String {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     for (index, line) in lines.enumerated() where !line.isEmpty {
       var cells = line.split(separator: "  ", omittingEmptySubsequences: false).map(String.init)
       for (place, cell) in cells.enumerated() {
-        // Of an odd number of spaces one is left at the beginning; a comma is followed by more of the state.
+        // Odd padding leaves one leading space; a comma separates the state from its details.
         let word = cell.drop { $0 == " " }.prefix { $0 != "," }
         guard let (code, _) = codes.first(where: { $0.words.contains(String(word)) }) else { continue }
         cells[place] = cell.replacingCharacters(of: word, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")
@@ -38,7 +38,7 @@ extension String {
 }
 
 extension StandardStreams {
-  /// Prints tables, whose cells hold nothing that a terminal would obey.
+  /// Prints tables, in colour where enabled. The cells must already be free of control characters.
   package static func out(table text: String) {
     if Colours.areWanted { out(Array(Colours.painted(text).utf8)) } else { out(text) }
   }

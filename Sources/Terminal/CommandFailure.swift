@@ -1,7 +1,7 @@
-/// How the program ends. Scripts rely on these; `--help` of `job run` lists them.
+/// The program's exit codes. Scripts rely on them; `job run --help` lists them.
 package enum ExitStatus: Int32, Sendable {
   case success = 0
-  /// The job failed; or, of another command, some of what was asked for did.
+  /// The job failed, or another command failed at least in part.
   case failed = 1
   /// The command line or the configuration is wrong.
   case usage = 2
@@ -11,7 +11,7 @@ package enum ExitStatus: Int32, Sendable {
   case refused = 4
   /// The job ran into its timeout, as with timeout(1).
   case timeout = 124
-  /// Ctrl-C, as shells say it.
+  /// Interrupted by Ctrl-C: 128 + SIGINT, as in shells.
   case interrupted = 130
 }
 
@@ -21,10 +21,12 @@ package struct CommandFailure: Error, Equatable {
   package var message: String
   /// Sentences without a full stop, each on a line of its own below.
   package var hints: [String]
+  /// The status with which the program exits.
   package var status: ExitStatus
   /// The code of the JSON-RPC error, when a node refused.
   package var code: Int?
 
+  /// Creates a failure; pass `code` if a JSON-RPC error caused it.
   package init(message: String, hints: [String] = [], status: ExitStatus, code: Int? = nil) {
     self.message = message
     self.hints = hints
@@ -32,7 +34,7 @@ package struct CommandFailure: Error, Equatable {
     self.code = code
   }
 
-  /// What standard error gets. What stands in it of a node or a job cannot look like a line of the program's own.
+  /// The text for standard error, escaped and indented so that a node or job cannot forge one of the program's lines.
   package var rendered: String {
     var text = "hero-supervisor: \(message.printableBelow)\n"
     for hint in hints { text += "  \(hint.printableBelow)\n" }

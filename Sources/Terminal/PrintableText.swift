@@ -1,12 +1,12 @@
 import Glibc
 
-// Names, errors and output come from others, and go to terminals and logs. What a terminal obeys, what turns text around,
-// and what cannot be seen is written the way JSON writes it, so that it is seen and does nothing.
+// Names, errors and output are untrusted and end up in terminals and logs. Control, bidirectional and invisible
+// characters are escaped as in JSON, which makes them visible and harmless.
 
 extension Unicode.Scalar {
-  /// Whether it must not be printed as it is: controls (C0, DEL, C1), line and paragraph separators, formats such as
-  /// bidirectional overrides, and whatever has no width of its own to be seen by (Unicode Standard Annex 44,
-  /// General_Category and Default_Ignorable_Code_Point).
+  /// Whether the scalar needs escaping: controls (C0, DEL, C1), line and paragraph separators, format characters such
+  /// as bidirectional overrides, and invisible characters (Unicode Standard Annex 44, General_Category and
+  /// Default_Ignorable_Code_Point).
   package var isUnprintable: Bool {
     if value < 0x7F { return value < 0x20 }
     switch properties.generalCategory {
@@ -15,7 +15,7 @@ extension Unicode.Scalar {
     }
   }
 
-  /// `\n`, `\u001b`, `\u202e`; beyond U+FFFF the two surrogates (RFC 8259, section 7).
+  /// The JSON escape, such as `\n` or `\u001b`; a surrogate pair beyond U+FFFF (RFC 8259, section 7).
   package var escaped: String {
     switch self {
     case "\n": "\\n"
@@ -31,10 +31,10 @@ extension Unicode.Scalar {
 }
 
 extension String {
-  /// Fit for a terminal or a line of a log.
+  /// Returns the string with unprintable characters escaped, safe for a terminal or a log line.
   /// - Parameter keepingLines: whether line breaks and tabs stay.
   package func printable(keepingLines: Bool = false) -> String {
-    // Nearly all text is this: one look at its bytes.
+    // Fast path: nearly all text is printable ASCII.
     let kept: [UInt8] = keepingLines ? [UInt8(ascii: "\n"), UInt8(ascii: "\t")] : []
     if utf8.allSatisfy({ (0x20..<0x7F).contains($0) || kept.contains($0) }) { return self }
     var result = ""
@@ -48,7 +48,7 @@ extension String {
     return result
   }
 
-  /// As `printable`, each further line set in, so that none of them looks like a message of its own.
+  /// Like `printable`, but keeps and indents continuation lines, so that none looks like a separate message.
   package var printableBelow: String {
     printable(keepingLines: true).split(separator: "\n", omittingEmptySubsequences: false).joined(separator: "\n  ")
   }
@@ -67,7 +67,7 @@ package func quoted(_ string: String) -> String {
   return result + (string.count > 80 ? "…\"" : "\"")
 }
 
-/// strerror(3) with a small first letter, to stand after a colon.
+/// Returns the strerror(3) text with a lowercase first letter, for use after a colon.
 package func errorText(_ code: Int32) -> String {
   let text = String(cString: strerror(code))
   return text.prefix(1).lowercased() + text.dropFirst()

@@ -1,5 +1,5 @@
-/// What this program is.
+/// Metadata about this program.
 package enum Program {
-  /// As `--version`, `GET /health`, the cluster's members and exports say it.
+  /// The version reported by `--version`, `GET /health`, cluster membership and exports.
   package static let version = "0.1.0"
 }

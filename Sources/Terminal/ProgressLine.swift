@@ -1,7 +1,6 @@
 import Glibc
 
-/// One line on a terminal that says what is going on, redrawn in place and wiped at the end. On anything but a
-/// terminal it says nothing.
+/// A status line on standard error, redrawn in place. By default it prints only to a terminal.
 package struct ProgressLine: ~Copyable {
   private let isShown: Bool
   private var isDrawn = false
@@ -9,13 +8,15 @@ package struct ProgressLine: ~Copyable {
   /// Erases from the cursor to the end of its line (ECMA-48, EL).
   package static let wipe = "\u{1B}[K"
 
-  /// Wipes the present line, where there is a terminal, so that something else can be printed there.
+  /// Erases the current line if standard error is a terminal, so that other output can take its place.
   package static func wipeTerminal() {
     if StandardStreams.errorIsTerminal { StandardStreams.error(Array("\r\(wipe)".utf8)) }
   }
 
+  /// Creates a line that is not drawn yet; if `isShown` is false, it never prints.
   package init(isShown: Bool = StandardStreams.errorIsTerminal) { self.isShown = isShown }
 
+  /// Replaces the line with `text`, escaped and truncated to the terminal's width.
   package mutating func show(_ text: String) {
     guard isShown else { return }
     var size = winsize()
@@ -24,6 +25,7 @@ package struct ProgressLine: ~Copyable {
     isDrawn = true
   }
 
+  /// Erases the line if it is drawn.
   package mutating func clear() {
     guard isDrawn else { return }
     StandardStreams.error(Array("\r\(Self.wipe)".utf8))

@@ -1,11 +1,11 @@
 import Glibc
 
-/// A question to whoever sits at the terminal, for what cannot be undone.
+/// An interactive confirmation prompt for irreversible actions.
 package enum Question {
-  /// Whether there is somebody who sees it and can answer.
+  /// Whether both standard input and standard error are terminals.
   package static var canBeAsked: Bool { isatty(STDIN_FILENO) == 1 && StandardStreams.errorIsTerminal }
 
-  /// Waits for the answer; whatever is not yes is no.
+  /// Prompts and waits for a line; returns `true` only for "y" or "yes", ignoring case.
   /// - Parameter text: ends with a question mark.
   package static func isConfirmed(_ text: String) -> Bool {
     StandardStreams.error("\(text) [y/N] ")

@@ -1,24 +1,24 @@
 import Glibc
 import Synchronization
 
-/// A picture on a terminal that is drawn again in place, on a screen of its own: what was there before is back afterwards.
+/// A view redrawn in place on the terminal's alternate screen. Closing it restores the previous contents.
 package final class Screen: Sendable {
   private let isOpen = Mutex(true)
 
-  /// Whether somebody watches standard output.
+  /// Whether standard output is a terminal.
   package static var isThere: Bool { isatty(STDOUT_FILENO) == 1 }
 
-  /// Columns and rows, as the terminal has them now.
+  /// The terminal's current size, or 80 by 24 if it is unknown.
   package static var size: (columns: Int, rows: Int) {
     var size = winsize()
     guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0 else { return (80, 24) }
     return (Int(size.ws_col), Int(size.ws_row))
   }
 
-  /// Takes the terminal: the alternate screen, without a cursor (xterm's private modes 1049 and 25).
+  /// Switches to the alternate screen and hides the cursor (xterm's private modes 1049 and 25).
   package init() { StandardStreams.out(Array("\u{1B}[?1049h\u{1B}[?25l".utf8)) }
 
-  /// Replaces the picture.
+  /// Replaces the screen's contents with `text`.
   package func draw(_ text: String) {
     isOpen.withLock { isOpen in
       guard isOpen else { return }
@@ -27,7 +27,7 @@ package final class Screen: Sendable {
     }
   }
 
-  /// Gives the terminal back. Nothing is drawn from then on.
+  /// Restores the terminal. Later calls to `draw` do nothing.
   package func close() {
     isOpen.withLock { isOpen in
       if isOpen { StandardStreams.out(Array("\u{1B}[?25h\u{1B}[?1049l".utf8)) }
@@ -35,7 +35,7 @@ package final class Screen: Sendable {
     }
   }
 
-  /// What to send for a picture: each line over the one that was there, cut where the terminal ends (ECMA-48: CUP, EL, ED).
+  /// Returns the sequence that overwrites the screen line by line, clipped to its size (ECMA-48: CUP, EL, ED).
   static func frame(_ text: String, columns: Int, rows: Int, isColoured: Bool = false) -> String {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     if lines.last == "" { lines.removeLast() }
@@ -49,7 +49,7 @@ package final class Screen: Sendable {
 }
 
 extension String {
-  /// At most so many terminal columns, with an ellipsis where something is missing.
+  /// Truncates the string to `columns` terminal columns, ending with an ellipsis if it was too wide.
   package func cut(toWidth columns: Int) -> String {
     guard Table.width(self) > columns else { return self }
     var (result, width) = ("", 0)

@@ -1,17 +1,21 @@
 import Glibc
 
-/// What the program writes and reads, by plain write(2) and read(2). Bytes leave as they are, which is for what a job
-/// wrote; text is the program's own, and whatever stands in it of others is made printable. JSON stays the same JSON.
+/// Unbuffered output through write(2). Byte arrays, such as job output, are written unchanged. Strings may contain
+/// untrusted text, so unprintable characters are escaped; this does not change the meaning of JSON.
 package enum StandardStreams {
+  /// Writes escaped text to standard output, without adding a newline.
   package static func out(_ text: String) { write(Array(text.printable(keepingLines: true).utf8), to: STDOUT_FILENO) }
+  /// Writes raw bytes to standard output.
   package static func out(_ bytes: [UInt8]) { write(bytes, to: STDOUT_FILENO) }
+  /// Writes raw bytes to standard error.
   package static func error(_ bytes: [UInt8]) { write(bytes, to: STDERR_FILENO) }
+  /// Writes escaped text to standard error, without adding a newline.
   package static func error(_ text: String) { write(Array(text.printable(keepingLines: true).utf8), to: STDERR_FILENO) }
 
-  /// A line with a name or an id and nothing else: to the byte for a script, printable on a terminal.
+  /// Prints a name or id on its own line: escaped on a terminal, byte for byte otherwise.
   package static func out(name: String) { isatty(STDOUT_FILENO) == 1 ? out(name + "\n") : out(Array("\(name)\n".utf8)) }
 
-  /// Whether a person watches standard error.
+  /// Whether standard error is a terminal rather than a file or pipe.
   package static var errorIsTerminal: Bool { isatty(STDERR_FILENO) == 1 }
 
   /// Writes everything. A reader that went away (`| head`) ends the program silently, as SIGPIPE would have.

@@ -1,30 +1,32 @@
-/// Rows for people: a header, columns aligned by their widest cell, two spaces between, nothing at the end of a line. A
-/// cell cannot break the table, or send a terminal its own commands.
+/// A text table with a header, aligned columns two spaces apart, and no trailing spaces. Cells are escaped, so they
+/// cannot break the layout or inject terminal commands.
 package struct Table {
+  /// The edge of a column at which its cells line up.
   package enum Alignment { case left, right }
 
   private var header: [String]
   private var alignments: [Alignment]
   private var rows: [[String]] = []
 
+  /// Creates a table with the given columns and no rows.
   package init(_ columns: [(title: String, alignment: Alignment)]) {
     header = columns.map(\.title)
     alignments = columns.map(\.alignment)
   }
 
+  /// Appends a row, which must have exactly one cell per column.
   package mutating func add(_ cells: [String]) {
     precondition(cells.count == header.count, "a row has a cell for each column")
     rows.append(cells.map { $0.printable() })
   }
 
-  /// The lines for whoever reads standard output. In a terminal that is too narrow for them columns are left out; what is
-  /// no terminal gets all.
-  /// - Parameter titles: the columns that can be missed, the first one first.
+  /// Renders the table for standard output, omitting columns only if that is a terminal and too narrow.
+  /// - Parameter titles: the optional columns, in the order in which to drop them.
   package func rendered(dropping titles: [String]) -> String {
     rendered(in: Screen.isThere ? Screen.size.columns : nil, dropping: titles)
   }
 
-  /// - Parameter columns: of the terminal.
+  /// - Parameter columns: the terminal's width; `nil` for no limit.
   func rendered(in columns: Int?, dropping titles: [String]) -> String {
     var table = self
     for title in titles {
@@ -38,7 +40,7 @@ package struct Table {
     return table.rendered
   }
 
-  /// The lines, each with its end.
+  /// The whole table, with a newline after every row.
   package var rendered: String {
     let lines = [header] + rows
     let widths = header.indices.map { column in lines.map { Self.width($0[column]) }.max() ?? 0 }

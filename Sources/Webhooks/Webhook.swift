@@ -2,20 +2,22 @@ import COpenSSL
 import Supervisor
 import SupervisorAPI
 
-/// A server that is told of the ends of jobs.
+/// The configuration of an HTTP endpoint that is notified when jobs end.
 public struct Webhook: Sendable {
-  /// By which its place in the log is kept.
+  /// The name under which the webhook's log position is saved.
   public let name: String
-  /// http or https.
+  /// The HTTP or HTTPS URL to which messages are posted.
   public let url: String
-  /// Each signs, so that one can follow another.
+  /// The signing secrets. Each adds a signature, which allows rotation.
   public let secrets: [String]
+  /// Selects the events to deliver.
   public let filter: EventFilter
-  /// Whether it may have an address that is not of the public internet.
+  /// Whether the URL may resolve to a non-public address.
   public let allowsPrivate: Bool
-  /// A file of authorities for its certificate; `nil` for those of the system.
+  /// The path of a CA file for verifying the server; `nil` uses the system's CAs.
   public let authorities: String?
 
+  /// Creates a webhook from settings that the caller has validated.
   public init(
     name: String, url: String, secrets: [String], filter: EventFilter, allowsPrivate: Bool, authorities: String?
   ) {
@@ -27,7 +29,7 @@ public struct Webhook: Sendable {
     self.authorities = authorities
   }
 
-  /// The scheme and the host of its address: a user, a path or a question may be a secret.
+  /// The URL's scheme, host and port. User info, path and query are omitted because they may contain secrets.
   var server: String {
     let scheme = url.utf8.prefix { $0 != UInt8(ascii: ":") }
     let authority = url.utf8.dropFirst(scheme.count + 3).prefix { !"/?#".utf8.contains($0) }
@@ -36,10 +38,10 @@ public struct Webhook: Sendable {
   }
 }
 
-/// What is sent, in the form of Standard Webhooks 1.0 (https://www.standardwebhooks.com): many languages have a library that
-/// checks it.
+/// A message in the format of Standard Webhooks 1.0 (https://www.standardwebhooks.com), which libraries in many
+/// languages can verify.
 struct WebhookMessage: Sendable {
-  /// The same each time that it is sent.
+  /// Stays the same across retries, so that receivers can deduplicate.
   let id: String
   let body: [UInt8]
 
@@ -49,7 +51,7 @@ struct WebhookMessage: Sendable {
     return [
       "Content-Type: application/json", "webhook-id: \(id)", "webhook-timestamp: \(time)",
       "webhook-signature: \(signatures.joined(separator: " "))",
-      // Not asking before it sends the body.
+      // Disables libcurl's `Expect: 100-continue`.
       "Expect:",
     ]
   }
@@ -63,7 +65,7 @@ struct WebhookMessage: Sendable {
     return SupervisorAPI.base64(digest[..<Int(count)])
   }
 
-  /// `whsec_` and base64, as the libraries make them, or any other text as it is.
+  /// Decodes a secret in the standard form, `whsec_` followed by base64. Any other text is used verbatim.
   private static func key(_ secret: String) -> [UInt8] {
     let text = Array(secret.utf8)
     guard text.starts(with: "whsec_".utf8) else { return text }

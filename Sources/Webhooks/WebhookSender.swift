@@ -6,10 +6,10 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// Tells one server of the ends of jobs that this node has logged.
+/// Delivers the job-end events in this node's log to one webhook.
 ///
-/// Each is sent again until the server has answered with success. Up to where all have arrived is kept outside: what was sent
-/// behind that before a restart is sent once more.
+/// Each message is retried until the server returns a 2xx status, up to `maximumAttempts`. The caller persists a
+/// checkpoint; messages after it are sent again following a restart.
 actor WebhookSender {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -17,7 +17,7 @@ actor WebhookSender {
   private let store: any JobStore
   private let node: NodeName
   private let logger: Logger
-  /// Gets the place up to which all have arrived.
+  /// Receives the checkpoint: the log position up to which no delivery is pending.
   private let note: @Sendable (Int64) async -> Void
 
   private struct Delivery: Sendable {
@@ -26,26 +26,26 @@ actor WebhookSender {
     var attempts = 0
   }
 
-  /// Up to where the log was read.
+  /// The last log position read.
   private var position: Int64 = 0
-  /// The positions of what has not arrived.
+  /// The log positions of undelivered events.
   private var open: Set<Int64> = []
-  /// What waits for its turn.
+  /// Deliveries waiting for a free request slot.
   private var ready = Deque<Delivery>()
-  /// What is being sent, or waits for its next attempt.
+  /// Deliveries in flight or in backoff, by log position.
   private var tasks: [Int64: Task<Void, Never>] = [:]
   private var calls = 0
   private var isStopping = false
-  /// Why the latest attempt failed; `nil` once one has arrived.
+  /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
   private var (delivered, failures, givenUp) = (0, 0, 0)
-  /// Given when something has arrived.
+  /// Signaled when a delivery succeeds or is abandoned.
   private let changes: Waiters
 
   private static let messagesAtOnce = 1000
   private static let callsAtOnce = 8
   private static let stepsAtOnce = 200
-  /// After so many attempts a message is given up: about a day, by the pauses of `Backoff`, whatever the date is.
+  /// A message is dropped after this many attempts: about a day with `Backoff`, regardless of wall-clock jumps.
   private static let maximumAttempts = 300
 
   init(
@@ -70,8 +70,8 @@ actor WebhookSender {
   }
 
   /// Reads the log and sends, until it is cancelled.
-  /// - Parameter start: the place that was noted last; `nil` if the store could not say where its log ends: then what comes once
-  ///   it can.
+  /// - Parameter start: the last checkpoint. If `nil` because the store was unavailable, starts at the end of the log
+  ///   once it can be read.
   func run(from start: Int64?) async {
     var place = start.map(LogPlace.after) ?? .end
     while !Task.isCancelled {
@@ -96,7 +96,7 @@ actor WebhookSender {
     }
   }
 
-  /// Gives what is under way a moment. The rest is sent by the next start.
+  /// Allows pending deliveries up to two seconds, then cancels them. They are sent again after the next start.
   func stop() async {
     await changes.waitUnlessCancelled(while: { !open.isEmpty && problem == nil }, atMost: .seconds(2))
     isStopping = true
@@ -108,7 +108,7 @@ actor WebhookSender {
   private func begin(_ event: LoggedEvent) {
     let data = JSON.event(event)
     let body: JSON = ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
-    // Places of a log that was made anew begin at 1 again.
+    // The id includes the time because positions restart at 1 in a recreated log.
     let message = WebhookMessage(
       id: "\(node):\(event.position):\(event.event.at.milliseconds)", body: Array(body.text.utf8))
     open.insert(event.position)
@@ -163,7 +163,7 @@ actor WebhookSender {
     await noteArrived()
   }
 
-  /// - Returns: why the message did not arrive, if so.
+  /// - Returns: why the delivery failed, or `nil` on success.
   private func send(_ message: WebhookMessage) async -> String? {
     let (hook, time) = (hook, Timestamp.now.milliseconds / 1000)
     do throws(UVError) {

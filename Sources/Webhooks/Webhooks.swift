@@ -6,11 +6,11 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// The webhooks of a node: each is told of the ends of jobs that this node has logged, at least once.
+/// Delivers the job-end events in this node's log to each configured webhook, at least once.
 ///
-/// How far each is, stands in a file of the data directory.
+/// A file in the data directory holds each webhook's checkpoint.
 public actor Webhooks {
-  /// Why there can be none, in words.
+  /// Webhooks cannot run on this node; `reason` explains why to the operator.
   public struct Unavailable: Error { public let reason: String }
 
   private nonisolated let loop: EventLoop
@@ -18,18 +18,19 @@ public actor Webhooks {
   private let path: String
   private let logger: Logger
   private var senders: [(name: String, sender: WebhookSender, task: Task<Void, Never>)] = []
-  /// Up to which place of the log each was told of all.
+  /// The checkpoints by webhook name: the log position up to which no delivery is pending.
   private var places: JSONObject = [:]
   private var writer: Task<Void, Never>?
 
-  /// - Parameter path: of the file.
+  /// Creates the service, which is idle until `start`.
+  /// - Parameter path: the checkpoint file.
   public init(path: String, on loop: EventLoop, logger: Logger) {
     self.path = path
     self.loop = loop
     self.logger = logger
   }
 
-  /// Begins. A new webhook is told of what ends from now on.
+  /// Starts delivering from the saved checkpoints. A new webhook receives only future events.
   /// - Parameter node: whose log is read.
   /// - Throws: `Unavailable` without libcurl.
   public func start(_ hooks: [Webhook], _ store: any JobStore, node: NodeName) async throws(Unavailable) {
@@ -37,7 +38,7 @@ public actor Webhooks {
     guard hero_post_prepare(&error, error.count) == 0 else {
       throw Unavailable(reason: Self.text(error))
     }
-    // One that is not configured any more begins anew if it comes back.
+    // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
     let known = Self.read(path)
     for hook in hooks {
       let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] place in
@@ -54,10 +55,11 @@ public actor Webhooks {
       let place = start
       senders.append((hook.name, sender, Task(executorPreference: loop) { await sender.run(from: place) }))
     }
-    // Before any job can end: a crash would make a new webhook begin behind what has ended by then.
+    // Save before any job can end; otherwise a new webhook would skip the jobs that ended before a crash.
     await save()
   }
 
+  /// Stops all senders after a short grace period and flushes the checkpoints.
   public func stop() async {
     await withDiscardingTaskGroup { group in
       for (_, sender, task) in senders {
@@ -72,6 +74,7 @@ public actor Webhooks {
     await writer?.value
   }
 
+  /// Each webhook's delivery counts and latest error, in configuration order.
   public var statuses: [WebhookStatus] {
     get async {
       var statuses: [WebhookStatus] = []
@@ -80,6 +83,7 @@ public actor Webhooks {
     }
   }
 
+  /// The delivery metrics for `GET /metrics`; empty without webhooks.
   public var families: [Metrics.Family] {
     get async {
       var (calls, waiting): ([(Metrics.Labels, Double)], [(Metrics.Labels, Double)]) = ([], [])
@@ -98,7 +102,7 @@ public actor Webhooks {
     }
   }
 
-  // MARK: Places
+  // MARK: Checkpoints
 
   private func note(_ place: Int64, of name: String) {
     guard places[name] != .int(place) else { return }
@@ -106,7 +110,7 @@ public actor Webhooks {
     if writer == nil { writer = Task(executorPreference: loop) { await self.write() } }
   }
 
-  /// Soon: what a crash forgets is sent again.
+  /// Saves the checkpoints after a second. A crash in between only causes duplicate deliveries.
   private func write() async {
     try? await loop.sleep(for: .seconds(1))
     writer = nil
@@ -123,7 +127,7 @@ public actor Webhooks {
     }
   }
 
-  /// What a function of C has written into a buffer.
+  /// Decodes a NUL-terminated C string from a buffer.
   static func text(_ buffer: [CChar]) -> String {
     String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
   }
@@ -136,8 +140,8 @@ public actor Webhooks {
     return (try? JSON.parse(Array(bytes[..<count])))?.objectValue ?? [:]
   }
 
-  /// In place of the former file, as a whole.
-  /// - Returns: 0, or an error of the system.
+  /// Replaces the file atomically.
+  /// - Returns: 0 on success, otherwise `errno`.
   private static func write(_ text: String, to path: String) -> Int32 {
     let part = path + ".part"
     guard let file = fopen(part, "we") else { return errno }

@@ -10,7 +10,7 @@ import Terminal
 enum EntryPoint {
   static func main() async {
     openStandardStreams()
-    // The guard stays small: nothing else of the program is touched.
+    // Enter the guard process before anything else is initialized, to keep it small.
     if CommandLine.arguments.count == 3 && CommandLine.arguments[1] == GuardProcess.argument {
       return GuardProcess.run(instance: CommandLine.arguments[2])
     }
@@ -30,12 +30,12 @@ enum EntryPoint {
     }
   }
 
-  /// A standard stream that was closed by whoever started the program would be the number of the next file or pipe, which
-  /// would then get what is meant for the stream. Standard output can then not be written: what was to be printed would be
-  /// lost, and the program says so and fails, where it would look as if all had gone well.
+  /// Opens `/dev/null` for each standard stream that the parent closed. Otherwise the next file or pipe would reuse the
+  /// descriptor and receive the stream's output. Standard output is opened read-only, so that printing fails with an
+  /// error instead of silently losing the output.
   private static func openStandardStreams() {
     for descriptor in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(descriptor, F_GETFD) < 0 {
-      // The lowest number that is free.
+      // open(2) returns the lowest free descriptor, which is this one.
       _ = open("/dev/null", descriptor == STDOUT_FILENO ? O_RDONLY : O_RDWR)
     }
   }

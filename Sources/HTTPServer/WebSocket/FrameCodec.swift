@@ -12,22 +12,22 @@ enum WebSocketOpcode: UInt8 {
   var isControl: Bool { rawValue & 0x8 != 0 }
 }
 
-/// Finds the frames in the bytes of a client, and makes those of the server, by libwslay.
+/// Decodes client frames and encodes server frames, using libwslay.
 ///
-/// libwslay checks lengths: that each is written in the shortest form, and that control frames are short and whole. What
-/// the frames mean together is the business of `MessageAssembler`.
+/// libwslay checks that lengths use the shortest encoding and that control frames are short and unfragmented.
+/// `MessageAssembler` validates the sequence of frames.
 final class FrameCodec {
-  /// A part of a frame, as much as has come of it.
+  /// A newly received portion of a frame.
   struct Part {
-    /// As it came, known or not.
+    /// The raw opcode, which may be invalid.
     let opcode: UInt8
     /// Whether the frame is the last one of its message.
     let isFinal: Bool
     let hasReservedBits: Bool
     let isMasked: Bool
-    /// Bytes of the whole frame without its head.
+    /// The payload length of the whole frame.
     let frameLength: UInt64
-    /// Without the mask; valid until the next part is asked for.
+    /// The unmasked payload bytes, valid until the next part is decoded.
     let bytes: UnsafeRawBufferPointer
     /// Whether this is the frame's last part.
     let endsFrame: Bool
@@ -39,12 +39,12 @@ final class FrameCodec {
     var written: [UInt8] = []
   }
 
-  /// What has come of a frame, if a part of one has: it takes 5 KiB, which an idle connection need not have.
+  /// The decoder state, kept only during a partial frame, which saves 5 KiB per idle connection.
   private var reading: wslay_frame_context_ptr?
   private let buffers: UnsafeMutablePointer<Buffers>
-  /// Bytes that have come of the present frame.
+  /// The payload bytes of the current frame delivered so far.
   private var offset: UInt64 = 0
-  /// Bytes that `reading` has, and that are in no part yet.
+  /// The bytes passed to the decoder that it has not yet returned as a part.
   private var held = 0
 
   init() {
@@ -78,9 +78,9 @@ final class FrameCodec {
     return context!
   }
 
-  /// Finds the frames in what has come; the end of a frame may come with a later call.
+  /// Decodes frames from `bytes`. A frame may span several calls.
   /// - Parameter body: gets each part, and returns whether it wants the next.
-  /// - Throws: `.protocolError` for lengths that are not allowed, and what `body` throws. Nothing can be read afterwards.
+  /// - Throws: `.protocolError` for an invalid length, or what `body` throws. Nothing can be read afterwards.
   func read(
     _ bytes: UnsafeRawBufferPointer, _ body: (Part) throws(WebSocketFailure) -> Bool
   ) throws(WebSocketFailure) {
@@ -117,7 +117,7 @@ final class FrameCodec {
     2 + (frame.payload_length < 126 ? 0 : frame.payload_length <= UInt16.max ? 2 : 8) + (frame.mask != 0 ? 4 : 0)
   }
 
-  /// A frame with its head, as it goes to the client.
+  /// Encodes a complete, unmasked frame.
   /// - Parameters:
   ///   - payload: at most 125 bytes in a control frame.
   ///   - isFinal: whether it is the last one of its message.

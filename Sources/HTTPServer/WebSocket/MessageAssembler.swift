@@ -1,5 +1,5 @@
-/// Makes messages of frames, and checks what RFC 6455 demands of a client's: they are masked, in an order that makes sense,
-/// and texts are UTF-8. A value without socket or clock.
+/// Assembles frames into messages and enforces RFC 6455 for clients: frames must be masked and correctly ordered, and
+/// text must be UTF-8. It uses no socket or clock.
 struct MessageAssembler {
   enum Event: Equatable {
     case message([UInt8], isText: Bool)
@@ -12,7 +12,7 @@ struct MessageAssembler {
 
   /// Largest message, in bytes.
   private let limit: Int
-  /// The message whose frames are coming.
+  /// The message being assembled.
   private var message: (isText: Bool, bytes: [UInt8])?
   /// How much of it is known to be UTF-8.
   private var validBytes = 0
@@ -26,7 +26,7 @@ struct MessageAssembler {
   var bytesOfMessage: Int? { message?.bytes.count }
 
   /// Takes the next part of a frame.
-  /// - Returns: what is complete with it.
+  /// - Returns: the message or control frame that this part completes, if any.
   mutating func take(_ part: FrameCodec.Part) throws(WebSocketFailure) -> Event? {
     guard let opcode = WebSocketOpcode(rawValue: part.opcode) else {
       throw WebSocketFailure(.protocolError, "there is no such kind of frame")
@@ -85,7 +85,7 @@ struct MessageAssembler {
     return code
   }
 
-  /// Checks what has come since the last time, so that a text that goes wrong is refused early.
+  /// Validates the newly received bytes, so that invalid UTF-8 is rejected early.
   private mutating func checkText(isWhole: Bool) throws(WebSocketFailure) {
     let rest = message!.bytes[validBytes...]
     let begun = isWhole ? 0 : rest.bytesOfBegunCharacter
@@ -105,7 +105,7 @@ extension ArraySlice<UInt8> {
     } catch { return false }
   }
 
-  /// How many bytes at the end belong to a character whose rest is missing; 0 for what can be judged as it is.
+  /// The length of an incomplete UTF-8 sequence at the end, or 0 if there is none.
   fileprivate var bytesOfBegunCharacter: Int {
     for count in 1...3 where count <= self.count {
       let byte = self[endIndex - count]
@@ -114,14 +114,14 @@ extension ArraySlice<UInt8> {
     return 0
   }
 
-  /// Whether some character begins with these bytes: of those with two bytes or more, the third and the fourth are free.
+  /// Whether this incomplete sequence can become valid. Any continuation byte is valid in third or fourth place.
   fileprivate var mayBeginCharacter: Bool {
     if count == 1 { return true }
     let missing = Self.lengthOfCharacter(first!) - count
     return (self + repeatElement(0x80, count: missing)).isUTF8
   }
 
-  /// By its first byte (RFC 3629, section 4); 1 for a byte that begins none with more.
+  /// Returns the sequence length for a lead byte (RFC 3629, section 4), or 1 for any other byte.
   private static func lengthOfCharacter(_ first: UInt8) -> Int {
     switch first {
     case 0xC2...0xDF: 2

@@ -1,13 +1,12 @@
 import DequeModule
 
-/// The messages of one WebSocket client that are not finished: those that wait for their turn, in order, and those in hand.
-/// It says how much of them may wait.
+/// A bounded FIFO of one WebSocket client's messages. It also counts those being handled ("in hand").
 struct MessageQueue {
   typealias Message = (bytes: [UInt8], isText: Bool)
 
   private static let maxWaiting = 16
   private static let maxWaitingBytes = 256 * 1024
-  /// What a waiting message costs beside its bytes.
+  /// The memory overhead of a queued message, in bytes.
   private static let cost = 128
 
   private var waiting: Deque<Message> = []
@@ -15,13 +14,14 @@ struct MessageQueue {
   private(set) var countInHand = 0
   private var bytesInHand = 0
 
-  /// Whether none waits.
+  /// Whether no message is queued.
   var isEmpty: Bool { waiting.isEmpty }
-  /// Reading must stop.
+  /// Whether reading must pause.
   var isFull: Bool { waiting.count >= Self.maxWaiting || waitingBytes >= Self.maxWaitingBytes }
-  /// Reading may go on: with some distance to `isFull`, so that it does not stop again at once.
+  /// Whether reading may resume. The count must fall well below its limit, so that reading does not pause again at
+  /// once.
   var hasRoom: Bool { waiting.count <= Self.maxWaiting / 2 && waitingBytes < Self.maxWaitingBytes }
-  /// Bytes of all.
+  /// The memory held by queued messages and those being handled.
   var heldBytes: Int { waitingBytes + waiting.count * Self.cost + bytesInHand }
 
   mutating func append(_ message: Message) {
@@ -29,7 +29,7 @@ struct MessageQueue {
     waitingBytes += message.bytes.count
   }
 
-  /// Takes the next one in hand; `nil` when none waits.
+  /// Dequeues the next message, if any, and counts it as being handled.
   mutating func take() -> Message? {
     guard let message = waiting.popFirst() else { return nil }
     waitingBytes -= message.bytes.count
@@ -38,7 +38,7 @@ struct MessageQueue {
     return message
   }
 
-  /// - Parameter bytes: those of a message in hand.
+  /// Stops counting a handled message of the given size.
   mutating func finish(bytes: Int) {
     countInHand -= 1
     bytesInHand -= bytes

@@ -4,21 +4,27 @@ public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
 
   public init(rawValue: UInt16) { self.rawValue = rawValue }
 
+  /// The session finished without an error.
   public static let normalClosure = Self(rawValue: 1000)
-  /// The server stops.
+  /// The server is shutting down.
   public static let goingAway = Self(rawValue: 1001)
+  /// The peer violated the framing rules.
   public static let protocolError = Self(rawValue: 1002)
   /// A message of a kind that is not accepted here.
   public static let unsupportedData = Self(rawValue: 1003)
   /// A text that is not UTF-8.
   public static let invalidPayload = Self(rawValue: 1007)
+  /// The peer broke a server rule, for example by sending or reading too slowly.
   public static let policyViolation = Self(rawValue: 1008)
+  /// A message exceeds the size limit.
   public static let messageTooBig = Self(rawValue: 1009)
+  /// The server failed unexpectedly.
   public static let internalError = Self(rawValue: 1011)
+  /// The server is temporarily overloaded.
   public static let tryAgainLater = Self(rawValue: 1013)
 
-  /// Whether it may stand in a close frame: 1004 to 1006 and 1015 are reserved for use outside of frames, and all below
-  /// 3000 are to be registered.
+  /// Whether the code is valid in a close frame. 1004 to 1006 and 1015 are reserved, and codes below 3000 must be
+  /// registered.
   var isAllowedInFrame: Bool {
     switch rawValue {
     case 1000...1003, 1007...1014, 3000...4999: true

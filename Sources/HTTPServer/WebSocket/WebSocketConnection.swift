@@ -1,14 +1,12 @@
-// A client's connection after its upgrade: whole messages in, whole messages out.
-//
-//   read handler ──frames──▶ messages (bounded) ──▶ next()          send() ──▶ one message at a time ──▶ stream
-//
-// Nothing is read while too many messages wait, and a message is written when the peer has taken the one before. So what a
-// connection holds is bounded, whatever the peer does; beyond some KiB it is counted against the budgets of the server.
 import EventLoop
 import Logging
 
-/// The connection of one WebSocket client. It answers pings, sends them to a client that is silent, and does the closing
-/// handshake by itself.
+/// One WebSocket client's connection. It answers pings, pings a silent client, and performs the closing handshake.
+///
+///     read handler ──frames──▶ messages (bounded) ──▶ next()          send() ──▶ one message at a time ──▶ stream
+///
+/// Reading pauses while too many messages are queued, and a message is written only once the previous one has drained,
+/// so memory use is bounded whatever the peer does. Buffers larger than a few KiB count against the server's budgets.
 ///
 /// ```swift
 /// while let message = await connection.next() {
@@ -17,12 +15,12 @@ import Logging
 /// }
 /// ```
 public actor WebSocketConnection {
-  /// Pongs that may wait for a peer that pings and does not read.
+  /// The limit on pong bytes queued for a peer that pings but does not read.
   private static let maxUnreadPongBytes = 16 * 1024
 
   private enum State {
     case open
-    /// A close frame is sent, and nothing behind it.
+    /// The close frame has been written; nothing may follow it.
     case closing
     case closed
   }
@@ -35,7 +33,7 @@ public actor WebSocketConnection {
   private var task: Task<Void, Never>?
   private var state = State.open
   private var isDraining = false
-  /// What the last frame will say, once nothing more is read: what came before is answered first.
+  /// The close payload to send once the earlier messages are handled. It is set when receiving ends.
   private var farewell: [UInt8]?
   private var peerEnded = false
 
@@ -44,7 +42,7 @@ public actor WebSocketConnection {
   private var messages = MessageQueue()
   private var isReading = false
   private let requestShare: BudgetShare
-  /// Bytes that wait for the peer and are not counted elsewhere.
+  /// The reservation for queued output that is not counted elsewhere.
   private let unreadShare: BudgetShare
 
   private let receivers: Waiters
@@ -65,15 +63,15 @@ public actor WebSocketConnection {
     assembler = MessageAssembler(limit: setup.configuration.maxRequestBytes)
     requestShare = BudgetShare(of: setup.requestBudget)
     unreadShare = BudgetShare(of: setup.answerBudget, with: requestShare)
-    // Nothing is held yet, so that this needs no room.
+    // Nothing is reserved yet, so this cannot exceed the budget.
     if showsKey || !setup.hasStrangers { unreadShare.showKey() }
     receivers = Waiters(on: setup.loop)
     senders = Waiters(on: setup.loop)
     lastHeard = setup.loop.nowMilliseconds
   }
 
-  /// Starts to read and to serve.
-  /// - Parameter first: what was read already.
+  /// Starts reading and runs the session.
+  /// - Parameter first: the bytes already read after the upgrade request.
   func start(_ session: @escaping WebSocketAdmission.Session, _ first: [UInt8]) {
     task = Task(executorPreference: setup.loop) { [self] in
       await session(self)
@@ -98,7 +96,7 @@ public actor WebSocketConnection {
     return WebSocketMessage(bytes: bytes, isText: isText, room: room)
   }
 
-  /// Tells that nothing more is done for a message.
+  /// Marks a message as handled and releases its bytes from the budget. Call it once for each message from `next`.
   public func finish(_ message: WebSocketMessage) {
     messages.finish(bytes: message.bytes.count)
     guard state == .open else { return }
@@ -106,7 +104,7 @@ public actor WebSocketConnection {
     closeIfIdle()
   }
 
-  /// Whether a message is so large that a client who has shown no key must show one in it.
+  /// Returns whether the message must carry a key, because it is large and the client is not yet authenticated.
   public func needsKey(_ message: WebSocketMessage) -> Bool {
     message.bytes.count > setup.configuration.strangerRequestBytes && !requestShare.isKnown
   }
@@ -116,7 +114,7 @@ public actor WebSocketConnection {
     case .bytes(let bytes):
       counters.bytesIn &+= UInt64(bytes.count)
       noteLife()
-      // After a close frame it is read only to notice the end, and so that the peer comes to see ours.
+      // While closing, keep reading only to detect the end of the stream and to let the peer reach our close frame.
       if state == .open, farewell == nil { read(bytes) }
     case .end:
       peerEnded = true
@@ -160,8 +158,8 @@ public actor WebSocketConnection {
     }
   }
 
-  /// Reads no more messages. Those that came before are answered, for as long as a client of HTTP would get answers that has
-  /// closed its side; then the connection is closed with this payload.
+  /// Stops accepting messages. Those already received get up to `halfCloseGrace` to be handled; then the connection
+  /// closes with this payload.
   private func endReceiving(_ farewell: [UInt8]) {
     self.farewell = farewell
     assembler = MessageAssembler(limit: 0)
@@ -178,12 +176,12 @@ public actor WebSocketConnection {
   private func resumeReading() {
     guard !isReading, state == .open, !peerEnded, messages.hasRoom else { return }
     isReading = true
-    // Nobody could hear it meanwhile.
+    // Time spent with reading paused does not count as silence.
     noteLife()
     stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
   }
 
-  /// A message that has begun must come in time, as the body of a request must.
+  /// Applies the request body timeout to a partly received message.
   private func armReadDeadline() {
     guard let bytes = assembler.bytesOfMessage else { return deadlines.stopReading() }
     let isStrangers = bytes > setup.configuration.strangerRequestBytes && !requestShare.isKnown
@@ -194,7 +192,7 @@ public actor WebSocketConnection {
 
   // MARK: Budget
 
-  /// - Returns: whether there is room for what is held of the client's messages.
+  /// Updates the reservation for buffered messages and returns whether they fit the budget.
   private func countRequests() -> Bool {
     let held = (assembler.bytesOfMessage ?? 0) + messages.heldBytes + stream.undeliveredBytes
     return requestShare.hold(held > setup.configuration.uncountedBytes ? held : 0)
@@ -210,13 +208,13 @@ public actor WebSocketConnection {
 
   // MARK: Sending
 
-  /// Sends a message when the peer has taken the one before.
+  /// Sends a message once the previous one has drained.
   /// - Parameters:
-  ///   - message: of a text: in UTF-8.
-  ///   - isText: what the client is told that it is.
-  ///   - rest: what follows, if it is not made yet: then the message goes out in fragments.
-  ///   - room: where the message is counted already.
-  /// - Returns: whether the peer's system has all of it; if not, the connection ends.
+  ///   - message: the payload, which must be UTF-8 for text.
+  ///   - isText: whether to send a text message rather than a binary one.
+  ///   - rest: the remainder of the message, to be streamed as fragments.
+  ///   - room: the budget share in which the message is already reserved.
+  /// - Returns: whether the whole message was written to the socket; if not, the connection is closing or closed.
   @discardableResult
   public func send(
     _ message: [UInt8], isText: Bool = true, rest: HTTPResponse.Rest? = nil, room: BudgetShare? = nil
@@ -235,7 +233,7 @@ public actor WebSocketConnection {
     return true
   }
 
-  /// The next piece is made when the peer has taken the one before. What the largest takes stays counted to the end.
+  /// Streams fragments, producing each once the previous one has drained. The largest size stays reserved to the end.
   private func send(_ rest: HTTPResponse.Rest, behind first: Int, _ room: BudgetShare?) async -> Bool {
     var counted = min(first, room?.bytes ?? 0)
     do {
@@ -260,7 +258,7 @@ public actor WebSocketConnection {
     }
   }
 
-  /// Waits until the peer has taken all, since none of it is freed before.
+  /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
   private func awaitPeer(_ room: BudgetShare?) async -> Bool {
     let queued = stream.queuedBytes
     if queued == 0 { return state == .open }
@@ -292,7 +290,7 @@ public actor WebSocketConnection {
 
   // MARK: Time
 
-  /// Acts on what is due.
+  /// Handles expired timeouts and pings a silent client.
   func sweep(now: UInt64) {
     switch deadlines.expired(now: now, unwritten: stream.queuedBytes) {
     case .stalledWrite: if state == .open { return cutOff("the client does not read") } else { return abort() }
@@ -304,12 +302,12 @@ public actor WebSocketConnection {
     case nil, .idle, .head: break
     }
     guard state == .open, farewell == nil else { return }
-    // What is not read tells nothing, but that the peer has gone.
+    // Silence means nothing while reading is paused; only a disconnect can be detected.
     guard isReading else {
       if stream.peerHasEnded { end() }
       return
     }
-    // It may be busy with what is on its way; that has a deadline of its own.
+    // The peer may be busy reading queued output, which has its own deadline.
     if stream.queuedBytes > 0 { return noteLife() }
     let silence = now - min(now, lastHeard)
     if silence >= 2 * setup.timeouts.ping {
@@ -322,7 +320,7 @@ public actor WebSocketConnection {
 
   // MARK: Closing
 
-  /// Lets messages in hand be answered, then closes; no other is begun.
+  /// Stops delivering messages and closes once those being handled are finished.
   func drain() {
     isDraining = true
     closeIfIdle()
@@ -337,20 +335,20 @@ public actor WebSocketConnection {
     }
   }
 
-  /// Closes by a reset.
+  /// Resets the connection.
   func abort() {
     guard state != .closed else { return }
     stream.reset()
     end()
   }
 
-  /// Tells the client why, and closes; what has not been sent before is sent first. Again is harmless.
+  /// Sends a close frame after any queued output, then closes the connection. Idempotent.
   /// - Parameter reason: at most 123 bytes of it are sent.
   public func close(_ code: WebSocketCloseCode, _ reason: String = "") {
     beginClosing(Self.payload(code, reason))
   }
 
-  /// What a close frame has (RFC 6455, section 5.5.1).
+  /// Encodes the payload of a close frame (RFC 6455, section 5.5.1).
   private static func payload(_ code: WebSocketCloseCode, _ reason: String) -> [UInt8] {
     [UInt8(code.rawValue >> 8), UInt8(code.rawValue & 0xFF)] + reason.shortened(toBytes: 123).utf8
   }
@@ -367,7 +365,7 @@ public actor WebSocketConnection {
       metadata: ["peer": "\(peer)", "code": "\(failure.code.rawValue)", "reason": "\(failure.reason)"])
   }
 
-  /// Gives up a client that does not read. It may still come to see why, for as long as an answer may rest unread.
+  /// Disconnects a client that does not read. It has `idleTimeout` to resume reading and receive the reason.
   private func cutOff(_ reason: String) {
     guard state == .open else { return }
     counters.unread &+= 1
@@ -382,7 +380,7 @@ public actor WebSocketConnection {
     Task(executorPreference: setup.loop) { [self] in await finishClosing() }
   }
 
-  /// Ends what waits on the connection, and lets go of what nobody will answer.
+  /// Cancels the session, wakes all waiters and discards unhandled messages.
   private func forget() {
     messages.forgetWaiting()
     assembler = MessageAssembler(limit: 0)

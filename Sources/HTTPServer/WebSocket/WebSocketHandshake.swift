@@ -1,20 +1,21 @@
-// The request that opens a WebSocket, and its answer (RFC 6455, section 4.2).
 import COpenSSL
 import ExactText
 
-/// What the layer above says to a client that wants a WebSocket at one of its paths.
+/// The application's acceptance of a WebSocket upgrade request.
 public struct WebSocketAdmission: Sendable {
-  /// Serves the connection until it returns, which closes it with code 1000. The task is cancelled when the connection ends.
+  /// Serves a connection. Returning closes it with code 1000; the task is cancelled if the connection ends first.
   public typealias Session = @Sendable (WebSocketConnection) async -> Void
 
-  /// The one that was chosen of those that the client offers in `Sec-WebSocket-Protocol`.
+  /// The subprotocol chosen from the client's `Sec-WebSocket-Protocol` offer, if any.
   public let subprotocol: String?
   /// Whether the client has shown a valid key.
   public let showsKey: Bool
-  /// Hosts besides the one that is called whose pages may call as well, as `name:port`.
+  /// The hosts, as `name:port`, that are accepted in `Origin` in addition to the request's own `Host`.
   public let hosts: [String]
+  /// The function that serves the connection after the upgrade.
   public let session: Session
 
+  /// Creates an admission, by default for an unauthenticated client with no subprotocol.
   public init(
     subprotocol: String? = nil, showsKey: Bool = false, hosts: [String] = [], session: @escaping Session
   ) {
@@ -25,21 +26,21 @@ public struct WebSocketAdmission: Sendable {
   }
 }
 
-/// A handshake that is right: what is answered, and who has the connection then.
+/// A validated opening handshake (RFC 6455, section 4.2): its response and the session that takes over.
 struct WebSocketHandshake: Sendable {
   let admission: WebSocketAdmission
-  /// The head of the answer.
+  /// The serialized 101 response.
   let response: [UInt8]
 
   /// Whether a request wants a WebSocket. Other offers to upgrade, as to HTTP/2, are ignored (RFC 9110, section 7.8).
   static func isWanted(by headers: HTTPHeaders) -> Bool { headers.hasToken("websocket", in: "upgrade") }
 
-  /// Checks a request, and makes the answer.
+  /// Validates an upgrade request and builds the response.
   /// - Parameters:
   ///   - request: whose `Upgrade` names a WebSocket, and whose `Host` is served.
-  ///   - admission: what the layer above says to it.
-  ///   - crossOrigin: the pages that may call.
-  /// - Throws: `Refusal`: 426 for another version of the protocol, 403 for a page that may not call, 400 for all else.
+  ///   - admission: the application's settings for this connection.
+  ///   - crossOrigin: the allowed origins.
+  /// - Throws: `Refusal`: 426 for an unsupported protocol version, 403 for a forbidden origin, otherwise 400.
   init(
     _ request: HTTPRequest, isHTTP10: Bool, _ admission: WebSocketAdmission, _ crossOrigin: CrossOrigin
   ) throws(Refusal) {
@@ -52,7 +53,7 @@ struct WebSocketHandshake: Sendable {
     guard keys.count == 1, Self.isKey(keys[0]) else {
       throw Refusal(400, "the header Sec-WebSocket-Key must have 16 bytes in base64, once")
     }
-    // A page needs no leave to open a WebSocket to another site, and could call what needs no key.
+    // Browsers do not apply CORS to WebSockets, so without this check any page could call methods that need no key.
     if let origin = request.headers["origin"], !crossOrigin.allows(origin),
       !(admission.hosts + [request.headers["host"] ?? ""]).contains(where: { Self.isSameSite(origin, host: $0) })
     {
@@ -67,7 +68,7 @@ struct WebSocketHandshake: Sendable {
     self.response = response
   }
 
-  /// 16 bytes in base64: 22 characters of the alphabet, and two that fill up.
+  /// Checks for 16 bytes in base64: 22 characters and two of padding.
   private static func isKey(_ text: String) -> Bool {
     let bytes = text.utf8
     return bytes.count == 24 && bytes.suffix(2).elementsEqual("==".utf8)
@@ -76,7 +77,7 @@ struct WebSocketHandshake: Sendable {
       }
   }
 
-  /// The value that shows the client that its request was understood (RFC 6455, section 4.2.2, step 5.4).
+  /// Computes the `Sec-WebSocket-Accept` value (RFC 6455, section 4.2.2, step 5.4).
   static func accept(_ key: String) -> String {
     let text = Array((key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").utf8)
     var digest = [UInt8](repeating: 0, count: Int(SHA_DIGEST_LENGTH))
@@ -87,7 +88,7 @@ struct WebSocketHandshake: Sendable {
     return String(decoding: encoded.prefix(Int(count)), as: UTF8.self)
   }
 
-  /// Whether a page comes from this host, such as the dashboard from the one that it calls.
+  /// Returns whether `origin` names this host and port, as it does when the dashboard calls its own node.
   private static func isSameSite(_ origin: String, host: String) -> Bool {
     guard let authority = HostAuthority(host) else { return false }
     for scheme in ["http://", "https://"] where origin.utf8.starts(with: scheme.utf8) {
@@ -98,7 +99,7 @@ struct WebSocketHandshake: Sendable {
 }
 
 extension HTTPHeaders {
-  /// Whether a field that is a list has this element, in any case.
+  /// Returns whether a comma-separated header contains `token`, ignoring case.
   /// - Parameter token: in lower case.
   func hasToken(_ token: String, in name: String) -> Bool {
     values(name).contains { value in

@@ -1,8 +1,9 @@
-/// A whole message of a client.
+/// A complete message from a client.
 public struct WebSocketMessage: Sendable {
-  /// Of a text: UTF-8.
+  /// The payload; valid UTF-8 if `isText` is true.
   public let bytes: [UInt8]
+  /// Whether this is a text message rather than a binary one.
   public let isText: Bool
-  /// Where its handler takes room for what it builds, before it builds it. What is taken goes back with the last reference.
+  /// The budget share in which the handler reserves memory before building its response; released on deallocation.
   public let room: BudgetShare
 }

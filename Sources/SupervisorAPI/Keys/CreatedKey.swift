@@ -15,24 +15,25 @@ struct CallerName: Name {
   init(trusted: String) { rawValue = trusted }
 }
 
-/// A key that was made at run time, as every node of the cluster knows it: never the key itself.
+/// The replicated description of a key created at run time. It holds the hash, never the secret.
 struct CreatedKey: Hashable, Sendable {
   /// The kind of its record.
   static let kind = RecordKind(rawValue: 2)
-  /// Longest names of runners together, each with one byte before it: what a record has room for.
+  /// The space in a record for runner names, including one length byte each.
   static let maximumRunnerBytes = Record.maximumBodyBytes - fixedBytes
 
   /// SHA-256 of the key. It has 256 random bits, so no slow hash is needed to keep it from being guessed.
   let hash: [UInt8]
   let scopes: Set<Scope>
-  /// Whose jobs it may see and touch; `nil` for all.
+  /// The runners whose jobs the key may access; `nil` for all.
   let runners: [RunnerName]?
   let createdAt: Timestamp
   let expiresAt: Timestamp?
   /// The only `caller_id` that its jobs may have, so that the limits of a caller are those of the key; `nil` for any.
   var caller: CallerName?
 
-  /// A key is gone for good by then, whatever a node's clock says: its record, and that of its revocation, need not be kept.
+  /// When the record, even of a revocation, may be purged: by then the key has expired on every node despite clock
+  /// skew.
   var forgottenAt: Timestamp? { expiresAt.map { Timestamp(milliseconds: $0.milliseconds + Self.keptAfterExpiry) } }
   /// Whether its record is kept at least as long as that of another key.
   func isKept(asLongAs other: CreatedKey) -> Bool {
@@ -42,7 +43,7 @@ struct CreatedKey: Hashable, Sendable {
   /// In milliseconds: a week.
   private static let keptAfterExpiry: Int64 = 7 * 24 * 3_600_000
 
-  /// Of its records: revoked keys are kept until the key would have expired, and for ever when it would not.
+  /// The retention rule: a record, revoked or not, is kept until `forgottenAt`, or forever if the key never expires.
   static let rule = RecordRule(forgottenFrom: { record in
     CreatedKey(body: record.body)?.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
   })
@@ -52,7 +53,8 @@ struct CreatedKey: Hashable, Sendable {
 
 // The body of its record:
 //
-//   format (1)  SHA-256 (32)  scopes (1)  made at (8)  expires at, or 0 (8)  count of runners (1)  runners, each: length (1), name
+//   format (1)  SHA-256 (32)  scopes (1)  made at (8)  expires at, or 0 (8)
+//   count of runners (1)  runners, each: length (1), name
 //
 // A key with a caller has format 2, which older versions refuse, and the caller at its end: length (1), name.
 // Times are milliseconds since 1970, numbers are big-endian.
@@ -78,7 +80,7 @@ extension CreatedKey {
     return bytes
   }
 
-  /// - Returns: `nil` for what this program does not understand; such a record is kept all the same.
+  /// - Returns: `nil` if this version cannot decode the body. The record is still kept.
   init?(body: [UInt8]) {
     guard body.count >= Self.fixedBytes, [Self.format, Self.formatWithCaller].contains(body[0]) else { return nil }
     hash = Array(body[1...Self.hashBytes])

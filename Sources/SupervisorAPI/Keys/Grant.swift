@@ -2,24 +2,24 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-/// What whoever made a call may do.
+/// The restrictions that a key places on an authorized call.
 struct Grant: Hashable, Sendable {
-  /// Whose jobs may be seen and touched; `nil` for all.
+  /// The runners whose jobs are accessible; `nil` for all.
   let runners: Set<RunnerName>?
   /// The `caller_id` that new jobs must have; `nil` for any.
   var caller: CallerName?
-  /// Of the key; `nil` without one.
+  /// Identifies the key; `nil` for a call without one.
   var label: Authenticator.Standing.Label?
 
-  /// Nothing is held back.
+  /// A grant without restrictions.
   static let everything = Grant(runners: nil)
 
-  /// What a call about a job takes with it.
+  /// The runner restriction, in the form that the registry's job operations take.
   var jobs: JobScope { JobScope(runners: runners) }
 
   func allows(_ runner: RunnerName) -> Bool { runners?.contains(runner) ?? true }
 
-  /// For a call that names a runner. It is refused in the same words whether or not there is such a runner.
+  /// Throws unless the key may access the runner. The error does not reveal whether the runner exists.
   func require(_ runner: RunnerName) throws(JSONRPCError) {
     if !allows(runner) { throw .unauthorized("the key is limited to other runners than \"\(runner)\"") }
   }
@@ -32,13 +32,14 @@ struct Grant: Hashable, Sendable {
     }
   }
 
-  /// A key for some runners registers them in queues of the same names only: who shares a queue with others moves with them.
+  /// Throws if a restricted key uses a queue not named after one of its runners: runners that share a queue move
+  /// together.
   func require(_ queue: QueueName) throws(JSONRPCError) {
     guard let runners, !runners.contains(where: { $0.rawValue.utf8.elementsEqual(queue.rawValue.utf8) }) else { return }
     throw .unauthorized("the key is limited to runners, and \"\(queue)\" is not a queue of their names")
   }
 
-  /// For what tells of all runners, or of none.
+  /// Throws if the key is restricted to some runners. Guards cluster-wide and node-wide information.
   func requireAllRunners() throws(JSONRPCError) {
     if runners != nil { throw .unauthorized("the key is limited to some runners") }
   }

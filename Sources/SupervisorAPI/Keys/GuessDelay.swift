@@ -2,17 +2,19 @@ import EventLoop
 import HTTPServer
 import Synchronization
 
-/// Holds back the refusals of addresses from which wrong keys keep coming: twenty at once are answered immediately, more at
-/// twenty a minute. Only refusals are held back, so a valid key is never late, whoever else is at its address.
+/// Slows down key guessing by delaying the rejections sent to an address that keeps presenting invalid keys.
+///
+/// By default a burst of 20 is rejected immediately, then 20 a minute. A valid key from the same address is never
+/// delayed.
 public final class GuessDelay: Sendable {
-  /// Between two refusals of one address, once it has used up its burst.
+  /// The time between two rejections for an address that has used up its burst.
   fileprivate static let interval = Duration.seconds(3)
-  /// Whoever guesses on many connections at a time waits this long on each.
+  /// The maximum delay, which a client that guesses on many connections at once incurs on each.
   private static let longest = Duration.seconds(30)
-  /// More addresses are not told apart: those beyond share one place. Each has a few dozen bytes.
+  /// How many addresses are tracked, at a few dozen bytes each. Further addresses share one entry.
   static let maximumAddresses = 10_000
 
-  /// Who guesses. A host has all addresses of its /64 of IPv6 (RFC 4291, section 2.5.4).
+  /// The origin of a guess. An IPv6 /64 counts as one host (RFC 4291, section 2.5.4).
   enum Source: Hashable {
     case ip([UInt8])
     case user(UInt32)
@@ -20,20 +22,21 @@ public final class GuessDelay: Sendable {
   }
 
   fileprivate struct State {
-    /// When each source would have used up what it did if it had kept to the interval (GCRA).
+    /// The theoretical arrival time of each source (GCRA).
     var debts: [Source: ContinuousClock.Instant] = [:]
     var refused: [String: Int] = [:]
     var delayed = 0
     var nextCleaning = ContinuousClock.now
   }
 
-  /// Wrong keys that an address may show before it waits.
+  /// How many invalid keys an address may present before delays begin.
   private let burst: Int
   private let state = Mutex(State())
   private let loop: EventLoop
   private let now: @Sendable () -> ContinuousClock.Instant
 
-  /// - Parameter now: the clock by which addresses pay their debts.
+  /// Creates a limiter that allows each address `burst` invalid keys without delay.
+  /// - Parameter now: the clock, replaceable in tests.
   public init(
     on loop: EventLoop, burst: Int = 20, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
   ) {
@@ -43,7 +46,7 @@ public final class GuessDelay: Sendable {
   }
 
   /// Counts the wrong keys of a request.
-  /// - Parameter reasons: why each is none, and how many there are.
+  /// - Parameter reasons: the number of invalid keys, by reason.
   /// - Returns: for how long the answer must be held back.
   func pause(
     for peer: HTTPPeer, reasons: [String: Int], at time: ContinuousClock.Instant? = nil
@@ -63,7 +66,7 @@ public final class GuessDelay: Sendable {
     }
   }
 
-  /// Counts the wrong keys of a request, and waits; not longer than its client does.
+  /// Counts the invalid keys of a request and sleeps for the resulting delay, or until the request is cancelled.
   func wait(for peer: HTTPPeer, reasons: [String: Int]) async {
     let pause = pause(for: peer, reasons: reasons)
     if pause > .zero { try? await loop.sleep(for: pause) }
@@ -86,13 +89,13 @@ public final class GuessDelay: Sendable {
 }
 
 extension GuessDelay.State {
-  /// Where a source is counted: by itself as long as there is room.
+  /// Returns the entry under which a source is counted: its own, or `overflow` if the table is full.
   fileprivate mutating func place(
     of source: GuessDelay.Source, at now: ContinuousClock.Instant
   ) -> GuessDelay.Source {
     if debts[source] != nil || debts.count < GuessDelay.maximumAddresses { return source }
-    // Those whose debt is paid need no memory. It is looked for them once an interval at most, lest a flood of addresses
-    // makes each refusal a walk over all.
+    // Evict expired entries at most once per interval, so that a flood of addresses cannot force a full scan per
+    // rejection.
     if now >= nextCleaning {
       debts = debts.filter { $0.value > now }
       nextCleaning = now + GuessDelay.interval

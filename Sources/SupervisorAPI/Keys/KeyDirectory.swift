@@ -3,10 +3,9 @@ import Gossip
 import Supervisor
 import Synchronization
 
-/// The keys that were made at run time, found by the hash of a key. A copy of the records (`RecordKeeper`), which every
-/// request may look into.
+/// A thread-safe index, by hash, of the keys created at run time. It mirrors their records (`RecordKeeper`).
 public final class KeyDirectory: Sendable {
-  /// What is known of a key that somebody showed.
+  /// The state of a key that a client presented.
   enum Finding: Hashable, Sendable {
     case valid(KeyName, CreatedKey)
     case expired(KeyName)
@@ -21,7 +20,7 @@ public final class KeyDirectory: Sendable {
 
   private struct Keys {
     var byHash: [[UInt8]: Entry] = [:]
-    /// The hash that a name stands for, to take it out when the name gets another key.
+    /// The current hash for each name, used to remove the old entry when the name gets a new key.
     var hashes: [ExactText: [UInt8]] = [:]
     var hasRecords = false
   }
@@ -29,9 +28,10 @@ public final class KeyDirectory: Sendable {
   // A lock, because requests are judged in whatever task they run in; it is never contended on one loop.
   private let keys = Mutex(Keys())
 
+  /// Creates an empty directory, which `learn` fills.
   public init() {}
 
-  /// Learns a record, of whatever kind.
+  /// Adds or updates the key in a record. Ignores records of other kinds.
   public func learn(_ record: Record) {
     guard record.kind == CreatedKey.kind else { return }
     keys.withLock { keys in
@@ -43,7 +43,7 @@ public final class KeyDirectory: Sendable {
     }
   }
 
-  /// A record is no longer kept. That there was one stays.
+  /// Removes the key of a purged record. `hasEverHadKeys` stays true.
   public func forget(_ record: Record) {
     guard record.kind == CreatedKey.kind else { return }
     keys.withLock { keys in
@@ -51,10 +51,10 @@ public final class KeyDirectory: Sendable {
     }
   }
 
-  /// Whether a key was ever made, also when it was revoked since: to take back a key must not open the node.
+  /// Whether a key was ever created, even if since revoked: revoking a key must not reopen the node.
   var hasEverHadKeys: Bool { keys.withLock { $0.hasRecords } }
 
-  /// Looks a key up. What is compared is its hash, so the time that it takes says nothing of the keys.
+  /// Looks up a key by its hash, so that timing reveals nothing about the stored keys.
   func find(_ secret: String, at now: Timestamp = .now) -> Finding? {
     guard hasEverHadKeys else { return nil }
     let hash = CreatedKey.hash(of: secret)

@@ -8,9 +8,9 @@ import Supervisor
 // And `key.current`, for clients that show their user only what the key allows.
 
 extension SupervisorAPI {
-  /// Keys of the cluster that are not revoked, at a time. More people and programs than use one cluster.
+  /// The maximum number of valid keys, chosen to exceed the number of people and programs that use one cluster.
   static let maximumKeys = 4096
-  /// With those that were revoked, and are kept because their keys would never expire.
+  /// The maximum number of key records, including revoked keys, which are kept forever if they have no expiry.
   static let maximumKeyRecords = 16_384
 
   var keyMethods: [String: Method<APICall>] {
@@ -51,14 +51,14 @@ extension SupervisorAPI {
   }
 
   private func create(_ name: KeyName, _ key: CreatedKey) async throws(JSONRPCError) {
-    // Before it has joined a node does not know which names there are.
+    // Until it has joined the cluster, a node does not know which names are taken.
     if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
     try await changeRecord(CreatedKey.kind, name.rawValue) { (known, all) throws(JSONRPCError) in
       let now = Timestamp.now
       if let known, !known.isRemoved, CreatedKey(body: known.body)?.hasExpired(at: now) != true {
         throw .conflict("Key \"\(name)\" exists already", data: ["key": .string(name.rawValue)])
       }
-      // The name has one record: a key of this name that was revoked must not come back when the new one is forgotten.
+      // The new key replaces the revocation record. If it were purged earlier, the revoked key could reappear.
       if let known, known.isRemoved, let former = CreatedKey(body: known.body), !key.isKept(asLongAs: former) {
         throw .conflict(
           "A key \"\(name)\" was revoked that must be remembered longer than this one; use another name",
@@ -92,7 +92,7 @@ extension SupervisorAPI {
 extension CreatedKey {
   func hasExpired(at now: Timestamp) -> Bool { expiresAt.map { $0 <= now } ?? false }
 
-  /// Its scopes, its limit and its dates, as answers have them.
+  /// Adds the key's scopes, restrictions and dates to a response.
   fileprivate func describe(in object: inout JSONObject) {
     object["scopes"] = .array(Scope.allCases.filter(scopes.contains).map { .string($0.rawValue) })
     object["runners"] = runners.map { .array($0.map { .string($0.rawValue) }) } ?? .null

@@ -2,15 +2,14 @@ import EventLoop
 import HTTPServer
 import JSONRPC
 
-/// The calls of one WebSocket connection. Each message is answered in a task of its own, so that a call which waits holds up
-/// no other.
+/// Serves one WebSocket connection. Each message runs in its own task, so that a waiting call blocks no other.
 actor RPCSession {
-  /// Messages that are answered at a time.
+  /// The maximum number of messages handled concurrently.
   static let maximumCalls = 64
-  /// How long one more waits for a place: a burst of short calls finds one, and calls that wait for jobs hold up nobody
-  /// for longer.
+  /// How long a further message waits for a slot: enough to absorb a burst of short calls, without letting calls that
+  /// wait for jobs block the connection.
   private static let patience = Duration.seconds(1)
-  /// What a message that is being answered costs beside what its methods build.
+  /// The bytes reserved per in-flight message, in addition to what its methods reserve.
   private static let costOfCall = 8192
 
   private let service: RPCWebSockets
@@ -21,7 +20,7 @@ actor RPCSession {
   private let bearer: String?
   private let subscriptions: Subscriptions
   private var running = 0
-  /// Whether a message waited for a place in vain, and none has become free since.
+  /// Whether a message timed out waiting for a slot, and no slot has been freed since.
   private var isStuck = false
   private let places: Waiters
   private var messages: UInt64 = 0
@@ -35,7 +34,7 @@ actor RPCSession {
     places = Waiters(on: service.loop)
   }
 
-  /// Answers messages until the connection ends; whatever it has begun is over then.
+  /// Handles messages until the connection ends, then cancels and awaits all calls and subscriptions.
   func run() async {
     await withDiscardingTaskGroup { group in
       while let message = await connection.next() {
@@ -54,7 +53,7 @@ actor RPCSession {
     await subscriptions.endAll()
   }
 
-  // MARK: Places
+  // MARK: Slots
 
   private func takePlace(_ room: BudgetShare) async -> Bool {
     let patience = isStuck ? .zero : Self.patience
@@ -62,7 +61,7 @@ actor RPCSession {
       isStuck = true
       return false
     }
-    // One runs in any case.
+    // One message may always run, even if the budget is exhausted.
     guard running == 0 || room.take(Self.costOfCall) else { return false }
     running += 1
     return true
@@ -94,14 +93,14 @@ actor RPCSession {
       let answer = await service.dispatcher.dispatch(message.bytes, context: call, room: message.room)
       if !call.wrongKeys.isEmpty { await service.authenticator.holdBack(call) }
       if let answer { await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), room: message.room) }
-      // Its client knows the ids now.
+      // The client now has the subscription ids, so events may follow.
       await subscriptions.begin(opener)
     }
     leavePlace()
     await connection.finish(message)
   }
 
-  /// Looks for a key in a large message before anything is built of it.
+  /// Authenticates a large message before parsing. Sends any error response and returns `false` if it is rejected.
   private func isServed(_ message: WebSocketMessage, _ call: APICall) async -> Bool {
     guard await connection.needsKey(message) else { return true }
     switch service.keys.judge(message.bytes, call) {

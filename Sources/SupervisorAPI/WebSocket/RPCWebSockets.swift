@@ -3,7 +3,7 @@ import ExactText
 import HTTPServer
 import JSONRPC
 
-/// JSON-RPC over WebSocket: the calls of one message are answered as those of one POST are, beside those of others.
+/// Serves JSON-RPC over WebSocket. Each message is handled like the body of a POST, concurrently with the others.
 public struct RPCWebSockets: Sendable {
   let loop: EventLoop
   let dispatcher: Dispatcher<APICall>
@@ -11,11 +11,12 @@ public struct RPCWebSockets: Sendable {
   let keys: RequestKeys
   private let members: @Sendable () -> [MemberSite]
 
+  /// Creates the service that all connections share.
   /// - Parameters:
-  ///   - loop: that of the server.
-  ///   - dispatcher: the same that answers HTTP.
+  ///   - loop: the HTTP server's event loop.
+  ///   - dispatcher: the dispatcher that also serves HTTP.
   ///   - keys: judges large messages whose sender has shown no key.
-  ///   - members: those of the cluster, whose dashboards may go on here when their own node is lost.
+  ///   - members: returns the members whose dashboards may fail over to this node.
   public init(
     loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, keys: RequestKeys,
     members: @escaping @Sendable () -> [MemberSite] = { [] }
@@ -27,13 +28,14 @@ public struct RPCWebSockets: Sendable {
     self.keys = keys
   }
 
-  /// For `HTTPServerConfiguration.webSockets`: what serves a client that opens a WebSocket at `/`, `/rpc` or `/ws`.
+  /// Accepts a WebSocket upgrade at `/`, `/rpc` or `/ws`, and returns `nil` for other paths. Pass it to
+  /// `HTTPServerConfiguration.webSockets`.
   public func admission(of request: HTTPRequest) -> WebSocketAdmission? {
     guard ["/", "/rpc", "/ws"].contains(ExactText(request.path)) else { return nil }
     let offers = SubprotocolOffers(request.headers)
     let bearer = HTTPEndpoint.bearer(request.headers) ?? offers.key
     let showsKey = bearer.map(authenticator.knows) ?? false
-    // A browser sends no key by itself: who shows one means this node.
+    // Browsers never attach a key automatically, so a request with a valid key is not a cross-site forgery.
     return WebSocketAdmission(
       subprotocol: offers.hasRPC ? SubprotocolOffers.rpc : nil, showsKey: showsKey,
       hosts: showsKey && request.headers["origin"] != nil ? members().map(\.host) : []
@@ -43,14 +45,14 @@ public struct RPCWebSockets: Sendable {
   }
 }
 
-/// What a client offers in `Sec-WebSocket-Protocol`. A page cannot send `Authorization` with a WebSocket, so its key comes
-/// as a subprotocol, which no answer repeats: `hero.jsonrpc, hero.key.BASE64URL`.
+/// The offers in `Sec-WebSocket-Protocol`. A browser cannot set `Authorization` on a WebSocket, so it sends the key as
+/// a subprotocol, which the response never echoes: `hero.jsonrpc, hero.key.BASE64URL`.
 struct SubprotocolOffers {
   static let rpc = "hero.jsonrpc"
   private static let keyPrefix = "hero.key."
 
   private(set) var hasRPC = false
-  /// The key that was offered; empty when it is no text in base64url, so that it is refused and not taken for none.
+  /// The offered key. Empty if it cannot be decoded, so that it counts as invalid rather than absent.
   private(set) var key: String?
 
   init(_ headers: HTTPHeaders) {
@@ -86,7 +88,7 @@ struct SubprotocolOffers {
         bytes.append(UInt8(truncatingIfNeeded: bits >> UInt32(count)))
       }
     }
-    // One character is no byte, and what fills up the last is zero.
+    // A single leftover character encodes no byte, and the padding bits must be zero.
     guard count < 6, bits & (1 << UInt32(count) - 1) == 0 else { return nil }
     return String(validating: bytes, as: UTF8.self)
   }

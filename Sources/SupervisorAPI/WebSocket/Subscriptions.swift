@@ -2,31 +2,33 @@ import EventLoop
 import ExactText
 import JSONRPC
 
-/// The subscriptions of one WebSocket connection: each is a source of events, of which the client is told one after the
-/// other. The next event is asked for when the client has taken the one before, so a source decides by itself what becomes
-/// of a client that is slower than its events.
+/// The subscriptions of one WebSocket connection.
+///
+/// Each pulls the next event from its source only after the client has accepted the previous one, so the source decides
+/// how to handle a slow client.
 ///
 /// A pair of methods, such as `job.subscribe` and `job.unsubscribe`, is made by `Subscriptions.methods`:
 /// ```swift
-/// Subscriptions.methods("job", event: "job.event", parameters: ["job_id"]) { (params, call) async throws(JSONRPCError) in
+/// Subscriptions.methods("job", event: "job.event", parameters: ["job_id"]) {
+///   (params, call) async throws(JSONRPCError) in
 ///   let events = try await history(of: try params.name("job_id"), call)
 ///   return { () async throws(JSONRPCError) in await events.next() }
 /// }
 /// ```
 public actor Subscriptions {
-  /// Waits for the next event; `nil` after the last. What it throws ends the subscription, and the client is told. It is
-  /// cancelled when the subscription ends.
+  /// Waits for the next event; returns `nil` after the last. A thrown error is sent to the client and ends the
+  /// subscription. The wait is cancelled when the subscription ends.
   public typealias Source = @Sendable () async throws(JSONRPCError) -> JSON?
-  /// Begins to follow what a call names. An error that it throws is the answer to that call.
+  /// Creates the event source for a subscribe call. A thrown error becomes the call's response.
   public typealias Open = @Sendable (Params, APICall) async throws(JSONRPCError) -> Source
 
-  /// Of one connection at a time.
+  /// The maximum number of active subscriptions per connection.
   static let maximumCount = 64
 
   private struct Subscription {
     let event: String
     let source: Source
-    /// The message whose answer tells the client its id; nothing is sent before.
+    /// The number of the message that subscribed. No event is sent before its response gives the client the id.
     let message: UInt64
     var task: Task<Void, Never>?
   }
@@ -39,21 +41,21 @@ public actor Subscriptions {
   private var isEnded = false
 
   /// - Parameters:
-  ///   - loop: that of the connection.
-  ///   - send: sends a text, and returns when the client has taken it: `false` when there will be no other.
+  ///   - loop: the connection's event loop.
+  ///   - send: sends a text message and waits until the client accepts it. Returns `false` if the connection has ended.
   init(on loop: EventLoop, send: @escaping @Sendable ([UInt8]) async -> Bool) {
     self.loop = loop
     self.send = send
   }
 
-  /// The methods `NAME.subscribe`, which answers an id, and `NAME.unsubscribe`, which answers whether there was a
-  /// subscription of this kind with that id.
+  /// Builds `NAME.subscribe`, which returns an id, and `NAME.unsubscribe`, which returns whether a subscription of this
+  /// kind had that id.
   /// - Parameters:
   ///   - event: the method of the notifications.
-  ///   - parameters: those of `NAME.subscribe`, in order.
-  ///   - byName: others of it, which are taken by name only.
+  ///   - parameters: the positional parameters of `NAME.subscribe`.
+  ///   - byName: its additional parameters, accepted by name only.
   ///   - admit: checks the key of a call, before anything else (`true`), and again before each event (`false`).
-  ///   - open: checks the parameters and what the key may see, and begins to follow.
+  ///   - open: checks the parameters and the key's permissions, and creates the source.
   public static func methods(
     _ name: String, event: String, parameters: [String] = [], byName: [String] = ["secret"],
     admit: @escaping @Sendable (Params, APICall, _ isNew: Bool) throws(JSONRPCError) -> Void = { _, _, _ in },
@@ -82,7 +84,7 @@ public actor Subscriptions {
     ]
   }
 
-  /// Where the calls of one message make subscriptions.
+  /// The handle through which the calls of one message subscribe and unsubscribe.
   struct Opener: Sendable {
     private let subscriptions: Subscriptions
     fileprivate let message: UInt64
@@ -92,7 +94,7 @@ public actor Subscriptions {
       self.message = message
     }
 
-    /// - Returns: its id.
+    /// - Returns: the new subscription's id.
     func open(_ event: String, _ source: @escaping Source) async throws(JSONRPCError) -> String {
       try await subscriptions.add(event, source, message)
     }
@@ -126,7 +128,7 @@ public actor Subscriptions {
     }
   }
 
-  /// Ends all, and returns when their sources have. There are no others afterwards.
+  /// Cancels all subscriptions, waits for their sources to finish, and rejects new ones from then on.
   func endAll() async {
     isEnded = true
     let tasks = subscriptions.values.compactMap(\.task)
@@ -153,7 +155,7 @@ public actor Subscriptions {
 }
 
 extension APICall {
-  /// - Throws: -32003 for a call that came by plain HTTP, where nothing could be told to its client later.
+  /// - Throws: -32003 for a call over plain HTTP, which cannot deliver notifications.
   fileprivate func requireSubscriptions() throws(JSONRPCError) -> Subscriptions.Opener {
     if let subscriptions { return subscriptions }
     let reason = "a subscription needs a WebSocket (docs/protocol.md)"
