@@ -234,7 +234,7 @@ struct AuditTrailTests {
       _ = try await node.error("job.delete", ["secret": "guess-77", "job_id": "j"])
       let lines = record.take()
       #expect(lines.count == 3 && lines[0].hasPrefix("local key job.stop job=éé") && lines[0].utf8.count < 320)
-      #expect(lines[1...] == ["local key job.stop: -32602", "unknown key job.delete job=j: -32001"])
+      #expect(lines[1...] == ["local key job.stop job=7: -32602", "unknown key job.delete job=j: -32001"])
     }
   }
 }
