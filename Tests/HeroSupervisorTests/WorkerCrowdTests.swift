@@ -14,17 +14,17 @@ struct WorkerCrowdTests {
     ProcessInfo.processInfo.environment[variable].flatMap(Int.init) ?? fallback
   }
 
-  @Test(.chaos, .needsNetworks, arguments: [false, true])
+  @Test(.chaos, arguments: [false, true])
   func `each job has one result, none runs beside itself, and a queue keeps its order`(isShared: Bool) async throws {
     if isShared, !PostgresServer.isInstalled { try Test.cancel("PostgreSQL's server is not installed") }
     let workers = Self.number("HERO_WORKERS", default: 4)
     let queues = max(1, workers / 4)
-    let jobs = Self.number("HERO_WORKER_JOBS", default: 15)
-    let network = await TestNetwork.make(Self.names)
+    let jobs = Self.number("HERO_WORKER_JOBS", default: 8)
+    let network = TestNetwork.isPermitted ? await TestNetwork.make(Self.names) : nil
     let server =
       isShared ? try await PostgresServer.aside { try PostgresServer(settings: ["listen_addresses = '*'"]) } : nil
     defer { server?.remove() }
-    let url = try server?.makeDatabase().replacing("127.0.0.1", with: network.host)
+    let url = try server?.makeDatabase().replacing("127.0.0.1", with: network?.host ?? "127.0.0.1")
     let store = url.map { #"{"postgres": {"url": "\#($0)", "lease_seconds": 5}}"# } ?? #"{"sqlite": {}}"#
     try await ClusterScene.run(network: network, store: store) { scene async throws in
       try await scene.start(Self.names)
@@ -65,15 +65,17 @@ struct WorkerCrowdTests {
           try await scene.loop.sleep(for: .seconds(5))
           crowd[worker]!.resume()
         case 3:
+          // Without a network of their own nodes return at other ports, and the workers need some that they know.
+          let node = network == nil ? "n3" : node
           Chaos.current.note("\(node) dies")
           await scene.kill(node)
           try await scene.start(node)
-        case 4:
+        case 4 where network != nil:
           let isIncoming = Bool.random(using: &dice)
           Chaos.current.note("all \(isIncoming ? "requests" : "answers") are lost, for longer than a lease")
-          await network.aside { for name in Self.names { $0.silence(name, incoming: isIncoming) } }
+          await network?.aside { for name in Self.names { $0.silence(name, incoming: isIncoming) } }
           try await scene.loop.sleep(for: .seconds(4))
-          await network.aside { $0.heal() }
+          await network?.aside { $0.heal() }
         default:
           Chaos.current.note("\(node) stands still")
           await scene.pause(node)

@@ -8,9 +8,11 @@ struct LongQueueTests {
   @Test func `ten thousand jobs with all their fields are one call`() async throws {
     try await TestNode.run { node async throws in
       let jobs = (0..<10_000).map { job("j\($0)", executor: "echo") }
-      let answers = try await node.call(
-        "jobs.submit", ["secret": .string(Key.user), "jobs": .array(jobs), "start": false])
-      #expect(answers.arrayValue?.count { $0["id"] != nil } == 10_000)
+      // Not by the client library, which gives up after 15 s: a debug build on a busy machine takes longer.
+      let params: JSON = ["secret": .string(Key.user), "jobs": .array(jobs), "start": false]
+      let request = #"{"jsonrpc":"2.0","id":1,"method":"jobs.submit","params":\#(params.text)}"#
+      let answers = try #require(try await node.post(request).json()["result"])
+      #expect(answers.arrayValue?.count { $0["error"] == nil } == 10_000)
     }
   }
 
