@@ -1,5 +1,4 @@
 import EventLoop
-import HeapModule
 
 /// What happens to a job when one of its dependencies does not succeed.
 public enum DependencyPolicy: String, Hashable, Sendable, CaseIterable {
@@ -40,25 +39,16 @@ actor JobDependencies {
       /// A task asks for the job, and waits for its end if it exists.
       case asking(Task<Void, Never>)
     }
+    /// The runner whose job named it first.
+    let runner: RunnerName
     var state: State
     /// Until the next lookup; zero when the job was created during this one.
     var pause = JobDependencies.shortestPause
     var dependents: Set<JobID> = []
   }
 
-  /// An entry of `lookups`; stale unless its watch is paused until this instant.
-  private struct Lookup: Comparable {
-    let at: ContinuousClock.Instant
-    let id: JobID
-    static func < (a: Lookup, b: Lookup) -> Bool { a.at < b.at }
-  }
-  private var lookups = Heap<Lookup>()
-  private var timer: Timer?
-  /// When the present round ends, and how many lookups it has left.
-  private var round = (end: ContinuousClock.now, left: 0)
-  /// A task takes some 13 KiB, and a request can name an id with 10 bytes: so lookups begin at a bounded rate.
-  private static var lookupsPerRound: Int { 100 }
-  private static var roundLength: Duration { .milliseconds(50) }
+  /// One for each runner, so that the jobs of one runner cannot delay those of others.
+  private var lookups: [RunnerName: LookupPacer] = [:]
   private var watches: [JobID: Watch] = [:]
   /// Waits for a job's end.
   private var end: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
@@ -91,12 +81,11 @@ actor JobDependencies {
     for id in timing.after {
       if watches[id] == nil {
         let now = ContinuousClock.now
-        watches[id] = Watch(state: .paused(until: now))
-        lookups.insert(Lookup(at: now, id: id))
+        watches[id] = Watch(runner: ticket.runner, state: .paused(until: now))
+        pacer(of: ticket.runner).add(id, at: now)
       }
       watches[id]!.dependents.insert(ticket.id)
     }
-    beginDueLookups()
   }
 
   /// Stops tracking the jobs of a queue that no longer runs on this node.
@@ -124,25 +113,17 @@ actor JobDependencies {
   private func removeWatch(_ id: JobID) {
     if case .asking(let task) = watches.removeValue(forKey: id)?.state { task.cancel() }
     guard watches.isEmpty else { return }
-    lookups = []
-    timer?.close()
-    timer = nil
+    for pacer in lookups.values { pacer.close() }
+    lookups = [:]
   }
 
-  private func beginDueLookups() {
-    let now = ContinuousClock.now
-    if now >= round.end { round = (now + Self.roundLength, Self.lookupsPerRound) }
-    while round.left > 0, let next = lookups.min, next.at <= now {
-      lookups.removeMin()
-      guard case .paused(next.at) = watches[next.id]?.state else { continue }
-      round.left -= 1
-      beginLookup(next.id)
+  private func pacer(of runner: RunnerName) -> LookupPacer {
+    if let pacer = lookups[runner] { return pacer }
+    let pacer = LookupPacer(on: loop) { [self] id, time in
+      assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id) } }
     }
-    guard let next = lookups.min else { return }
-    timer = timer ?? Timer(on: loop)
-    timer?.schedule(after: (round.left > 0 ? next.at : round.end) - now) { [self] in
-      assumeIsolated { $0.beginDueLookups() }
-    }
+    lookups[runner] = pacer
+    return pacer
   }
 
   private func beginLookup(_ id: JobID) {
@@ -158,8 +139,7 @@ actor JobDependencies {
     let next = ContinuousClock.now + pause
     watches[id]!.state = .paused(until: next)
     watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
-    lookups.insert(Lookup(at: next, id: id))
-    beginDueLookups()
+    pacer(of: watches[id]!.runner).add(id, at: next)
   }
 
   /// - Returns: whether nobody waits for it any more.

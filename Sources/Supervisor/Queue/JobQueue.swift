@@ -384,7 +384,7 @@ public actor JobQueue {
   /// - Returns: the last job started.
   @discardableResult
   private func pump() -> JobID? {
-    for ticket in backlog.takeDependent() { dependencies.assumeIsolated { $0.add(ticket, of: self) } }
+    for ticket in backlog.takeDependent() where !isDraining { dependencies.assumeIsolated { $0.add(ticket, of: self) } }
     if backlog.due != nil { keepTime() }
     var last: JobID?
     let now = ContinuousClock.now

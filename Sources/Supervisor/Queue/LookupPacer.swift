@@ -1,0 +1,47 @@
+import EventLoop
+import HeapModule
+
+/// Begins lookups of jobs when they are due, 2,000 a second at most. A lookup is a task of some 13 KiB, and a request can
+/// ask for one with 10 bytes. Used on the loop only.
+final class LookupPacer {
+  private struct Lookup: Comparable {
+    let time: ContinuousClock.Instant
+    let id: JobID
+    static func < (a: Lookup, b: Lookup) -> Bool { a.time < b.time }
+  }
+
+  private static let lookupsPerRound = 100
+  private static let roundLength = Duration.milliseconds(50)
+
+  private let timer: Timer
+  private let begin: (JobID, ContinuousClock.Instant) -> Void
+  private var lookups = Heap<Lookup>()
+  /// When the present round ends, and how many lookups it has left.
+  private var round = (end: ContinuousClock.now, left: 0)
+
+  /// - Parameter begin: gets the arguments of each `add` in its turn, possibly within that call.
+  init(on loop: EventLoop, begin: @escaping (JobID, ContinuousClock.Instant) -> Void) {
+    timer = Timer(on: loop)
+    self.begin = begin
+  }
+
+  func add(_ id: JobID, at time: ContinuousClock.Instant) {
+    lookups.insert(Lookup(time: time, id: id))
+    beginDue()
+  }
+
+  /// Drops what is left. Must be called before the loop stops.
+  func close() { timer.close() }
+
+  private func beginDue() {
+    let now = ContinuousClock.now
+    if now >= round.end { round = (now + Self.roundLength, Self.lookupsPerRound) }
+    while round.left > 0, let next = lookups.min, next.time <= now {
+      lookups.removeMin()
+      round.left -= 1
+      begin(next.id, next.time)
+    }
+    guard let next = lookups.min else { return }
+    timer.schedule(after: (round.left > 0 ? next.time : round.end) - now) { self.beginDue() }
+  }
+}
