@@ -55,7 +55,7 @@ extension RunnerRegistry {
     for place in missing where errors[place] == nil {
       do throws(SupervisorError) {
         if let outage = outages[jobs[place].runner] { throw outage }
-        try await start(jobs[place].id)
+        try await start(jobs[place].id, of: JobScope(runners: [jobs[place].runner]))
       } catch {
         errors[place] = error
         if error.isPassing { outages[jobs[place].runner] = error }
