@@ -131,12 +131,19 @@ public actor Scheduler {
   private func make(_ time: Int64, _ schedule: Schedule, makesJob: Bool) async -> Bool {
     do {
       let before = directory[schedule.name]?.last
+      var formerTime = before?.jobTime
+      // The former owner may have made the job of a firing that is only known as announced.
+      if let before, !before.isDone, before.time != time, schedule.overlap != .queue,
+        try await isUnfinished(at: before.time, schedule)
+      {
+        formerTime = before.time
+      }
       // Without a job there is nothing that this node could owe.
       if makesJob, before?.time != time || before?.isDone == true {
-        try await note(Firing(time: time, isDone: false, formerJobTime: before?.jobTime), schedule.name)
+        try await note(Firing(time: time, isDone: false, formerJobTime: formerTime), schedule.name)
       }
-      let outcome = makesJob ? try await makeJob(at: time, schedule, after: before?.jobTime) : .missed
-      let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : before?.jobTime)
+      let outcome = makesJob ? try await makeJob(at: time, schedule, after: formerTime) : .missed
+      let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : formerTime)
       try await note(done, schedule.name)
       registry.measurements.firings.add(outcome)
       return true
@@ -153,14 +160,14 @@ public actor Scheduler {
   private func makeJob(at time: Int64, _ schedule: Schedule, after formerTime: Int64?) async throws -> FiringOutcome {
     if let formerTime, formerTime != time, schedule.overlap != .queue {
       let former = Schedule.id(of: schedule.name, at: formerTime)
-      if try await isUnfinished(former) {
+      if try await isUnfinished(at: formerTime, schedule) {
         guard schedule.overlap == .replace else {
           logger.info(
             "a schedule skips a firing, since the job before has not ended",
             metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
           return .skipped
         }
-        try? await registry.stop(former)
+        try? await registry.stop(former, of: JobScope(runners: [schedule.job.runner]))
       }
     }
     let job = schedule.job(at: time)
@@ -174,8 +181,11 @@ public actor Scheduler {
   }
 
   /// A job on the disk of a dead node counts as finished: the schedule must not stop until that node returns.
-  private func isUnfinished(_ id: JobID) async throws(SupervisorError) -> Bool {
-    do { return try await !registry.summary(id).status.isFinal } catch {
+  private func isUnfinished(at time: Int64, _ schedule: Schedule) async throws(SupervisorError) -> Bool {
+    do {
+      let job = try await registry.summary(Schedule.id(of: schedule.name, at: time))
+      return job.runner == schedule.job.runner && !job.status.isFinal
+    } catch {
       switch error {
       case .store(.unavailable), .moving: throw error
       default: return false
