@@ -37,6 +37,9 @@ extension SupervisorAPI {
         try await change(name) { present throws(JSONRPCError) in
           let schedule = try params.schedule(named: name, over: present)
           try grant.require(schedule.job)
+          guard schedule.job.runner == present.job.runner || registry.isKnown(schedule.job.runner) else {
+            throw .notFound("runner", schedule.job.runner.rawValue)
+          }
           return schedule
         }
         let entry = try schedule(name, grant)
@@ -60,6 +63,7 @@ extension SupervisorAPI {
         try params.refuseOthers(than: ["secret", "name"])
         var schedule = try schedule(name, grant).schedule
         try grant.require(schedule.job)
+        try authenticator.countCall(creating: CollectionOfOne(schedule.job))
         schedule.jitterSeconds = 0
         let job = schedule.job(at: Timestamp.now.milliseconds / 1000)
         if let error = await named(grant, { await registry.submit([job], starts: true) })[0] {

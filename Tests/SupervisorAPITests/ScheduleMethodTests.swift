@@ -92,6 +92,8 @@ struct ScheduleMethodTests {
           error.code == -32602 && error.data["field"]?.stringValue?.hasSuffix(field) == true, "\(fields): \(error)")
       }
       let elsewhere: JSON = ["runner": "nobody", "payload": "true"]
+      _ = try await node.call("schedule.create", params(["name": "t", "cron": "@yearly", "job": job]))
+      #expect(try await node.error("schedule.update", params(["name": "t", "job": elsewhere])).code == -32002)
       #expect(
         try await node.error("schedule.create", params(["name": "s", "cron": "@daily", "job": elsewhere])).code
           == -32002)
