@@ -43,6 +43,8 @@ struct FinishedJob: Sendable {
   let id: JobID
   let runner: RunnerName
   let status: JobStatus
+  /// When it ended, by the store's clock.
+  let ended: Int64
 }
 
 extension SQLiteJobStore {

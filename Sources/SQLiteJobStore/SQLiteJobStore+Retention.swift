@@ -99,7 +99,7 @@ extension SQLiteJobStore {
       ).enumerated().filter { $0.offset < excess || ($0.element["ended"] as Int64) < oldest }.map(\.element).map {
         FinishedJob(
           seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
-          status: JobStatus(number: $0["status"]))
+          status: JobStatus(number: $0["status"]), ended: $0["ended"])
       }
     }
   }
@@ -111,9 +111,10 @@ extension SQLiteJobStore {
       var deleted: [FinishedJob] = []
       try database.inTransaction(.immediate) {
         // Someone may have deleted one since, and even created it anew.
-        let statement = try database.cachedStatement(sql: "DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3")
+        let statement = try database.cachedStatement(
+          sql: "DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
         for job in expired {
-          try statement.execute(arguments: [job.seq, job.id.rawValue])
+          try statement.execute(arguments: [job.seq, job.id.rawValue, job.ended])
           if database.changesCount > 0 { deleted.append(job) }
         }
         return .commit
