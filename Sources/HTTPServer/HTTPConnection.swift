@@ -190,7 +190,7 @@ actor HTTPConnection {
       case .head(let head):
         if head !== admitted {
           if let refusal = admission.refusal(of: head) { return refuse(refusal) }
-          admitted = head
+          admitted = head.heldBytes <= setup.configuration.uncountedBytes ? head : nil
         }
         self.head = head
         headBytes = head.heldBytes

@@ -115,6 +115,8 @@ final class RequestParser {
   private func remember(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer) {
     known = nil
     guard keepsAlive, !offersUpgrade, case .length = head.framing, head.expectation == .none else { return }
+    // No budget counts the cache, which holds the head twice.
+    guard 2 * bytes.count <= limits.uncountedBytes else { return }
     knownBytes.removeAll(keepingCapacity: true)
     knownBytes.append(contentsOf: bytes)
     known = head
