@@ -265,6 +265,30 @@ struct WebSocketTests {
     }
   }
 
+  @Test("the time in which the server does not read is not held against a message")
+  func backpressure() async throws {
+    let gate = Gate()
+    var configuration = HTTPServerConfiguration.echoing { connection in
+      await gate.wait()
+      await connection.echo()
+    }
+    configuration.bodyTimeout = .seconds(1)
+    try await ServerFixture.run(configuration) { fixture in
+      let (client, slow) = (try fixture.client(), try fixture.client())
+      try await client.open()
+      try await slow.open()
+      await client.send(
+        (0..<500).flatMap { _ in ClientFrame.text("a").bytes } + ClientFrame.text("be", isFinal: false).bytes)
+      // The timeout of another client shows that the time has passed.
+      await slow.send(.text("be", isFinal: false))
+      #expect(try await slow.frame().closeCode == 1008)
+      await client.send(ClientFrame(opcode: 0, payload: Array("fore".utf8)))
+      gate.open()
+      for _ in 0..<500 { try #require(try await client.frame().text == "a") }
+      #expect(try await client.frame().text == "before")
+    }
+  }
+
   @Test("counts as a connection, and its messages against the budget")
   func limits() async throws {
     let gate = Gate()

@@ -149,6 +149,8 @@ public actor WebSocketConnection {
     switch event {
     case .message(let bytes, let isText):
       counters.requests &+= 1
+      // The next message has a time of its own, also when it begins within the same read.
+      deadlines.stopReading()
       messages.append((bytes, isText))
       receivers.resumeAll()
     case .ping(let payload): answerPing(payload)
@@ -169,6 +171,7 @@ public actor WebSocketConnection {
   }
 
   private func pauseReading() {
+    deadlines.stopReading()
     isReading = false
     stream.stopReading()
   }
@@ -178,6 +181,7 @@ public actor WebSocketConnection {
     isReading = true
     // Time spent with reading paused does not count as silence.
     noteLife()
+    armReadDeadline()
     stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
   }
 
