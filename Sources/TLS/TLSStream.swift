@@ -55,9 +55,11 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     let name = host.last == "." ? String(host.dropLast()) : host
     self.init(tcp, context, wanted: name)
     SSL_set_connect_state(ssl)
-    if (try? SocketAddress(host: name, port: 0)) != nil {
-      X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name)
-    } else {
+    // A certificate has no zone (`fe80::1%eth0`). What OpenSSL does not take as an address is verified as a name.
+    let address = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "%") }, as: UTF8.self)
+    if (try? SocketAddress(host: name, port: 0)) == nil
+      || X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) != 1
+    {
       SSL_set_hostflags(ssl, UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS))
       SSL_set1_host(ssl, name)
       _ = hero_ssl_set_server_name(ssl, name)

@@ -37,7 +37,9 @@ struct HandshakeTests {
     #expect(client == nil && server == nil)
   }
 
-  @Test("fails at a server with another name, and says which names it has", arguments: ["node-2.example", "127.0.0.2"])
+  @Test(
+    "fails at a server with another name, and says which names it has",
+    arguments: ["node-2.example", "127.0.0.2", "fe80::1%lo"])
   func wrongName(host: String) async throws {
     let (client, server) = try await outcome(authority.server(), .client(servers: authority.trusted()), host: host)
     #expect(
