@@ -55,6 +55,6 @@ public final class HTTPRequest: Sendable {
     let bytes = target.utf8
     guard bytes.first != 47, let colon = bytes.firstIndex(of: 58) else { return target.startIndex }
     let authority = bytes.index(colon, offsetBy: 3, limitedBy: bytes.endIndex) ?? bytes.endIndex
-    return bytes[authority...].firstIndex(of: 47) ?? bytes.endIndex
+    return bytes[authority...].firstIndex { $0 == 47 || $0 == 63 } ?? bytes.endIndex
   }
 }
