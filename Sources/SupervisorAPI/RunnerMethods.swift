@@ -112,11 +112,11 @@ extension SupervisorAPI {
     await withTaskGroup(of: (RunnerName, String).self) { group in
       for name in names {
         group.addTask {
-          do throws(SupervisorError) {
-            try await body(name)
+          do throws(JSONRPCError) {
+            try await changing(by: grant) { () async throws(SupervisorError) in try await body(name) }
             return (name, "success")
           } catch {
-            return (name, JSONRPCError(error).message)
+            return (name, error.message)
           }
         }
       }
