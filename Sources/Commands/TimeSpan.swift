@@ -6,12 +6,17 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
   /// Describes the accepted syntax in error messages.
   static let expectation = "a number of seconds, or numbers with d, h, m, s or ms, such as 5m or 1h30m"
 
+  /// In seconds: beyond any date, and small enough for milliseconds in an integer.
+  private static let longest = 1e12
+
   let seconds: Double
 
   init(seconds: Double) { self.seconds = seconds }
 
   init?(argument: String) {
-    guard let seconds = Self.number(argument[...]) ?? Self.sum(argument[...]), seconds.isFinite else { return nil }
+    guard let seconds = Self.number(argument[...]) ?? Self.sum(argument[...]), seconds <= Self.longest else {
+      return nil
+    }
     self.seconds = seconds
   }
 

@@ -109,6 +109,8 @@ struct CommandInputTests {
     ])
   func noTimes(text: String) { #expect(TimeSpan(argument: text) == nil) }
 
+  @Test func `a time that no integer holds is none`() { #expect(TimeSpan(argument: "1e30") == nil) }
+
   @Test("hands a time over in seconds")
   func timeout() async throws {
     let node = try await node()
