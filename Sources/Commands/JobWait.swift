@@ -22,8 +22,10 @@ struct JobWait {
     do throws(CommandFailure) { result = try await node.call(method, params) } catch {
       progress?.cancel()
       await progress?.value
-      if await copy?.finish() == true, error.code == Self.responseTooBig { return }
-      if error.code == Self.responseTooBig { return try await printLongOutput(error) }
+      if error.code == Self.responseTooBig {
+        return try await printLongOutput(error, isPrinted: copy?.finish() == true)
+      }
+      await copy?.cancel()
       throw error.status == .unreachable ? withWayBack(error) : error
     }
     progress?.cancel()
@@ -71,9 +73,10 @@ struct JobWait {
   static let responseTooBig = -32008
 
   /// Prints, in chunks, output that is too long for one response.
-  private func printLongOutput(_ refusal: CommandFailure) async throws {
+  private func printLongOutput(_ refusal: CommandFailure, isPrinted: Bool) async throws {
     let status = try await node.call("job.status", ["job_id": .string(id)])["status"]
     guard status == "completed", !printsJSON else { throw refusal }
+    if isPrinted { return }
     var log = JobLogStream(job: id, name: "stdout")
     while !log.isAtEnd { StandardStreams.out(try await log.next(from: node)) }
   }

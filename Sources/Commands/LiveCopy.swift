@@ -1,46 +1,50 @@
-import Synchronization
 import Terminal
 
 /// Streams a job's standard output while the command waits for it. Streaming starts after 300 ms; for a shorter job the
 /// caller prints the result instead.
-final class LiveCopy: Sendable {
-  private let task: Task<Bool, Never>
-  private let hasPrinted: HasPrinted
-
-  private final class HasPrinted: Sendable { let value = Atomic(false) }
+struct LiveCopy {
+  private let node: NodeConnection
+  /// Returns the position behind the last chunk that it printed; `nil` if it printed none.
+  private let task: Task<JobLogStream?, Never>
 
   /// - Parameter willPrint: called before each chunk, e.g. to erase a progress line.
   init(_ job: String, from node: NodeConnection, willPrint: @escaping @Sendable () -> Void) {
-    let hasPrinted = HasPrinted()
-    self.hasPrinted = hasPrinted
+    self.node = node
     task = Task {
       var log = JobLogStream(job: job, name: "stdout")
-      do {
-        try await Task.sleep(for: .milliseconds(300))
-        while !log.isAtEnd {
-          let bytes = try await log.next(from: node, waits: true)
-          try Task.checkCancellation()
-          guard !bytes.isEmpty || log.leap > 0 else { continue }
-          willPrint()
-          hasPrinted.value.store(true, ordering: .relaxed)
-          if log.leap > 0 {
-            StandardStreams.error("\n(\(log.leap) bytes were not kept here: jobs.max_output_bytes)\n")
-          }
-          StandardStreams.out(bytes)
-        }
-      } catch {
-        return false
+      var printed: JobLogStream?
+      try? await Task.sleep(for: .milliseconds(300))
+      while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node, waits: true) {
+        guard !bytes.isEmpty || log.leap > 0 else { continue }
+        willPrint()
+        Self.print(bytes, of: log)
+        printed = log
       }
-      return true
+      return printed
     }
   }
 
-  /// Finishes streaming; call it once the job has ended.
-  /// - Returns: whether all output was printed; otherwise nothing was, or the rest could not be fetched.
-  func finish() async -> Bool {
-    if hasPrinted.value.load(ordering: .relaxed) { return await task.value }
+  /// Stops streaming.
+  func cancel() async {
     task.cancel()
     _ = await task.value
-    return hasPrinted.value.load(ordering: .relaxed)
+  }
+
+  /// Prints the rest, if streaming has begun; call it once the job has ended.
+  /// - Returns: whether all output was printed; otherwise nothing was.
+  /// - Throws: if the rest cannot be fetched.
+  func finish() async throws(CommandFailure) -> Bool {
+    task.cancel()
+    guard var log = await task.value else { return false }
+    while !log.isAtEnd {
+      let bytes = try await log.next(from: node, waits: true)
+      Self.print(bytes, of: log)
+    }
+    return true
+  }
+
+  private static func print(_ bytes: [UInt8], of log: JobLogStream) {
+    if log.leap > 0 { StandardStreams.error("\n(\(log.leap) bytes were not kept here: jobs.max_output_bytes)\n") }
+    StandardStreams.out(bytes)
   }
 }
