@@ -95,6 +95,7 @@ extension SupervisorClient {
     while (try? await loop.sleep(for: pause)) != nil {
       pause = limits.waitCheck
       guard let index = place.current else { continue }
+      let (start, moved) = (SuspendingClock.now, await place.movedBytes)
       async let own = jobStatus(params, sight, from: index)
       async let other = jobStatus(params, sight, besides: index)
       let (here, there) = (await own, await other)
@@ -104,7 +105,12 @@ extension SupervisorClient {
         if !hasTold { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
         hasTold = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
-      case (.silent, _), (.ended, _), (_, .ended): if await isStill(place, at: index) { return true }
+      case (.silent, _), (.ended, _), (_, .ended):
+        // A check that timed out has shown already that nothing arrives.
+        if here == .silent, .now - start >= .seconds(1), place.current == index, await place.movedBytes == moved {
+          return true
+        }
+        if await isStill(place, at: index) { return true }
       case (.unfinished, _): break
       }
     }
