@@ -119,9 +119,14 @@ extension JobWait {
   /// Returns the job that a call waits for and the call's key; `nil` for other methods or if no job is named.
   static func subject(of method: String, _ params: JSON) -> (job: String, secret: String?)? {
     guard method == run || method == result else { return nil }
-    let fields = params["params"] ?? params.arrayValue?.last ?? params
+    let fields = params.callFields
     let secret = (fields["secret"] ?? params["secret"])?.stringValue
     if method == result { return (fields.stringValue ?? fields["job_id"]?.stringValue).map { ($0, secret) } }
     return (fields["job"]?["id"] ?? fields["id"])?.stringValue.map { ($0, secret) }
   }
+}
+
+extension JSON {
+  /// The object with the fields of a call, in whichever of the three forms these `params` have it.
+  var callFields: JSON { self["params"] ?? arrayValue?.last ?? self }
 }

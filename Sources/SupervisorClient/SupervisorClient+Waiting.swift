@@ -12,6 +12,9 @@ extension SupervisorClient {
   ) async throws(ClientError) -> Answer {
     let byID: JSON = .object(
       JSONObject(members: [("job_id", .string(job))] + (secret.map { [("secret", .string($0))] } ?? [])))
+    // A bounded wait stays bounded at the next node.
+    var again = byID.objectValue ?? [:]
+    again["wait_seconds"] = params.callFields["wait_seconds"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
     var wait = JobWait(method, job: job, endpoints: transport.endpointCount)
     let sight = Sight()
@@ -21,7 +24,7 @@ extension SupervisorClient {
       let start = SuspendingClock.now
       do throws(ClientError) {
         let rest = deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) }
-        return try await ask(next, next == method ? params : byID, status: byID, sight, timeout: rest)
+        return try await ask(next, next == method ? params : .object(again), status: byID, sight, timeout: rest)
       } catch { failure = error }
       if sight.hasJob { wait.sawJob() }
       if case .rpc(code: -32009, _, _) = failure { sight.isRefused.store(true, ordering: .relaxed) }

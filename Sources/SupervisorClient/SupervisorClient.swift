@@ -112,7 +112,7 @@ public actor SupervisorClient {
   ) async throws(ClientError) -> Answer {
     let id = nextID()
     var request = request(envelope(method, params, id: id), [method], timeout)
-    if let seconds = params["wait_seconds"]?.doubleValue, seconds > 0, let silence = request.silence {
+    if let seconds = params.callFields["wait_seconds"]?.doubleValue, seconds > 0, let silence = request.silence {
       request.wait = .seconds(min(seconds, 3600))
       request.silence = silence + request.wait
     }

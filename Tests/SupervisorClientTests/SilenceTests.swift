@@ -133,7 +133,7 @@ struct SilenceTests {
       let client = SupervisorClient(
         endpoints: [fixture.endpoint], loop: fixture.loop, limits: limits
       ) { _ in notices.withLock { $0 += 1 } }
-      let answer = try await client.call("events.list", ["wait_seconds": 60])
+      let answer = try await client.call("events.list", [["wait_seconds": 60]])
       #expect(answer == "late")
       #expect(notices.withLock(\.self) == 0)
       await client.close()
