@@ -98,6 +98,7 @@ struct ShortageTests {
       let jobs = (0..<4).map { job("j\($0)", "echo $HERO_JOB_ID >> '\(node.directory.path)/order'", runner: "one") }
       _ = try await node.client.call("register_runner", ["name": "one", "queue": "one"])
       #expect(try await node.run(job("warm", "echo warm")) == ["success": "warm\n"])
+      let start = ContinuousClock.now
       try shortage.set(true, of: node.pid, library)
       for job in jobs {
         _ = try await node.client.call("jobs.create", ["job": job])
@@ -123,7 +124,10 @@ struct ShortageTests {
       let ended = try await node.client.call("jobs.query", ["runner": "one"])["jobs"]?.arrayValue ?? []
       #expect(ended.map { $0["attempt"] } == [1, 1, 1, 1])
       let log = node.directory.text("log") ?? ""
-      #expect(log.ranges(of: "its queue is on hold").count == 1 && log.contains(shortage.error), "\(log)")
+      // The log says it once a minute.
+      let minutes = 1 + Int(start.duration(to: .now) / .seconds(60))
+      #expect(
+        (1...minutes).contains(log.ranges(of: "its queue is on hold").count) && log.contains(shortage.error), "\(log)")
       #expect(log.contains("queues start jobs again"))
     }
     await shortage.remove()
