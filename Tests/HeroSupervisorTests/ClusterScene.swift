@@ -127,10 +127,12 @@ actor ClusterScene {
     let others = knowsOthers ? ports.filter { $0.key != name }.sorted { $0.key < $1.key } : []
     let seeds = others.flatMap { ["--join", surroundings?.seed($0.key, at: $0.value) ?? $0.value] }
     let host = network?.address(name)
-    let listen = atNewPort ? host.map { "\($0):0" } : ports[name] ?? host.map { "\($0):7946" }
+    let known = atNewPort ? host.map { "\($0):0" } : ports[name] ?? host.map { "\($0):7946" }
+    // Not an ephemeral port, which any connection may take while the node is down.
+    let listen = try known ?? "127.0.0.1:\(PostgresServer.freePort())"
     nodes[name] = try NodeProcess(
       directory: "\(directory.path)/\(name)",
-      arguments: ["--config", configuration, "--name", realName, "--cluster", listen ?? "127.0.0.1:0"] + seeds
+      arguments: ["--config", configuration, "--name", realName, "--cluster", listen] + seeds
         + arguments, environment: environment + (surroundings?.environment(name) ?? []),
       api: host.map { "\($0):8082" } ?? "127.0.0.1:0",
       wrapper: (network?.wrapper(name) ?? []) + (surroundings?.wrapper ?? []) + wrapper, on: loop)
