@@ -5,6 +5,13 @@ enum SessionSettings: Sendable {
   /// The statement timeout of reader sessions.
   static let readingTime = Duration.seconds(30)
 
+  /// The plan of a prepared statement is kept, and one that was made while the table was small would read all jobs each
+  /// time. The cost that the planner adds for a scan that it cannot avoid would turn on the JIT compiler.
+  private static let byIndex: [(name: String, value: String)] = [("enable_seqscan", "off"), ("jit", "off")]
+  /// Writes join a few ids with the table, of which any other join would read a whole index.
+  private static let byKey: [(name: String, value: String)] =
+    byIndex + [("enable_hashjoin", "off"), ("enable_mergejoin", "off")]
+
   private var pairs: [(name: String, value: String)] {
     // Time out the sessions of a dead or frozen node, so that they release their locks. Idle sessions stay open.
     let common: [(name: String, value: String)] = [
@@ -17,11 +24,13 @@ enum SessionSettings: Sendable {
     // `lock_timeout` makes the server abort a blocked statement, which frees its session.
     switch self {
     // A COMMIT may wait for its standby.
-    case .writer: return common + [("lock_timeout", "3s"), ("statement_timeout", "0")]
+    case .writer: return common + Self.byKey + [("lock_timeout", "3s"), ("statement_timeout", "0")]
     // The only write on a reader connection is a lease renewal.
     case .reader:
       let time = "\(SessionSettings.readingTime.components.seconds)s"
-      return common + [("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local")]
+      return common + Self.byIndex + [
+        ("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local"),
+      ]
     case .migration: return common + [("lock_timeout", "0"), ("statement_timeout", "0")]
     // Leases and notifications need not reach the standby: after a failover, nodes restart their lease measurements and
     // poll for changes. So a lost standby does not end any lease.
