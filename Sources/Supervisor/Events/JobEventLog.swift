@@ -1,6 +1,3 @@
-import EventLoop
-import Synchronization
-
 /// An entry in a node's event log, which lists job events in commit order.
 public struct LoggedEvent: Hashable, Sendable {
   /// Its position in that node's log.
@@ -56,28 +53,5 @@ public struct LogPage: Hashable, Sendable {
     self.last = last
     self.isFull = isFull
     self.oldest = oldest
-  }
-}
-
-/// A change counter that tasks can wait on. Use it on the loop.
-public final class ChangeSignal: Sendable {
-  private let changes = Atomic<UInt64>(0)
-  private let waiters: Waiters
-
-  /// Creates a signal with a count of zero.
-  public init(on loop: EventLoop) { waiters = Waiters(on: loop) }
-
-  /// The number of signals so far. Read it before the state that it covers, so that no change is missed.
-  public var count: UInt64 { changes.load(ordering: .relaxed) }
-
-  /// Increments `count` and wakes all waiters.
-  public func signal() {
-    changes.wrappingAdd(1, ordering: .relaxed)
-    waiters.resumeAll()
-  }
-
-  /// Waits until `count` differs from `seen`, the timeout elapses, or the task is cancelled.
-  public func wait(after seen: UInt64, atMost time: Duration) async {
-    await waiters.waitUnlessCancelled(while: { count == seen }, atMost: time)
   }
 }

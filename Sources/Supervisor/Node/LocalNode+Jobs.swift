@@ -1,3 +1,5 @@
+import EventLoop
+
 // Calls about jobs of this node.
 
 extension LocalNode {

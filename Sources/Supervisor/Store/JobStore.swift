@@ -1,3 +1,5 @@
+import EventLoop
+
 /// Durable storage for jobs. A write is on disk (fsync) before it returns, and reads return only committed data.
 ///
 /// The transitions of one job are applied in request order. All calls may be made from any actor.

@@ -1,0 +1,37 @@
+import Synchronization
+
+/// Tasks that run on the loop without a caller waiting for them, and that their owner ends together at shutdown.
+///
+///     tasks.start { await self.poll() }
+///     await tasks.cancelAndWait()
+public final class BackgroundTasks: Sendable {
+  private let loop: EventLoop
+  private let running = Mutex<(tasks: [UInt64: Task<Void, Never>], lastNumber: UInt64)>(([:], 0))
+
+  /// Creates an empty set whose tasks run on `loop`.
+  public init(on loop: EventLoop) { self.loop = loop }
+
+  /// Runs `body` in a new task, which leaves the set when it ends.
+  /// - Returns: the task, for an owner that may cancel it earlier than the others.
+  @discardableResult
+  public func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+    running.withLock { state in
+      state.lastNumber += 1
+      let number = state.lastNumber
+      let task = Task(executorPreference: loop) {
+        await body()
+        self.running.withLock { $0.tasks[number] = nil }
+      }
+      state.tasks[number] = task
+      return task
+    }
+  }
+
+  /// Cancels all tasks and waits for their end, including tasks that are started in the meantime.
+  public func cancelAndWait() async {
+    while case let tasks = running.withLock({ Array($0.tasks.values) }), !tasks.isEmpty {
+      for task in tasks { task.cancel() }
+      for task in tasks { await task.value }
+    }
+  }
+}
