@@ -34,9 +34,9 @@ public enum SupervisorError: Error, Hashable, Sendable {
   case store(JobStoreError)
 }
 
-/// Runs `body` and wraps a store error in `SupervisorError.store`.
+/// Evaluates a call to a store, and wraps its error in `SupervisorError.store`.
 func storing<Value>(
-  _ body: () async throws(JobStoreError) -> Value
+  _ body: @autoclosure () async throws(JobStoreError) -> Value
 ) async throws(SupervisorError) -> Value {
   do { return try await body() } catch { throw .store(error) }
 }

@@ -31,9 +31,7 @@ extension JobStore {
     guard var key = job.options?.unique else { return }
     if isThere { key = UniqueKey(key: key.key, states: key.states) }
     let wanted = key
-    let holder = try await storing { () async throws(JobStoreError) in
-      try await self.holder(of: wanted, runner: job.runner, besides: job.id)
-    }
+    let holder = try await storing(await self.holder(of: wanted, runner: job.runner, besides: job.id))
     // An existing job is no duplicate: a client may repeat a call whose response was lost, even after the job has
     // ended.
     guard let holder else { return }

@@ -114,7 +114,7 @@ extension LocalNode {
     }
     guard !jobs.isEmpty else { return }
     let kept = jobs
-    try await storing { () async throws(JobStoreError) in try await store.keep(kept) }
+    try await storing(await store.keep(kept))
     incoming.keep(kept)
     planResolving()
     let ids = kept.map(\.transfer)
@@ -154,7 +154,7 @@ extension LocalNode {
       if isMoved {
         try await admit(job, in: store)
       } else {
-        try await storing { () async throws(JobStoreError) in try await store.drop([id]) }
+        try await storing(await store.drop([id]))
       }
       incoming.end(id, isWritten: true)
       departures.resumeAll()
@@ -173,7 +173,7 @@ extension LocalNode {
   private func admit(_ job: IncomingJob, in store: any EmbeddedJobStore) async throws(SupervisorError) {
     let name = job.record.job.runner
     let isRemoved = try await expectOwner(of: name)
-    let creation = try await storing { () async throws(JobStoreError) in try await store.admit(job) }
+    let creation = try await storing(await store.admit(job))
     let record: JobRecord
     switch creation {
     case .created(let created): record = created
@@ -181,11 +181,9 @@ extension LocalNode {
       if present.status == .created, job.record.status == .queued {
         // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
         let generation = await runners[name]?.queue.generation ?? 0
-        present = try await storing { () async throws(JobStoreError) in
-          try await store.transition(present.job.id, .enqueue(at: .now, generation: generation))
-        }
+        present = try await storing(await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
       }
-      try await storing { () async throws(JobStoreError) in try await store.drop([job.transfer]) }
+      try await storing(await store.drop([job.transfer]))
       record = present
     }
     if let runner = runners[name] {
@@ -208,7 +206,7 @@ extension LocalNode {
     let entry = RegisteredRunner(
       name: name, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch,
       newOwner: owner)
-    try await storing { () async throws(JobStoreError) in try await context.store.save(entry) }
+    try await storing(await context.store.save(entry))
     if runners[name] == nil, departed[name] == nil { depart(entry, runner: nil, isRecorded: true) }
     return false
   }

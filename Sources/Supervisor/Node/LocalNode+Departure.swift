@@ -125,9 +125,9 @@ extension LocalNode {
   /// Fails the queued jobs of a departed runner that its new owner has removed, and forgets the runner.
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await endDeparture(name) != nil, let store = context.embedded else { return }
-    let ids = try await storing { () async throws(JobStoreError) in try await store.waiting(of: name, limit: .max) }
+    let ids = try await storing(await store.waiting(of: name, limit: .max))
     try await fail(ids, "its runner \(name) was removed")
-    try await storing { () async throws(JobStoreError) in try await store.forgetDeparted(name) }
+    try await storing(await store.forgetDeparted(name))
   }
 
   /// Stops all transfers at shutdown.
@@ -201,14 +201,12 @@ extension LocalNode {
   /// Returns a runner's first queued jobs in order or, if there are none, some of its `created` jobs.
   private func waiting(of name: RunnerName, limit: Int) async throws(SupervisorError) -> [JobID] {
     guard let store = context.embedded else { return [] }
-    return try await storing { () async throws(JobStoreError) in
-      let queued = try await store.waiting(of: name, limit: limit)
-      if !queued.isEmpty { return queued }
-      var query = JobQuery(limit: limit, parts: [])
-      query.runner = name
-      query.status = .created
-      return try await store.query(query).jobs.reversed().map(\.job.id)
-    }
+    let queued = try await storing(await store.waiting(of: name, limit: limit))
+    if !queued.isEmpty { return queued }
+    var query = JobQuery(limit: limit, parts: [])
+    query.runner = name
+    query.status = .created
+    return try await storing(await store.query(query)).jobs.reversed().map(\.job.id)
   }
 
   /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
@@ -320,7 +318,7 @@ extension LocalNode {
   func forgetMoved(_ ids: [TransferID]) async throws(SupervisorError) {
     let known = outgoing.settled(ids)
     guard !known.isEmpty, let store = context.embedded else { return }
-    try await storing { () async throws(JobStoreError) in try await store.forgetMoved(known) }
+    try await storing(await store.forgetMoved(known))
     outgoing.forget(known)
     transferChanged()
   }

@@ -63,7 +63,7 @@ extension LocalNode {
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let record = try await record(id)
     try scope.check(record.job)
-    let history = try await storing { () async throws(JobStoreError) in try await context.store.history(id) }
+    let history = try await storing(await context.store.history(id))
     return JobDetails(
       record: record, history: history, node: context.settings.node, waiting: await reasonForWaiting(record))
   }
@@ -125,9 +125,9 @@ extension LocalNode {
       newOwner: claim.ownerName)
     // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
     if departed[job.runner] == nil {
-      try await storing { () async throws(JobStoreError) in try await context.store.save(entry) }
+      try await storing(await context.store.save(entry))
     }
-    _ = try await storing { () async throws(JobStoreError) in try await context.store.transition(id, .retry(at: .now)) }
+    _ = try await storing(await context.store.transition(id, .retry(at: .now)))
     guard departed[job.runner] == nil else { return transferChanged() }
     depart(entry, runner: nil, isRecorded: true)
   }
@@ -140,9 +140,9 @@ extension LocalNode {
       let signal = context.store.logSignal
       let seen = signal.count
       let from = place
-      let page = try await storing { () async throws(JobStoreError) in
-        try await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
-      }.only(request.filter)
+      let page = try await storing(
+        await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
+      ).only(request.filter)
       let rest = ContinuousClock.now.duration(to: deadline)
       if !page.events.isEmpty || page.oldest != nil || rest <= .zero && !page.isFull || Task.isCancelled {
         return page

@@ -69,7 +69,7 @@ extension LocalNode {
     try scope.check(record.job)
     if let runner = runners[record.job.runner] { return try await runner.delete(id) }
     try refuseIfMoving(record)
-    try await storing { () async throws(JobStoreError) in try await context.store.delete(id) }
+    try await storing(await context.store.delete(id))
   }
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
@@ -106,7 +106,7 @@ extension LocalNode {
   }
 
   func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
-    try await storing { () async throws(JobStoreError) in try await context.store.query(query) }
+    try await storing(await context.store.query(query))
   }
 
   /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.
@@ -144,14 +144,12 @@ extension LocalNode {
     guard record.status == .running, attempt == record.attempt, let runner = await context.held.holder(of: id) else {
       // An attempt that does not exist has no output.
       guard attempt > 0, attempt <= record.attempt else { return (JobOutput(), nil, 0) }
-      let output = try await storing { () async throws(JobStoreError) in
-        try await context.store.output(id, attempt: attempt)
-      }
+      let output = try await storing(await context.store.output(id, attempt: attempt))
       return (output, nil, 0)
     }
     if let signal = await runner.running[id]?.lease?.outputSignal {
       let seen = signal.count
-      let output = try await storing { () async throws(JobStoreError) in try await context.store.output(id) }
+      let output = try await storing(await context.store.output(id))
       return (output, signal, seen)
     }
     let started = runner.processSignal.count

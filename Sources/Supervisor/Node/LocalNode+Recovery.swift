@@ -13,9 +13,8 @@ extension LocalNode {
     guard let store = context.embedded else { return }
     let running = try await runningJobs()
     await clearRemains(running.compactMap(\.process))
-    let (transfers, waiting) = try await storing { () async throws(JobStoreError) in
-      (try await store.transfers(), try await store.countWaiting())
-    }
+    let transfers = try await storing(await store.transfers())
+    let waiting = try await storing(await store.countWaiting())
     outgoing = OutgoingTransfers(moved: transfers.moved)
     incoming = IncomingTransfers(transfers.incoming)
     let leaving = try await restoreRunners(hostsConfigured: hostsConfigured)
@@ -26,8 +25,7 @@ extension LocalNode {
         await add(settings, isStopped: false, epoch: 1, isOpen: false)
       } else {
         orphans += running.filter { $0.job.runner == name }.map(\.job.id)
-        orphans += try await storing { () async throws(JobStoreError) in try await store.waiting(of: name, limit: .max)
-        }
+        orphans += try await storing(await store.waiting(of: name, limit: .max))
       }
     }
     var formers: [RunnerName: Runner] = [:]
@@ -66,8 +64,7 @@ extension LocalNode {
     query.status = .running
     var jobs: [JobRecord] = []
     while true {
-      let asked = query
-      let page = try await storing { () async throws(JobStoreError) in try await context.store.query(asked) }
+      let page = try await storing(await context.store.query(query))
       jobs += page.jobs
       guard let next = page.next else { return jobs }
       query.cursor = next
@@ -79,9 +76,7 @@ extension LocalNode {
     of names: Set<RunnerName>, from store: any EmbeddedJobStore
   ) async throws(SupervisorError) {
     let positions = Dictionary(uniqueKeysWithValues: names.filter { runners[$0] != nil }.map { ($0, Int64.min) })
-    let pages = try await storing { () async throws(JobStoreError) in
-      try await store.backlog(behind: positions, limit: JobQueue.page)
-    }
+    let pages = try await storing(await store.backlog(behind: positions, limit: JobQueue.page))
     for (name, page) in pages { await runners[name]?.queue.take(page, of: name) }
   }
 
@@ -108,9 +103,7 @@ extension LocalNode {
   /// Restores the configured runners, then the registered ones; none takes jobs yet.
   /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
   private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
-    let registered = try await storing { () async throws(JobStoreError) in
-      try await context.store.registeredRunners()
-    }
+    let registered = try await storing(await context.store.registeredRunners())
     var leaving: [RunnerName: RegisteredRunner] = [:]
     var entries: [RunnerName: RegisteredRunner] = [:]
     for entry in registered { entries[entry.name] = entry }
@@ -141,15 +134,11 @@ extension LocalNode {
     let id = started.job.id
     let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
     if settings.onNodeLoss == .requeue && started.attempt < maximum {
-      _ = try await storing { () async throws(JobStoreError) in
-        try await context.store.transition(id, .requeue(at: .now))
-      }
+      _ = try await storing(await context.store.transition(id, .requeue(at: .now)))
       return
     }
     let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
-    let record = try await storing { () async throws(JobStoreError) in
-      try await context.store.transition(id, .finish(.failed, .error(reason), nil, at: .now))
-    }
+    let record = try await storing(await context.store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
     context.logEnd(of: record, reason: reason)
   }
 }

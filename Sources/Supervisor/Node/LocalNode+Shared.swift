@@ -21,7 +21,7 @@ extension LocalNode {
   /// Kills the previous run's processes before ending that run's lease. Ownership is determined later.
   func recover(_ shared: any SharedJobStore) async throws(SupervisorError) {
     await clearRemains([])
-    try await storing { () async throws(JobStoreError) in try await shared.begin() }
+    try await storing(await shared.begin())
   }
 
   /// Takes over runners with their jobs. Requeues or fails jobs that ran on lost nodes, and loads the backlog before
@@ -29,9 +29,7 @@ extension LocalNode {
   func host(
     _ entries: [RegisteredRunner], consented: Bool, in shared: any SharedJobStore
   ) async throws(SupervisorError) -> [RegisteredRunner] {
-    let owned = try await storing { () async throws(JobStoreError) in
-      try await shared.claim(entries, consented: consented)
-    }
+    let owned = try await storing(await shared.claim(entries, consented: consented))
     var fresh: [RegisteredRunner] = []
     for entry in owned where leaseLoss == nil && runners[entry.name]?.epoch != entry.epoch {
       // Another node owned the runner in the meantime without this node noticing.
@@ -65,9 +63,7 @@ extension LocalNode {
       var page = found.waiting.count
       while page == Self.page, let last = waiting.last {
         if !areNew, await !isAnyUnknown(waiting.suffix(page)) { break }
-        let next = try await storing { () async throws(JobStoreError) in
-          try await shared.waiting(names, after: last.position, limit: Self.page)
-        }
+        let next = try await storing(await shared.waiting(names, after: last.position, limit: Self.page))
         page = next.count
         waiting += next
       }
@@ -103,9 +99,7 @@ extension LocalNode {
     let names = settings.map(\.name)
     var attempts = 0
     while true {
-      let found = try await storing { () async throws(JobStoreError) in
-        try await shared.backlog(of: names, limit: Self.page)
-      }
+      let found = try await storing(await shared.backlog(of: names, limit: Self.page))
       let held = context.held
       let unheld = found.running.filter { job in job.isMine && !held.assumeIsolated { $0.contains(job.id) } }
       let lost = found.running.filter(\.isLost)
@@ -113,9 +107,7 @@ extension LocalNode {
       let abandoned = unheld.filter { !$0.isLeased }
       attempts += 1
       guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else { return found }
-      try await storing { () async throws(JobStoreError) in
-        try await shared.recoverRunning(settings, abandoned: abandoned)
-      }
+      try await storing(await shared.recoverRunning(settings, abandoned: abandoned))
     }
   }
 

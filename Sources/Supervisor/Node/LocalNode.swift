@@ -129,8 +129,7 @@ actor LocalNode {
     var formers: [RunnerName: Departure] = [:]
     for entry in entries { formers[entry.name] = await endDeparture(entry.name) }
     do throws(SupervisorError) {
-      try await storing { () async throws(JobStoreError) in
-        try await withEach(entries) { (entry) async throws(JobStoreError) in try await store.save(entry) }
+      try await withEach(entries) { (entry) async throws(SupervisorError) in try await storing(await store.save(entry))
       }
     } catch {
       for former in formers.values { depart(former.entry, runner: former.runner, isRecorded: former.isRecorded) }
@@ -186,7 +185,7 @@ actor LocalNode {
   /// Forgets a runner and ends its jobs.
   func forget(_ name: RunnerName) async throws(SupervisorError) {
     let runner = try runner(name)
-    try await storing { () async throws(JobStoreError) in try await context.store.forget(name) }
+    try await storing(await context.store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
     await runner.queue.remove(name)
@@ -239,7 +238,7 @@ actor LocalNode {
   private func record(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) {
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
-    try await storing { () async throws(JobStoreError) in try await context.store.save(entry) }
+    try await storing(await context.store.save(entry))
   }
 
   /// Ends all jobs of a runner that are in this state, wherever they wait or run.
@@ -250,8 +249,7 @@ actor LocalNode {
     query.runner = runner.name
     query.status = status
     while true {
-      let asked = query
-      let page = try await storing { () async throws(JobStoreError) in try await context.store.query(asked) }
+      let page = try await storing(await context.store.query(query))
       await withDiscardingTaskGroup { group in
         // One that has meanwhile ended stays as it is.
         for record in page.jobs { group.addTask { try? await runner.stop(record.job.id, reason: reason) } }

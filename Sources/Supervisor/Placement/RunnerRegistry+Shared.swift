@@ -93,7 +93,7 @@ extension RunnerRegistry {
   /// - Returns: all runners, as the store has them.
   @discardableResult
   func learnOwners(_ shared: any SharedJobStore) async throws(SupervisorError) -> [OwnedRunner] {
-    let all = try await storing { () async throws(JobStoreError) in try await shared.ownedRunners() }
+    let all = try await storing(await shared.ownedRunners())
     var surplus: [(RunnerName, NodeName, UInt64)] = []
     let hosted = await Set(local.runners.keys)
     for owned in all {
@@ -122,7 +122,7 @@ extension RunnerRegistry {
       let all = try await learnOwners(shared)
       var state = await placementState()
       if all.contains(where: { !$0.isAlive && !$0.isMine }) {
-        state.leaseholders = try await storing { () async throws(JobStoreError) in try await shared.leaseholders() }
+        state.leaseholders = try await storing(await shared.leaseholders())
       }
       let due = ownership.due(all, state)
       guard leaseLoss == nil else { return }
@@ -145,7 +145,7 @@ extension RunnerRegistry {
   /// - Parameter told: the session of a lease that its holder has just reported as over.
   private func endLeases(_ shared: any SharedJobStore, told: Int64? = nil) async throws(SupervisorError) {
     // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
-    let leases = try await storing { () async throws(JobStoreError) in try await shared.peerLeases() }
+    let leases = try await storing(await shared.peerLeases())
     for lease in leases {
       var verdict = lease.verdict(isPresent: view.isPresent(lease.node.member), hasTold: lease.session == told)
       if case .ask = verdict {
@@ -155,9 +155,7 @@ extension RunnerRegistry {
         verdict = answer.map(lease.verdict(after:)) ?? .wait
       }
       guard case .end = verdict else { continue }
-      let ended = try await storing { () async throws(JobStoreError) in
-        try await shared.end([NodeLease(lease)])
-      }
+      let ended = try await storing(await shared.end([NodeLease(lease)]))
       if !ended.isEmpty {
         context.logger.notice(
           "the lease of a node is over", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
@@ -201,13 +199,11 @@ extension RunnerRegistry {
     guard let shared = context.shared, state == .open, member.name != node.member else { return }
     let name = NodeName(trusted: member.name.rawValue)
     do throws(SupervisorError) {
-      let leases = try await storing { () async throws(JobStoreError) in
-        try await shared.leases(of: name, at: member.profile.address.rawValue)
-      }
+      let leases = try await storing(await shared.leases(of: name, at: member.profile.address.rawValue))
       guard !leases.isEmpty, await isRefused(by: member) else { return planReview() }
       // The guard kills within milliseconds and was never observed to take this long (docs/operations.md).
       try? await context.loop.sleep(for: .milliseconds(200))
-      _ = try await storing { () async throws(JobStoreError) in try await shared.end(leases) }
+      _ = try await storing(await shared.end(leases))
       context.logger.notice("the process of a node is gone, its lease was ended", metadata: ["node": "\(name)"])
     } catch {
       context.logger.debug("cannot end a lease, waiting for its end", metadata: ["reason": "\(error)"])

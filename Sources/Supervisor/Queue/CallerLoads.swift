@@ -81,9 +81,7 @@ extension RunnerContext {
     var verdict = callers.withLock { $0.add(own, of: caller, within: limit, at: .now) }
     if verdict == .unknown {
       let start = ContinuousClock.now
-      let load = try await storing { () async throws(JobStoreError) in
-        try await store.load(of: job.callerID, atMost: limit.jobs)
-      }
+      let load = try await storing(await store.load(of: job.callerID, atMost: limit.jobs))
       verdict = callers.withLock {
         $0.counted(load, of: caller, before: own, within: limit, took: start.duration(to: .now), at: .now)
         return $0.add(own, of: caller, within: limit, at: .now)

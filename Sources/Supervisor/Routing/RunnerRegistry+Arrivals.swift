@@ -44,7 +44,7 @@ extension RunnerRegistry {
       switch error {
       case .wrongState(_, .queued), .wrongState(_, .running): break
       case .fenced:
-        throw .runnerNotFound(try await storing { () async throws(JobStoreError) in try await shared.place(id).runner })
+        throw .runnerNotFound(try await storing(await shared.place(id).runner))
       default: throw .store(error)
       }
     }

@@ -28,8 +28,7 @@ extension RunnerRegistry {
     query.createdFrom = since
     while view.isPresent(peer.member), state != .draining {
       do {
-        let asked = query
-        let page = try await local.query(asked)
+        let page = try await local.query(query)
         for record in page.jobs where try await hasStarted(record.job, at: peer) {
           await dropCopy(of: record.job, at: peer)
         }
@@ -88,7 +87,7 @@ extension RunnerRegistry {
 extension LocalNode {
   /// Whether an identical job is running or has ended on this node.
   func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
-    let record = try await storing { () async throws(JobStoreError) in try await context.store.record(job.id) }
+    let record = try await storing(await context.store.record(job.id))
     return (record.status.isFinal || record.status == .running) && record.job == job
   }
 }

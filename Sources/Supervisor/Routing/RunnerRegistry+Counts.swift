@@ -44,7 +44,7 @@ extension LocalNode {
   /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
   /// their status already includes these jobs.
   func endedJobs(of names: [RunnerName]) async throws(SupervisorError) -> [EndedJobs] {
-    let ended = try await storing { () async throws(JobStoreError) in try await context.store.endedJobs(of: names) }
+    let ended = try await storing(await context.store.endedJobs(of: names))
     return names.map { runners[$0] == nil ? ended[$0] ?? EndedJobs() : EndedJobs() }
   }
 }

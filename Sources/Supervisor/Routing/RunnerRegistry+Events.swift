@@ -160,7 +160,7 @@ extension RunnerRegistry {
   /// A job with its history, its attempts, and why it waits.
   public func details(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobDetails {
     if let shared = context.shared {
-      let place = try await storing { () async throws(JobStoreError) in try await shared.place(id) }
+      let place = try await storing(await shared.place(id))
       // Only the owner knows why the job waits. If it does not respond, the store has everything else.
       if let details = try? await askOwner(
         of: place.runner, within: .seconds(2), waits: false, { try await $0.details(id, of: scope) })
@@ -184,7 +184,7 @@ extension RunnerRegistry {
   public func retry(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try requireOpen()
     guard let shared = context.shared else { return try await askHolder(of: id) { try await $0.retry(id, of: scope) } }
-    let place = try await storing { () async throws(JobStoreError) in try await shared.place(id) }
+    let place = try await storing(await shared.place(id))
     try await askOwner(of: place.runner) { try await $0.retry(id, of: scope) }
   }
 }

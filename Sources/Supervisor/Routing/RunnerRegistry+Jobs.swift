@@ -57,7 +57,7 @@ extension RunnerRegistry {
     try await reaching { () async throws(SupervisorError) in
       try await askPlace(of: id, within: .seconds(10), waits: false, shared) { try await $0.start(id, of: scope) }
     } else: { () async throws(SupervisorError) in
-      try scope.check(try await storing { () async throws(JobStoreError) in try await shared.record(id) }.job)
+      try scope.check(try await storing(await shared.record(id)).job)
       try await enqueue(id, in: shared)
     }
   }
@@ -177,7 +177,7 @@ extension RunnerRegistry {
   ) async throws(SupervisorError) -> Value {
     let deadline = ContinuousClock.now + Self.takeoverTime
     while true {
-      let place = try await storing { () async throws(JobStoreError) in try await shared.place(id) }
+      let place = try await storing(await shared.place(id))
       let owner = view.claim(of: place.runner).map { NodeName(trusted: $0.owner.rawValue) }
       let target = place.status.isFinal ? node : place.node ?? owner ?? node
       do throws(SupervisorError) {

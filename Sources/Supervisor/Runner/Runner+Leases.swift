@@ -147,9 +147,7 @@ extension Runner {
     guard bytes <= 2 * context.settings.maxOutputBytes, work.pieces.count < Self.maximumPieces else { return false }
     running[lease.job]?.lease?.pieces[piece.number] = size
     running[lease.job]?.lease?.outputBytes = bytes
-    try await storing { () async throws(JobStoreError) in
-      try await context.store.keep([piece], of: lease.job, attempt: work.attempt)
-    }
+    try await storing(await context.store.keep([piece], of: lease.job, attempt: work.attempt))
     work.outputSignal.signal()
     return true
   }

@@ -104,10 +104,9 @@ public actor Runner {
     defer { wrote() }
     try await context.refuseExcess(job)
     _ = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning { () async throws(JobStoreError) in
-        try await context.store.create(
-          JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil)
-      }
+      try await owning(
+        await context.store.create(
+          JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
     }
     await context.dependencies.made(job.id)
     await failIfRemoved(job.id)
@@ -123,7 +122,7 @@ public actor Runner {
       await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
     } catch .wrongState(_, .queued) {
       // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
-      await enqueue(try await storing { () async throws(JobStoreError) in try await context.store.record(id) })
+      await enqueue(try await storing(await context.store.record(id)))
     } catch .wrongState(_, .running) {
       // Started by a call whose response was lost.
     } catch .fenced {
@@ -164,11 +163,9 @@ public actor Runner {
     writes += 1
     defer { wrote() }
     let generation = await queue.generation
-    let job = try await owning { () async throws(JobStoreError) in try await context.store.record(id).job }
+    let job = try await owning(await context.store.record(id).job)
     let record = try await unlessDuplicate(job, isThere: true) { () async throws(SupervisorError) in
-      try await owning { () async throws(JobStoreError) in
-        try await context.store.transition(id, .retry(at: .now, generation: generation))
-      }
+      try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
     await context.dependencies.made(id)
     guard removal == nil else { return await failIfRemoved(id) }
@@ -195,7 +192,7 @@ public actor Runner {
 
   /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
   private func owning<Value>(
-    _ body: () async throws(JobStoreError) -> Value
+    _ body: @autoclosure () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
     do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
   }
@@ -203,7 +200,7 @@ public actor Runner {
   /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
   public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
     if let record = try await createAndStart(job) { return record }
-    return try await storing { () async throws(JobStoreError) in try await context.store.finished(job.id) }
+    return try await storing(await context.store.finished(job.id))
   }
 
   /// Creates and enqueues a job. Idempotent.
@@ -230,7 +227,7 @@ public actor Runner {
     let record = first
     let written = output
     let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning { () async throws(JobStoreError) in try await context.store.create(record, output: written) }
+      try await owning(await context.store.create(record, output: written))
     }
     switch creation {
     case .created(let record) where record.status.isFinal:
@@ -293,18 +290,18 @@ public actor Runner {
     // From here on no runner of the queue can start it.
     await queue.withdraw(id)
     if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
-      _ = try await storing { () async throws(JobStoreError) in try await context.store.finished(id) }
+      _ = try await storing(await context.store.finished(id))
     } else {
       // Once accepted this step is not lost: while the disk refuses writes, it waits.
       let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-      let record = try await storing { () async throws(JobStoreError) in try await context.store.transition(id, step) }
+      let record = try await storing(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)
     }
   }
 
   /// Deletes a job that is not running from the store and the backlog.
   public func delete(_ id: JobID) async throws(SupervisorError) {
-    try await storing { () async throws(JobStoreError) in try await context.store.delete(id) }
+    try await storing(await context.store.delete(id))
     await queue.withdraw(id)
   }
 
