@@ -58,7 +58,7 @@ struct ClusterSnapshot: Hashable, Sendable {
         if !member.isPresent { member.state == .left ? .left : .failed } else {
           member.profile.isDraining ? .draining : .present
         }
-      nodes[NodeName(trusted: member.name.rawValue)] = state
+      nodes[member.nodeName] = state
     }
     for (name, claim) in ownership.claims {
       runners[name] = Runner(owner: claim.ownerName, isStopped: claim.state == .stopped)

@@ -201,10 +201,10 @@ extension LocalNode {
       if view.isRemoved(name) { return true }
       throw .runnerNotFound(name)
     }
-    let owner = NodeName(trusted: claim.owner.rawValue)
+    let owner = claim.ownerName
     guard owner != context.settings.node else { throw .runnerNotFound(name) }
     let entry = RegisteredRunner(
-      name: name, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch,
+      name: name, queue: claim.queueName, isStopped: claim.state == .stopped, epoch: claim.epoch,
       newOwner: owner)
     try await storing(await context.store.save(entry))
     if runners[name] == nil, departed[name] == nil { depart(entry, runner: nil, isRecorded: true) }

@@ -121,7 +121,7 @@ extension LocalNode {
     if let runner = runners[job.runner] { return try await runner.retry(id) }
     guard context.shared == nil, let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     let entry = RegisteredRunner(
-      name: job.runner, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch,
+      name: job.runner, queue: claim.queueName, isStopped: claim.state == .stopped, epoch: claim.epoch,
       newOwner: claim.ownerName)
     // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
     if departed[job.runner] == nil {

@@ -82,9 +82,9 @@ extension RunnerRegistry {
       let (seconds, attoseconds) = (now - member.since).components
       let age = max(0, seconds * 1000 + attoseconds / 1_000_000_000_000_000)
       return ClusterMember(
-        name: NodeName(trusted: member.name.rawValue), state: "\(member.state)",
+        name: member.nodeName, state: "\(member.state)",
         address: member.profile.address.rawValue, api: member.profile.api, incarnation: member.incarnation.rawValue,
-        zone: member.profile.zone, labels: context.labels[NodeName(trusted: member.name.rawValue)].list,
+        zone: member.profile.zone, labels: context.labels[member.nodeName].list,
         version: member.profile.version, runners: counts[member.name] ?? 0,
         since: Timestamp(milliseconds: wall.milliseconds - age), isDraining: member.profile.isDraining,
         problems: member.name == node.member && isIsolated

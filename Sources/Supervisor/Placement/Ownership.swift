@@ -51,7 +51,7 @@ struct Ownership: Sendable {
     sortedNames = nil
     if let before = claims[name] { count(before, by: -1) }
     if claim.state != .removed { count(claim, by: 1) }
-    note(claim.state == .removed ? nil : demands[name], of: name, QueueName(trusted: claim.queue))
+    note(claim.state == .removed ? nil : demands[name], of: name, claim.queueName)
     if claim.state == .removed {
       claims[name] = nil
       removed[name] = claim.epoch
@@ -65,7 +65,7 @@ struct Ownership: Sendable {
   }
 
   private mutating func count(_ claim: RunnerClaim, by change: Int) {
-    let queue = QueueName(trusted: claim.queue)
+    let queue = claim.queueName
     let count = (holders[queue]?[claim.owner] ?? 0) + change
     holders[queue, default: [:]][claim.owner] = count == 0 ? nil : count
     if holders[queue]?.isEmpty == true { holders[queue] = nil }
@@ -104,12 +104,12 @@ struct Ownership: Sendable {
 
   /// Members that failed or left, and whose jobs therefore cannot be queried.
   var absent: [NodeName] {
-    members.values.filter { !$0.isPresent && $0.name != me }.map { NodeName(trusted: $0.name.rawValue) }.sorted()
+    members.values.filter { !$0.isPresent && $0.name != me }.map(\.nodeName).sorted()
   }
 
   /// The live members other than this node.
   var peers: [NodeName] {
-    members.values.filter { $0.isPresent && $0.name != me }.map { NodeName(trusted: $0.name.rawValue) }.sorted()
+    members.values.filter { $0.isPresent && $0.name != me }.map(\.nodeName).sorted()
   }
 
   /// Whether this node accepts no runners, because an operator drained it or it is shutting down.
@@ -144,7 +144,7 @@ struct Ownership: Sendable {
   /// - Parameter queue: the configured queue; `nil` for a runner that is not in the configuration.
   mutating func learn(_ demand: NodeDemand, of name: RunnerName, queue: QueueName?) {
     demands[name] = demand.isEmpty ? nil : demand
-    guard let queue = claims[name].map({ QueueName(trusted: $0.queue) }) ?? queue else { return }
+    guard let queue = claims[name].map(\.queueName) ?? queue else { return }
     note(demands[name], of: name, queue)
   }
 
@@ -218,7 +218,7 @@ struct Ownership: Sendable {
     claims.compactMap { name, claim in
       guard isGone(claim.owner, at: now) else { return nil }
       // Keep a queue together: prefer the node that owns its other runners.
-      let queue = QueueName(trusted: claim.queue)
+      let queue = claim.queueName
       guard (owner(of: queue) ?? place(queue))?.member == me else { return nil }
       return RegisteredRunner(next: claim, name)
     }
@@ -240,9 +240,4 @@ struct Ownership: Sendable {
       return (queue, keeper)
     }
   }
-}
-
-extension NodeName {
-  /// This name as the membership layer's type.
-  public var member: MemberName { MemberName(rawValue) }
 }

@@ -127,15 +127,3 @@ extension Ownership {
     }
   }
 }
-
-extension RunnerClaim {
-  var ownerName: NodeName { NodeName(trusted: owner.rawValue) }
-}
-
-extension RegisteredRunner {
-  /// Creates the registration for the runner's next owner, with the epoch incremented.
-  init(next claim: RunnerClaim, _ name: RunnerName) {
-    self.init(
-      name: name, queue: QueueName(trusted: claim.queue), isStopped: claim.state == .stopped, epoch: claim.epoch + 1)
-  }
-}

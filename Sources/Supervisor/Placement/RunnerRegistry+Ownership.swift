@@ -308,7 +308,7 @@ extension RunnerRegistry {
   /// Prioritizes the adoption of a runner that a call is waiting for. If the next owner is a peer, notifies it.
   func want(_ name: RunnerName) {
     // The name may come from a peer, so it may be unknown here.
-    guard let queue = view.claim(of: name).map({ QueueName(trusted: $0.queue) }),
+    guard let queue = view.claim(of: name).map(\.queueName),
       let heir = ownership.owner(of: queue) ?? ownership.place(queue),
       // The expected owner changes once the previous owner's death is known.
       wanted.updateValue(heir, forKey: name) != heir, heir != node
@@ -325,7 +325,7 @@ extension RunnerRegistry {
     guard view.isPresent(target.member) else {
       throw .nodeUnavailable(target, "it is not a live member of the cluster")
     }
-    let queue = QueueName(trusted: claim.queue)
+    let queue = claim.queueName
     try await askOwner(of: name, within: nil) { try await $0.move(queue, to: target) }
   }
 

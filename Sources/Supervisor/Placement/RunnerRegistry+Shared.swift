@@ -197,7 +197,7 @@ extension RunnerRegistry {
   /// just started is never ended.
   func endLease(of member: Member) async {
     guard let shared = context.shared, state == .open, member.name != node.member else { return }
-    let name = NodeName(trusted: member.name.rawValue)
+    let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await storing(await shared.leases(of: name, at: member.profile.address.rawValue))
       guard !leases.isEmpty, await isRefused(by: member) else { return planReview() }

@@ -22,7 +22,7 @@ extension RunnerRegistry {
   /// - Parameter status: `created` or `queued`.
   func keep(_ job: Job, _ status: JobStatus, in shared: any SharedJobStore) async throws(SupervisorError) {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
-    try await local.check(job, queue: QueueName(trusted: claim.queue))
+    try await local.check(job, queue: claim.queueName)
     try await context.refuseExcess(job)
     try await context.store.refuseDuplicate(job)
     let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)

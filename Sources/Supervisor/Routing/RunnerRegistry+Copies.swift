@@ -16,7 +16,7 @@ extension RunnerRegistry {
     if !member.isPresent {
       if awaySince[member.name] == nil { awaySince[member.name] = .now }
     } else if let since = awaySince.removeValue(forKey: member.name) {
-      let peer = NodeName(trusted: member.name.rawValue)
+      let peer = member.nodeName
       chore { await self.dropCopies(ofJobsAt: peer, createdFrom: since) }
     }
   }

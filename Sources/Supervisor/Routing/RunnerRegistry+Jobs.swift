@@ -178,7 +178,7 @@ extension RunnerRegistry {
     let deadline = ContinuousClock.now + Self.takeoverTime
     while true {
       let place = try await storing(await shared.place(id))
-      let owner = view.claim(of: place.runner).map { NodeName(trusted: $0.owner.rawValue) }
+      let owner = view.claim(of: place.runner).map(\.ownerName)
       let target = place.status.isFinal ? node : place.node ?? owner ?? node
       do throws(SupervisorError) {
         guard view.isPresent(target.member) else {

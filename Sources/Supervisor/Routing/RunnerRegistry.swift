@@ -202,13 +202,13 @@ public actor RunnerRegistry {
 
   /// Returns the queue that a runner drains, or `nil` if the runner is unknown.
   public nonisolated func queue(of name: RunnerName) -> QueueName? {
-    view.claim(of: name).map { QueueName(trusted: $0.queue) }
+    view.claim(of: name).map(\.queueName)
   }
 
   /// The node on which a runner lives.
   func owner(of name: RunnerName) throws(SupervisorError) -> NodeName {
     guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
-    return NodeName(trusted: claim.owner.rawValue)
+    return claim.ownerName
   }
 
   /// Calls the owner of a runner. Retries against the new owner if the old one lost the runner or died.
@@ -263,7 +263,7 @@ public actor RunnerRegistry {
 
   private func isRegistered(_ name: RunnerName, _ queue: QueueName) throws(SupervisorError) -> Bool {
     guard let claim = view.claim(of: name) else { return false }
-    let present = QueueName(trusted: claim.queue)
+    let present = claim.queueName
     guard present == queue else { throw .queueConflict(name, present) }
     return true
   }
@@ -345,7 +345,7 @@ public actor RunnerRegistry {
 
   /// All runners, by name. Those whose owner cannot be reached are `unavailable`, and the owner is named.
   public func statuses() async -> (runners: [RunnerStatus], unreachable: [NodeName]) {
-    let owners = Set(ownership.claims.values.map { NodeName(trusted: $0.owner.rawValue) }).union([node])
+    let owners = Set(ownership.claims.values.map(\.ownerName)).union([node])
     let answers = await askAll(Array(owners)) { try await $0.statuses() }
     var known: [RunnerName: RunnerStatus] = [:]
     for status in answers.values.flatMap(\.self) { known[status.name] = status }
@@ -401,7 +401,7 @@ public actor RunnerRegistry {
 extension RunnerStatus {
   static func unavailable(_ name: RunnerName, _ claim: RunnerClaim) -> RunnerStatus {
     RunnerStatus(
-      name: name, queue: QueueName(trusted: claim.queue), node: NodeName(trusted: claim.owner.rawValue),
+      name: name, queue: claim.queueName, node: claim.ownerName,
       state: .unavailable, epoch: claim.epoch, concurrency: 0, queued: 0, running: 0, ended: EndedJobs())
   }
 }
