@@ -47,7 +47,7 @@ extension LocalNode {
 
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
     let (giver, queue) = (transfer.giver, runner.queue)
-    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: context.settings.node)
+    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: context.node)
     var pause = Duration.milliseconds(20)
     var deadline: ContinuousClock.Instant?
     while runners[runner.name] === runner, !Task.isCancelled {
@@ -202,7 +202,7 @@ extension LocalNode {
       throw .runnerNotFound(name)
     }
     let owner = claim.ownerName
-    guard owner != context.settings.node else { throw .runnerNotFound(name) }
+    guard owner != context.node else { throw .runnerNotFound(name) }
     let entry = RegisteredRunner(
       name: name, queue: claim.queueName, isStopped: claim.state == .stopped, epoch: claim.epoch,
       newOwner: owner)

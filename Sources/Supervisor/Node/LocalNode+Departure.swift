@@ -180,7 +180,7 @@ extension LocalNode {
           try? await context.embedded?.forgetDeparted(name)
           return transferChanged()
         }
-        let (owner, epoch, node) = (departure.newOwner, departure.entry.epoch, context.settings.node)
+        let (owner, epoch, node) = (departure.newOwner, departure.entry.epoch, context.node)
         try await peers.ask(owner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: epoch, from: node)
         }
@@ -267,7 +267,7 @@ extension LocalNode {
   private static var movedOutputBytes: Int { 1 << 20 }
 
   private func notReleased(_ name: RunnerName) -> SupervisorError {
-    .nodeUnavailable(context.settings.node, "it has not heard of the new owner of runner \(name)")
+    .nodeUnavailable(context.node, "it has not heard of the new owner of runner \(name)")
   }
 
   private func firstRecords(of ids: [JobID], _ departure: Departure) async -> [JobRecord] {

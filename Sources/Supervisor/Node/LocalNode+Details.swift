@@ -65,7 +65,7 @@ extension LocalNode {
     try scope.check(record.job)
     let history = try await storing(await context.store.history(id))
     return JobDetails(
-      record: record, history: history, node: context.settings.node, waiting: await reasonForWaiting(record))
+      record: record, history: history, node: context.node, waiting: await reasonForWaiting(record))
   }
 
   private func reasonForWaiting(_ record: JobRecord) async -> String? {

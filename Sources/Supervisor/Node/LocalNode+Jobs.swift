@@ -167,7 +167,7 @@ extension LocalNode {
 
   /// Throws `moving` for a job that is in transit between two stores.
   private func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
-    if incoming.count > 0, incoming.giver(of: id) != nil { throw .moving(id, to: context.settings.node) }
+    if incoming.count > 0, incoming.giver(of: id) != nil { throw .moving(id, to: context.node) }
     if let receiver = outgoing.receiver(of: id) { throw .moving(id, to: receiver) }
   }
 

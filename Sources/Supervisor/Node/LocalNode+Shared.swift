@@ -33,7 +33,7 @@ extension LocalNode {
     var fresh: [RegisteredRunner] = []
     for entry in owned where leaseLoss == nil && runners[entry.name]?.epoch != entry.epoch {
       // Another node owned the runner in the meantime without this node noticing.
-      if runners[entry.name] != nil { await giveUp(entry.name, to: context.settings.node, epoch: entry.epoch) }
+      if runners[entry.name] != nil { await giveUp(entry.name, to: context.node, epoch: entry.epoch) }
       fresh.append(entry)
       await endDeparture(entry.name)
       let settings = settings(for: entry.name, queue: entry.queue)
@@ -215,7 +215,7 @@ extension LocalNode {
     for runner in stopped {
       await runner.queue.drain()
       let entry = RegisteredRunner(
-        name: runner.name, queue: runner.settings.queue, epoch: runner.epoch, newOwner: context.settings.node)
+        name: runner.name, queue: runner.settings.queue, epoch: runner.epoch, newOwner: context.node)
       depart(entry, runner)
       await runner.killAll(reason)
     }

@@ -104,7 +104,7 @@ actor LocalNode {
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func settingsHere(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
-    settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.settings.node])
+    settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.node])
     if settings.isMisplaced {
       context.logger.warning(
         "this node lacks what a runner requires, and starts none of its jobs",

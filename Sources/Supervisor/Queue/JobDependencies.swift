@@ -23,9 +23,16 @@ actor JobDependencies {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
+  /// What the ends of its dependencies mean for a job.
+  enum Outcome: Sendable {
+    case met(JobID)
+    case failed(JobID, dependency: JobID)
+  }
+
   /// A job that waits for others.
   private struct Waiting {
-    let queue: JobQueue
+    let group: ObjectIdentifier
+    let handler: @Sendable (Outcome) -> Void
     let runner: RunnerName
     let policy: DependencyPolicy
     var missing: Set<JobID>
@@ -74,10 +81,11 @@ actor JobDependencies {
     }
   }
 
-  func add(_ ticket: Backlog.Ticket, of queue: JobQueue) {
+  /// Watches a job's dependencies, and calls `handler` on the loop when they have decided its fate.
+  func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void) {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
-      queue: queue, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
+      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
     for id in timing.after {
       if watches[id] == nil {
         let now = ContinuousClock.now
@@ -88,9 +96,9 @@ actor JobDependencies {
     }
   }
 
-  /// Stops tracking the jobs of a queue that no longer runs on this node.
-  func forget(_ queue: JobQueue) {
-    for id in waiting.keys where waiting[id]!.queue === queue { forget(id) }
+  /// Stops tracking all jobs that were added with this group.
+  func forget(group: ObjectIdentifier) {
+    for id in waiting.keys where waiting[id]!.group == group { forget(id) }
   }
 
   /// Stops tracking a dependent job and cancels the watches that only it needed.
@@ -152,10 +160,10 @@ actor JobDependencies {
         waiting[dependent]!.missing.remove(id)
         guard waiting[dependent]!.missing.isEmpty else { continue }
         waiting[dependent] = nil
-        job.queue.assumeIsolated { $0.admit(dependent) }
+        job.handler(.met(dependent))
       } else if job.policy == .fail {
         forget(dependent)
-        job.queue.assumeIsolated { $0.refuse(dependent, "job \(id), after which it was to run, did not complete") }
+        job.handler(.failed(dependent, dependency: id))
       }
     }
     guard watches[id]?.dependents.isEmpty ?? true else { return false }

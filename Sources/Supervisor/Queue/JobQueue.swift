@@ -1,3 +1,4 @@
+import Cluster
 import EventLoop
 import Logging
 
@@ -12,7 +13,7 @@ public actor JobQueue {
   public nonisolated let name: QueueName
 
   private var backlog: Backlog
-  private var runners: [RunnerName: Runner] = [:]
+  private var runners: [RunnerName: any QueueConsumer] = [:]
   /// Tells when jobs have ended for which others wait.
   private var dependencies: JobDependencies { context.dependencies }
   /// The store from which a long backlog is paged in; `nil` for a shared store, whose backlog is loaded in full.
@@ -22,12 +23,11 @@ public actor JobQueue {
   /// Whether the last page read failed.
   private var isUnreadable = false
   /// Wakes the queue to check for due and expired jobs.
-  private var clock: Task<Void, Never>?
-  private var clockTime: Timestamp?
+  private let dueAlarm: Alarm<Timestamp>
   /// Wakes the queue when a rate limit allows another start.
-  private var opening: (task: Task<Void, Never>, time: ContinuousClock.Instant)?
-  /// The gate that put this queue on hold after a failed start.
-  private var gate: StartGate?
+  private let rateAlarm: Alarm<ContinuousClock.Instant>
+  /// Tells whoever put the queue on hold that it will never start a job again.
+  private var onDrain: (@Sendable () -> Void)?
   private var isDraining = false
   /// Caches the creation time of the head job, so that its record is read only once.
   private var head: (id: JobID, createdAt: Timestamp)?
@@ -52,6 +52,8 @@ public actor JobQueue {
     self.name = name
     self.context = context
     let settings = context.settings
+    dueAlarm = Alarm(on: context.loop)
+    rateAlarm = Alarm(on: context.loop)
     backlog = Backlog(
       aging: settings.priorityAging, window: context.embedded == nil ? .max : Self.page,
       perCaller: settings.maxRunningPerCaller)
@@ -100,24 +102,23 @@ public actor JobQueue {
   }
 
   /// Enqueues a job's next attempt once `runner` drops the current one, unless the runner has changed owner.
-  func enqueueAgain(_ ticket: Backlog.Ticket, of runner: Runner) {
+  func enqueueAgain(_ ticket: Backlog.Ticket, of runner: any QueueConsumer) {
     if runners[runner.name] === runner { backlog.insertAgain(ticket) }
   }
 
   /// Returns a job that could not start to its original position.
   func putBack(_ ticket: Backlog.Ticket) { backlog.putBack(ticket) }
 
-  /// Unblocks a job whose dependencies are met.
-  func admit(_ id: JobID) {
-    backlog.admit(id)
-    pump()
-  }
-
-  /// Removes a job from the backlog and fails it.
-  func refuse(_ id: JobID, _ reason: String) {
-    backlog.withdraw(id)
-    guard let runner = runners.values.first else { return }
-    Task(executorPreference: loop) { await runner.fail(id, reason) }
+  /// Unblocks or fails a job whose dependencies have ended.
+  private func handle(_ outcome: JobDependencies.Outcome) {
+    switch outcome {
+    case .met(let id):
+      backlog.admit(id)
+      pump()
+    case .failed(let id, let dependency):
+      backlog.withdraw(id)
+      if !runners.isEmpty { fail(id, "job \(dependency), after which it was to run, did not complete") }
+    }
   }
 
   /// Ends a job's delay.
@@ -131,10 +132,10 @@ public actor JobQueue {
 
   /// Suspends all starts until the gate reopens the queue.
   /// - Returns: `false` if the queue is draining and will never start a job again.
-  func hold(by gate: StartGate) -> Bool {
+  func hold(onDrain: @escaping @Sendable () -> Void) -> Bool {
     guard !isDraining else { return false }
     backlog.starts = .none
-    self.gate = gate
+    self.onDrain = onDrain
     return true
   }
 
@@ -182,7 +183,7 @@ public actor JobQueue {
   // MARK: Runners
 
   /// - Parameter isRead: whether the runner's backlog is loaded; if not, no job starts before `apply` or `setRead`.
-  func add(_ runner: Runner, isOpen: Bool, isRead: Bool = true) {
+  func add(_ runner: any QueueConsumer, isOpen: Bool, isRead: Bool = true) {
     let settings = runner.settings
     runners[runner.name] = runner
     generation = max(generation, runner.epoch)
@@ -193,7 +194,7 @@ public actor JobQueue {
   }
 
   /// Applies a runner's changed settings.
-  func adjust(_ runner: Runner) {
+  func adjust(_ runner: any QueueConsumer) {
     let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
     if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
     if runner.settings.workers.includesRemote { leasing.insert(runner.name) } else { leasing.remove(runner.name) }
@@ -202,13 +203,13 @@ public actor JobQueue {
     pump()
   }
 
-  private func setSlots(of runner: Runner) {
+  private func setSlots(of runner: any QueueConsumer) {
     let settings = runner.settings
     backlog.adjust(
       runner.name, concurrency: settings.concurrency,
       // Where remote workers take part, jobs may name executors that this node does not have.
       executors: leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
-      isPaused: runner.context.overrides[runner.name].isPaused || !misplaced.isEmpty, workers: settings.workers,
+      isPaused: context.overrides[runner.name].isPaused || !misplaced.isEmpty, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)
   }
 
@@ -238,11 +239,12 @@ public actor JobQueue {
     isDraining = true
     backlog.starts = .none
     // A stopping node must leave no task waiting on the loop.
-    clock?.cancel()
-    opening?.task.cancel()
+    dueAlarm.clear()
+    rateAlarm.clear()
     pageReading?.cancel()
-    dependencies.assumeIsolated { $0.forget(self) }
-    gate?.assumeIsolated { $0.forget(self) }
+    dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
+    onDrain?()
+    onDrain = nil
     for fetch in fetches.values { fetch.signal.signal() }
   }
 
@@ -384,43 +386,30 @@ public actor JobQueue {
   /// - Returns: the last job started.
   @discardableResult
   private func pump() -> JobID? {
-    for ticket in backlog.takeDependent() where !isDraining { dependencies.assumeIsolated { $0.add(ticket, of: self) } }
+    for ticket in backlog.takeDependent() where !isDraining {
+      let handler = eventHandler { $0.handle($1) }
+      dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
+    }
     if backlog.due != nil { keepTime() }
     var last: JobID?
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
       last = start.ticket.id
       guard let runner = runners[start.runner] else { preconditionFailure("a runner without a queue") }
-      // Synchronous, as both actors share the loop: a stop that arrives before the task runs must find the job.
-      runner.assumeIsolated { $0.take(start.ticket.id) }
       if let fetcher = start.fetcher {
+        runner.handle(.fetched(start.ticket.id))
         fetches[fetcher]!.tickets.append(start.ticket)
         fetches[fetcher]!.signal.signal()
-        continue
+      } else {
+        runner.handle(.dequeued(start.ticket))
       }
-      Task(executorPreference: loop) { await runner.execute(start.ticket) }
     }
-    keepRate(at: now)
+    rateAlarm.set(to: isDraining ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
     readOn()
     return last
   }
 
   // MARK: Time
-
-  private func keepRate(at now: ContinuousClock.Instant) {
-    let next = isDraining ? nil : backlog.opening(at: now)
-    guard next != opening?.time else { return }
-    opening?.task.cancel()
-    opening = next.map { time in
-      (Task(executorPreference: loop) { await self.wait(until: time) }, time)
-    }
-  }
-
-  private func wait(until time: ContinuousClock.Instant) async {
-    guard (try? await loop.sleep(for: ContinuousClock.now.duration(to: time))) != nil, !Task.isCancelled else { return }
-    opening = nil
-    pump()
-  }
 
   /// Caps each sleep, because the wall clock may jump while a job waits.
   private static var longestSleep: Duration { .seconds(60) }
@@ -430,19 +419,14 @@ public actor JobQueue {
     let now = context.store.time.now
     for ticket in backlog.elapsed(at: now) {
       dependencies.assumeIsolated { $0.forget(ticket.id) }
-      guard let runner = runners[ticket.runner] else { continue }
-      Task(executorPreference: loop) { await runner.expire(ticket.id) }
+      guard runners[ticket.runner] != nil else { continue }
+      // The expiry is not attributed to the caller whose request made the queue look at the time.
+      ClusterSystem.$origin.withValue(nil) { fail(ticket.id, "it was not started in time (start_before)") }
     }
-    guard backlog.due != clockTime else { return }
-    clock?.cancel()
-    clockTime = backlog.due
-    guard let due = backlog.due else { return }
-    clock = Task(executorPreference: loop) { await self.wait(for: min(now.duration(to: due), Self.longestSleep)) }
+    dueAlarm.set(to: backlog.due, delay: { min(now.duration(to: $0), Self.longestSleep) }, handler { $0.pump() })
   }
 
-  private func wait(for time: Duration) async {
-    guard (try? await loop.sleep(for: time)) != nil, !Task.isCancelled else { return }
-    (clock, clockTime) = (nil, nil)
-    pump()
+  private func fail(_ id: JobID, _ reason: String) {
+    Task(executorPreference: loop) { [context] in await context.fail(id, reason) }
   }
 }

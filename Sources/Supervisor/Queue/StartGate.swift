@@ -16,11 +16,10 @@ public actor StartGate {
   /// The trial job with which each queue on hold probes for recovery. Its other jobs prove nothing, because they were
   /// started earlier.
   private var trials: [QueueName: JobID] = [:]
-  private var clock: Task<Void, Never>?
-  private var clockTime: ContinuousClock.Instant?
+  private let alarm: Alarm<ContinuousClock.Instant>
   private var counts: [String: Int] = [:]
   /// When each cause was last logged, and the causes whose recovery has not been logged yet.
-  private var said: [StartHolds.Cause: ContinuousClock.Instant] = [:]
+  private var lastLogged: [StartHolds.Cause: ContinuousClock.Instant] = [:]
   private var unfinished: Set<StartHolds.Cause> = []
 
   /// The minimum interval between log messages about a recurring shortage.
@@ -29,6 +28,7 @@ public actor StartGate {
   init(loop: EventLoop, logger: Logger) {
     self.loop = loop
     self.logger = logger
+    alarm = Alarm(on: loop)
   }
 
   // MARK: Events
@@ -41,10 +41,11 @@ public actor StartGate {
     counts[cause.name, default: 0] += 1
     if let trial = trials[queue.name], trial != job { return }
     trials[queue.name] = nil
-    guard queue.assumeIsolated({ $0.hold(by: self) }) else { return }
+    let onDrain = handler { $0.forget(queue) }
+    guard queue.assumeIsolated({ $0.hold(onDrain: onDrain) }) else { return }
     queues[queue.name] = queue
     carryOut(holds.failed(queue.name, cause, reason: reason, pause: pause, at: .now))
-    say(cause, reason, queue.name, job)
+    log(cause, reason, queue.name, job)
   }
 
   /// Whether this job is the trial of a queue on hold.
@@ -72,7 +73,7 @@ public actor StartGate {
   }
 
   /// Stops tracking a queue that will start no more jobs.
-  func forget(_ queue: JobQueue) {
+  private func forget(_ queue: JobQueue) {
     guard queues[queue.name] === queue else { return }
     let directives = holds.forget(queue.name)
     queues[queue.name] = nil
@@ -112,32 +113,23 @@ public actor StartGate {
         if trials[name] == nil { rest += holds.idle(name) }
       }
     }
-    guard !directives.isEmpty else { return setClock() }
+    guard !directives.isEmpty else { return setAlarm() }
     let causes = Set(holds.holds.values.map(\.cause))
     for cause in unfinished.subtracting(causes) {
       unfinished.remove(cause)
       logger.info("queues start jobs again", metadata: ["reason": "\(cause.name)"])
     }
-    setClock()
+    setAlarm()
   }
 
-  private func setClock() {
-    guard holds.due != clockTime else { return }
-    clock?.cancel()
-    clockTime = holds.due
-    clock = holds.due.map { due in Task(executorPreference: loop) { await self.wait(until: due) } }
+  private func setAlarm() {
+    alarm.set(to: holds.due, delay: { $0 - .now }, handler { $0.carryOut($0.holds.elapsed(at: .now)) })
   }
 
-  private func wait(until due: ContinuousClock.Instant) async {
-    guard (try? await loop.sleep(for: max(.zero, due - .now))) != nil, !Task.isCancelled else { return }
-    (clock, clockTime) = (nil, nil)
-    carryOut(holds.elapsed(at: .now))
-  }
-
-  private func say(_ cause: StartHolds.Cause, _ reason: String, _ queue: QueueName, _ job: JobID) {
+  private func log(_ cause: StartHolds.Cause, _ reason: String, _ queue: QueueName, _ job: JobID) {
     let now = ContinuousClock.now
-    if let last = said[cause], now - last < Self.logInterval { return }
-    said[cause] = now
+    if let last = lastLogged[cause], now - last < Self.logInterval { return }
+    lastLogged[cause] = now
     unfinished.insert(cause)
     logger.error(
       "cannot start a job: its queue is on hold, the job waits and no attempt is counted",

@@ -63,7 +63,7 @@ extension LocalNode {
   func happened(_ event: SharedStoreEvent) {
     // No node transfers jobs to itself: its own name stands for the store.
     func arrival(of runner: RunnerName) -> Backlog.Transfer {
-      Backlog.Transfer(runner: runner, giver: context.settings.node)
+      Backlog.Transfer(runner: runner, giver: context.node)
     }
     switch event {
     case .arriving(let name, after: let position):

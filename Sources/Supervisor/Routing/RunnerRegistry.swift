@@ -81,15 +81,15 @@ public actor RunnerRegistry {
   ) {
     self.context = context
     self.configured = configured
-    node = context.settings.node
+    node = context.node
     isClustered = system != nil
-    let me = context.settings.node.member
+    let me = context.node.member
     self.system =
       system
       ?? ClusterSystem(node: me, loop: context.loop, errors: SupervisorError.self) {
         (peer, _, _) throws(ClusterError) in throw .unreachable(peer, reason: "this node is not in a cluster")
       }
-    view = ClusterView(Ownership(me: context.settings.node, wishes: wishes), on: context.loop)
+    view = ClusterView(Ownership(me: context.node, wishes: wishes), on: context.loop)
     peers = Peers(self.system)
     watches = EventWatches(on: context.loop)
     let settings = Dictionary(configured.map { ($0.name, $0) }, uniquingKeysWith: { $1 })

@@ -121,4 +121,12 @@ public final class RunnerContext: Sendable {
     dependencies = JobDependencies(loop: loop)
     gate = StartGate(loop: loop, logger: logger)
   }
+
+  var node: NodeName { settings.node }
+
+  /// Fails a job that no runner executes. A job that has already ended stays as it is.
+  func fail(_ id: JobID, _ reason: String) async {
+    let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    if let record = try? await store.transition(id, step) { logEnd(of: record, reason: reason) }
+  }
 }

@@ -8,7 +8,7 @@ import Synchronization
 /// Executes the jobs of its queue, `concurrency` at a time.
 ///
 /// Local processes are handled in `Runner+Process.swift`, remote workers in `Runner+Leases.swift`.
-public actor Runner {
+public actor Runner: QueueConsumer {
   /// The cluster-wide name, which the API also calls `actor_id`.
   public nonisolated let name: RunnerName
   // Locked because the queue reads the settings too. Both share one loop, so the lock is never contended.
@@ -91,7 +91,7 @@ public actor Runner {
   /// The claim that this node announces for the runner.
   var claim: RunnerClaim {
     RunnerClaim(
-      runner: name.rawValue, queue: settings.queue.rawValue, owner: context.settings.node.member, epoch: epoch,
+      runner: name.rawValue, queue: settings.queue.rawValue, owner: context.node.member, epoch: epoch,
       revision: RunnerRegistry.revision, state: state == .running ? .running : .stopped)
   }
 
@@ -145,17 +145,6 @@ public actor Runner {
     } catch {
       throw .store(error)
     }
-  }
-
-  /// Fails a waiting job that has missed its `start_before` deadline.
-  func expire(_ id: JobID) async {
-    await ClusterSystem.$origin.withValue(nil) { await fail(id, "it was not started in time (start_before)") }
-  }
-
-  /// Fails a job that has not started.
-  func fail(_ id: JobID, _ reason: String) async {
-    let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-    if let record = try? await context.store.transition(id, step) { context.logEnd(of: record, reason: reason) }
   }
 
   /// Queues an ended job for another attempt.
@@ -276,10 +265,7 @@ public actor Runner {
 
   /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
-    guard let removal else { return }
-    // The removal may have failed the job already.
-    let step = JobTransition.finish(.failed, .error(removal), nil, at: .now)
-    if let record = try? await context.store.transition(id, step) { context.logEnd(of: record, reason: removal) }
+    if let removal { await context.fail(id, removal) }
   }
 
   /// Marks the runner as removed. Call this before failing its jobs.
@@ -394,21 +380,30 @@ public actor Runner {
   /// - Parameter queued: how many jobs wait in its queue.
   func status(queued: Int) async -> RunnerStatus {
     RunnerStatus(
-      name: name, queue: settings.queue, node: context.settings.node, state: state, epoch: epoch,
+      name: name, queue: settings.queue, node: context.node, state: state, epoch: epoch,
       concurrency: settings.concurrency, queued: queued, running: running.count, ended: ended,
       waitingSince: await queue.waitingSince(in: context.store))
   }
 
   // MARK: Execution
 
-  /// A job left the queue for this runner; `execute` follows.
+  nonisolated func handle(_ event: QueueEvent) {
+    switch event {
+    case .fetched(let id): assumeIsolated { $0.take(id) }
+    case .dequeued(let ticket):
+      assumeIsolated { $0.take(ticket.id) }
+      Task(executorPreference: context.loop) { await self.execute(ticket) }
+    }
+  }
+
+  /// Holds a job that has left the backlog, so that a stop request finds it.
   func take(_ id: JobID) {
     running[id] = RunningJob()
     context.held.assumeIsolated { $0.add(id, self) }
   }
 
-  /// One job, handed over by the queue, from its start to its end on disk.
-  func execute(_ ticket: Backlog.Ticket) async {
+  /// Executes a dequeued job, from its start to its end on disk.
+  private func execute(_ ticket: Backlog.Ticket) async {
     // Clear the origin: the execution is not attributed to the caller that freed a slot or enqueued the job.
     await ClusterSystem.$origin.withValue(nil) {
       await carryOut(ticket) { () async throws(NotExecuted) in
