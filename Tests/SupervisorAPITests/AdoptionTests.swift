@@ -21,18 +21,19 @@ import Testing
   @Test func `a runner is adopted only if its owner is still away when its part's turn comes`() async throws {
     try await TestNode.run { node async throws in
       let registry = node.registry
+      await registry.placement.stop()
       let claims = (0..<3).map { claim("back\($0)", "n2") } + (0..<3).map { claim("away\($0)", "n3") }
       await registry.know([member("n1", .alive), member("n2", .failed), member("n3", .failed)], claims)
-      let chosen = await registry.ownership.adoptions(at: .now)
+      let chosen = registry.view.ownership.adoptions(at: .now)
       #expect(chosen.count == 6)
       // It refutes that it has failed; another runner is removed meanwhile.
       var removed = claim("away0", "n3")
       removed.state = .removed
       await registry.know([member("n2", .alive)], [removed])
-      try await registry.host(inParts: chosen)
-      let hosted = await registry.hosted().map(\.runner).sorted()
+      await registry.placement.carryOut([.host(chosen, .adopted)])
+      let hosted = await registry.hosting.claims().map(\.runner).sorted()
       #expect(hosted == ["away1", "away2", "r"])
-      let owners = await registry.ownership.claims
+      let owners = registry.view.ownership.claims
       for (name, claim) in owners where name.rawValue.hasPrefix("back") { #expect(claim.owner == MemberName("n2")) }
     }
   }
@@ -40,14 +41,16 @@ import Testing
   @Test func `calls wait for runners only, and what a member said goes with it`() async throws {
     try await TestNode.run { node async throws in
       let registry = node.registry
+      await registry.placement.stop()
       let members = [member("n1", .alive), member("n2", .failed), member("n3", .alive)]
       await registry.know(members, [claim("away", "n2")])
-      for name in ["away", "no-runner", "another"] { await registry.want(try RunnerName(name)) }
-      #expect(await Array(registry.wanted.keys) == [try RunnerName("away")])
+      for name in ["away", "no-runner", "another"] { await registry.placement.want(try RunnerName(name)) }
+      #expect(await Array(registry.placement.wanted.keys) == [try RunnerName("away")])
       let fault = PathFault(peer: MemberName("n1"), kind: .noLink)
-      for name in ["n2", "n3"] { await registry.noteFaults([fault], of: NodeName(trusted: name)) }
-      await registry.keep([members[0], members[2]])
-      #expect(await registry.faultReports.keys.map(\.rawValue) == ["n3"])
+      for name in ["n2", "n3"] { await registry.faultReports.record([fault], of: NodeName(trusted: name)) }
+      registry.view.keep([members[0], members[2]])
+      await registry.faultReports.record([fault], of: NodeName(trusted: "n3"))
+      #expect(await registry.faultReports.reports.keys.map(\.rawValue) == ["n3"])
     }
   }
 }

@@ -5,7 +5,7 @@ import TestKit
 
 // Nodes of a cluster with embedded stores, each with its own view of members and claims, which arrive late, in any order,
 // or never. They do what `Ownership.actions` says, while nodes crash, return and are cut off, and while runners are
-// registered, removed and moved. What the product does around these decisions (`RunnerRegistry+Ownership.swift`) is done
+// registered, removed and moved. What the product does around these decisions (`PlacementLoop`) is done
 // here in one step; what is checked is what the nodes host, which the value under test does not decide by itself.
 
 struct PlacementModel {
@@ -82,7 +82,7 @@ struct PlacementModel {
     if let known = nodes[index].claims[name], !claim.overrides(known) { return }
     nodes[index].claims[name] = claim
     nodes[index].ownership.learn(claim, at: now)
-    // `RunnerRegistry.learn` gives up what it hears to be another's.
+    // `PlacementLoop.learn` gives up what it hears to be another's.
     if claim.owner != nodes[index].name.member || claim.state == .removed { giveUp(index, name) }
   }
 
@@ -163,7 +163,7 @@ struct PlacementModel {
     if node.started.duration(to: now) < .seconds(30) {
       state.newcomers = Set(node.ownership.members.keys).subtracting(node.metWhenJoining)
     }
-    return node.ownership.actions(state, at: now)
+    return node.ownership.failovers(state, at: now) + node.ownership.placements(state)
   }
 
   private mutating func act(_ index: Int) {

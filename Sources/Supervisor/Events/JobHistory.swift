@@ -99,14 +99,14 @@ extension RunnerRegistry {
     minutes: [JobMinute], unreachable: [NodeName]
   ) {
     let now = Timestamp.now
-    let answers: Answers<[JobMinute]>
+    let answers: Router.Answers<[JobMinute]>
     if let target {
-      guard view.isPresent(target.member) else {
-        throw .nodeUnavailable(target, "it is not a live member of the cluster")
-      }
-      answers = Answers(values: [try await ask(target, "history of node \(target)") { try await $0.history() }])
+      try view.requirePresent(target)
+      answers = Router.Answers(values: [
+        try await router.ask(target, "history of node \(target)") { try await $0.history() }
+      ])
     } else {
-      answers = await askAll([node] + ownership.peers) { try await $0.history() }
+      answers = await router.askAll([node] + view.ownership.peers) { try await $0.history() }
     }
     let last = JobHistory.minute(of: now)
     var minutes = (last - JobHistory.minutes + 1...last).map { JobMinute($0) }

@@ -1,81 +1,31 @@
 import EventLoop
 import Logging
 
-/// The runners that this node hosts and the jobs in its store. It makes no ownership decisions: `RunnerRegistry` tells
-/// it what to host and release, and publishes the outcome to the cluster.
-///
-/// Job calls are in `LocalNode+Jobs.swift`, crash recovery in `LocalNode+Recovery.swift`, and job transfer in
-/// `LocalNode+Departure.swift` and `LocalNode+Arrival.swift`.
+/// The runners and queues that this node hosts. It knows nothing of other nodes: a `RunnerOwnership` adds and detaches
+/// runners.
 actor LocalNode {
-  nonisolated let context: RunnerContext
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
-  /// The current runner ownership and cluster membership.
-  nonisolated let view: ClusterView
-  /// Calls the previous and next owners of runners.
-  nonisolated let peers: Peers
+  private let context: RunnerContext
   /// Settings of the runners that the configuration names.
   let configured: [RunnerName: RunnerSettings]
-  var runners: [RunnerName: Runner] = [:]
-  var queues: [QueueName: JobQueue] = [:]
-  /// Runners that have another owner now, and of which jobs remain here.
-  var departed: [RunnerName: Departure] = [:]
-  /// The state of job transfers to and from other nodes (`JobTransfer.swift`).
-  var outgoing = OutgoingTransfers()
-  var incoming = IncomingTransfers()
-  /// Asks former owners of runners for their jobs.
-  var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
-  /// Retries transfers whose responses were lost.
-  var resolving: Task<Void, Never>?
-  /// Grows whenever something has happened that a transfer may wait for.
-  var transferChange: UInt64 = 0
-  /// The tasks that wait for departures and transfers to progress.
-  let departures: Waiters
-  var isClosing = false
-  private(set) var isDraining = false
-  /// Why this node must not run jobs at present, if so.
-  var leaseLoss: String?
-  /// The tasks that reload the backlogs of returned runners (`LocalNode+Departure.swift`).
-  var returning: [RunnerName: Task<Void, Never>] = [:]
-  /// Waits for the end of jobs that run elsewhere and take slots here (`LocalNode+Shared.swift`).
-  var elsewhere: [JobID: Task<Void, Never>] = [:]
-  /// Whether its runners may take jobs: the node knows what it owns.
-  private(set) var hasOpened = false
+  private(set) var runners: [RunnerName: Runner] = [:]
+  private(set) var queues: [QueueName: JobQueue] = [:]
+  /// Runners whose removal has begun and is not announced yet.
+  private var removing: Set<RunnerName> = []
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(context: RunnerContext, configured: [RunnerName: RunnerSettings], view: ClusterView, peers: Peers) {
+  init(_ context: RunnerContext, configured: [RunnerSettings]) {
     self.context = context
-    self.configured = configured
-    self.view = view
-    self.peers = peers
-    departures = Waiters(on: context.loop)
+    self.configured = Dictionary(configured.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
   }
 
-  /// The runner of this name that lives here.
+  /// Returns the hosted runner of this name.
   func runner(_ name: RunnerName) throws(SupervisorError) -> Runner {
     if let runner = runners[name] { return runner }
-    if let leaseLoss { throw .store(.unavailable(leaseLoss, retryAfterMilliseconds: 1000)) }
+    try context.lifecycle.refuseIfSuspended()
     throw .runnerNotFound(name)
   }
 
-  // MARK: Calls about runners
-
-  /// - Returns: the runner, whose new state the caller must publish.
-  func startRunner(_ name: RunnerName) async throws(SupervisorError) -> Runner {
-    let runner = try runner(name)
-    guard !isDraining else { throw .draining }
-    try await record(runner, isStopped: false)
-    await runner.startRunner()
-    return runner
-  }
-
-  /// Returns when its running jobs have ended; with `force` it stops them.
-  /// - Returns: the runner, whose new state the caller must publish.
-  func stopRunner(_ name: RunnerName, force: Bool) async throws(SupervisorError) -> Runner {
-    let runner = try runner(name)
-    // Stop first, so that it works even if the disk refuses writes; the caller then learns that it was not persisted.
-    try await runner.stopRunner(force: force)
-    try await record(runner, isStopped: true)
-    return runner
-  }
+  // MARK: Status
 
   func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let runner = try runner(name)
@@ -94,12 +44,28 @@ actor LocalNode {
     return statuses
   }
 
-  // MARK: Hosting
-
-  /// The runners that live here, with their epochs, and those of which jobs are on their way to another owner.
-  var residents: (hosted: [RunnerName: UInt64], departed: [RunnerName: RegisteredRunner]) {
-    (runners.mapValues(\.epoch), departed.mapValues(\.entry))
+  /// Replaces the in-memory counts of ended jobs with the store's. Keeps the in-memory counts if the store fails.
+  private func counted(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
+    guard !statuses.isEmpty, let ended = try? await context.store.endedJobs(of: statuses.map(\.name)) else {
+      return statuses
+    }
+    return statuses.map { $0.with(ended[$0.name] ?? EndedJobs()) }
   }
+
+  /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
+  /// their status already includes these jobs.
+  func endedJobs(of names: [RunnerName]) async throws(SupervisorError) -> [EndedJobs] {
+    let ended = try await storing(await context.store.endedJobs(of: names))
+    return names.map { runners[$0] == nil ? ended[$0] ?? EndedJobs() : EndedJobs() }
+  }
+
+  /// Returns why a runner's queue is on hold; `nil` if it is not.
+  func holdReason(_ runner: RunnerName) async -> String? {
+    guard let queue = runners[runner]?.queue else { return nil }
+    return await context.gate.reason(of: queue.name)
+  }
+
+  // MARK: Settings
 
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func settingsHere(_ settings: RunnerSettings) -> RunnerSettings {
@@ -114,54 +80,9 @@ actor LocalNode {
   }
 
   /// Returns a runner's configured settings if name and queue match, otherwise the defaults.
-  func settings(for name: RunnerName, queue: QueueName) -> RunnerSettings {
+  nonisolated func settings(for name: RunnerName, queue: QueueName) -> RunnerSettings {
     if let settings = configured[name], settings.queue == queue { return settings }
     return RunnerSettings(name: name, queue: queue)
-  }
-
-  /// Takes ownership of runners: commits it to the store, then hosts them.
-  /// - Returns: those that it really owns; where the nodes share a store, the store decides.
-  /// - Parameter giver: their present owner, which agrees.
-  func host(_ entries: [RegisteredRunner], from giver: NodeName?) async throws(SupervisorError) -> [RegisteredRunner] {
-    if let shared = context.shared { return try await host(entries, consented: giver != nil, in: shared) }
-    let store = context.store
-    // End departures before saving ownership, so that a departure's last write cannot come after it.
-    var formers: [RunnerName: Departure] = [:]
-    for entry in entries { formers[entry.name] = await endDeparture(entry.name) }
-    do throws(SupervisorError) {
-      try await withEach(entries) { (entry) async throws(SupervisorError) in try await storing(await store.save(entry))
-      }
-    } catch {
-      for former in formers.values { depart(former.entry, runner: former.runner, isRecorded: former.isRecorded) }
-      throw error
-    }
-    for entry in entries where runners[entry.name] == nil {
-      let former = formers[entry.name]
-      let settings = settings(for: entry.name, queue: entry.queue)
-      let runner = await add(
-        settings, isStopped: entry.isStopped, epoch: entry.epoch, isRead: former == nil && giver == nil)
-      if let giver {
-        await beginPull(runner, from: giver)
-        if former == nil { await runner.queue.setRead(runner.name) }
-      }
-      if let former { await takeBack(runner, from: former) }
-    }
-    return entries
-  }
-
-  @discardableResult
-  func add(
-    _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isRead: Bool = true
-  ) async -> Runner {
-    let queue =
-      queues[settings.queue]
-      ?? JobQueue(name: settings.queue, context: context)
-    queues[settings.queue] = queue
-    let runner = Runner(
-      settingsHere(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
-    runners[settings.name] = runner
-    await queue.add(runner, isOpen: isOpen && !isStopped, isRead: isRead)
-    return runner
   }
 
   /// Reapplies a runner's effective settings after a change.
@@ -178,9 +99,63 @@ actor LocalNode {
   }
 
   /// Returns all effective settings of a hosted runner.
-  func present(_ name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
+  func effectiveSettings(of name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
     RunnerOverrides(try runner(name).settings, isPaused: context.overrides[name].isPaused)
   }
+
+  /// Validates a job against this node's configuration for its runner.
+  func check(_ job: Job, queue: QueueName) async throws(SupervisorError) {
+    let settings = settings(for: job.runner, queue: queue)
+    let runner = Runner(settings, queue: JobQueue(name: queue, context: context), context: context, isStopped: true)
+    _ = try await runner.check(job)
+  }
+
+  // MARK: Hosting
+
+  /// The hosted runners, as input to placement.
+  var placementState: PlacementState { PlacementState(hosted: runners.mapValues(\.epoch), removing: removing) }
+
+  /// Hosts a runner.
+  /// - Parameter isRead: whether its backlog is loaded; if not, its queue starts no job yet.
+  @discardableResult
+  func add(
+    _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isRead: Bool = true
+  ) async -> Runner {
+    let queue =
+      queues[settings.queue]
+      ?? JobQueue(name: settings.queue, context: context)
+    queues[settings.queue] = queue
+    let runner = Runner(
+      settingsHere(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
+    runners[settings.name] = runner
+    await queue.add(runner, isOpen: isOpen && !isStopped, isRead: isRead)
+    return runner
+  }
+
+  /// Stops hosting a runner that has a new owner. Its running jobs continue.
+  /// - Returns: the runner, or `nil` if it was not hosted.
+  func detach(_ name: RunnerName, for owner: NodeName, epoch: UInt64) async -> Runner? {
+    guard let runner = runners.removeValue(forKey: name) else { return nil }
+    await runner.queue.setOpen(name, false)
+    await runner.queue.remove(name)
+    await dropIfUnused(runner.queue)
+    context.logger.info(
+      "runner has a new owner", metadata: ["runner": "\(name)", "node": "\(owner)", "epoch": "\(epoch)"])
+    return runner
+  }
+
+  /// Stops hosting all runners and returns them. Their running jobs continue.
+  func detachAll() async -> [Runner] {
+    let detached = Array(runners.values)
+    (runners, queues) = ([:], [:])
+    for runner in detached { await runner.queue.drain() }
+    return detached
+  }
+
+  /// Keeps placement from hosting a runner again until `endRemoval`.
+  /// - Returns: `false` if another call is already removing it.
+  func beginRemoval(_ name: RunnerName) -> Bool { removing.insert(name).inserted }
+  nonisolated func endRemoval(_ name: RunnerName) { assumeIsolated { _ = $0.removing.remove(name) } }
 
   /// Forgets a runner and ends its jobs.
   func forget(_ name: RunnerName) async throws(SupervisorError) {
@@ -195,50 +170,6 @@ actor LocalNode {
     for status in [JobStatus.created, .queued, .running] { try await stopJobs(of: runner, status, reason) }
     try await runner.stopRunner(force: true, reason: reason)
     context.logger.info("runner removed", metadata: ["runner": "\(name)"])
-  }
-
-  /// Forgets a queue that has no runners and cancels its timers.
-  func dropIfUnused(_ queue: JobQueue) async {
-    guard await queue.runnerNames.isEmpty else { return }
-    await queue.drain()
-    queues[queue.name] = nil
-  }
-
-  /// Opens all runners that are not stopped: the node knows now what it owns.
-  func open() async {
-    hasOpened = true
-    for runner in runners.values where await runner.state == .running { await runner.startRunner() }
-  }
-
-  /// Sets whether these runners take jobs; stopped runners stay stopped.
-  func setOpen(_ names: [RunnerName], _ isOpen: Bool) async {
-    for name in names {
-      guard let runner = runners[name], await runner.state == .running else { continue }
-      await runner.queue.setOpen(name, isOpen)
-    }
-  }
-
-  /// The node is stopping: nothing starts any more.
-  func stopStarting() async {
-    isDraining = true
-    for queue in queues.values { await queue.drain() }
-  }
-
-  /// Stops starting jobs and gives the running ones `time` to finish.
-  func drain(for time: Duration) async {
-    await stopStarting()
-    await withDiscardingTaskGroup { group in
-      for runner in await context.held.runners { group.addTask { await runner.drain(for: time) } }
-    }
-  }
-
-  // MARK: Parts
-
-  /// Writes whether it is stopped, so that a restart finds it as it was.
-  private func record(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) {
-    let entry = RegisteredRunner(
-      name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
-    try await storing(await context.store.save(entry))
   }
 
   /// Ends all jobs of a runner that are in this state, wherever they wait or run.
@@ -259,54 +190,70 @@ actor LocalNode {
     }
   }
 
-  /// Fails many jobs, several in one commit. One that has meanwhile ended stays as it is.
-  func fail(_ ids: [JobID], _ reason: String) async throws(SupervisorError) {
-    let context = self.context
-    var next = ids.startIndex
-    while next < ids.endIndex {
-      let part = ids[next..<min(next + 256, ids.endIndex)]
-      next = part.endIndex
-      await withDiscardingTaskGroup { group in
-        for id in part {
-          group.addTask {
-            let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-            if let record = try? await context.store.transition(id, step) { context.logEnd(of: record, reason: reason) }
-          }
-        }
-      }
+  /// Forgets a queue that has no runners and cancels its timers.
+  private func dropIfUnused(_ queue: JobQueue) async {
+    guard await queue.runnerNames.isEmpty else { return }
+    await queue.drain()
+    queues[queue.name] = nil
+  }
+
+  // MARK: Starting and stopping
+
+  /// Kills what a former process of this node left, and begins to remove the workspaces of its jobs.
+  func killOrphans(_ recorded: [ProcessIdentity]) async {
+    let instance = context.settings.instance
+    let killed = (try? await context.loop.blocking { Leftovers.kill(instance: instance, recorded: recorded) }) ?? 0
+    if killed > 0 {
+      context.logger.warning("killed what the node had left behind", metadata: ["processes": "\(killed)"])
+    }
+    await context.workspaces.removeRemains()
+  }
+
+  /// Opens all runners that are not stopped: the node knows now what it owns.
+  func open() async {
+    for runner in runners.values where await runner.state == .running { await runner.startRunner() }
+  }
+
+  /// Sets whether these runners take jobs; stopped runners stay stopped.
+  func setOpen(_ names: [RunnerName], _ isOpen: Bool) async {
+    for name in names {
+      guard let runner = runners[name], await runner.state == .running else { continue }
+      await runner.queue.setOpen(name, isOpen)
     }
   }
-}
 
-/// Runs `body` for all elements concurrently, so that they share costs such as a commit; throws the first failure in
-/// element order.
-func withEach<Element: Sendable, Failure: Error>(
-  _ elements: [Element], _ body: @escaping @Sendable (Element) async throws(Failure) -> Void
-) async throws(Failure) {
-  for failure in await failures(of: elements, body) { if let failure { throw failure } }
-}
+  /// - Returns: the new registration, which the caller must announce.
+  func startRunner(_ name: RunnerName) async throws(SupervisorError) -> RegisteredRunner {
+    let runner = try runner(name)
+    try context.lifecycle.refuseIfStopping()
+    let entry = try await record(runner, isStopped: false)
+    await runner.startRunner()
+    return entry
+  }
 
-/// Runs `body` for all elements, at most `maximum` at a time.
-/// - Parameter executor: the executor on which the tasks start in element order; `nil` for any.
-/// - Returns: each element's error, or `nil` on success.
-func failures<Element: Sendable, Failure: Error>(
-  of elements: [Element], atOnce maximum: Int = .max, on executor: (any TaskExecutor)? = nil,
-  _ body: @escaping @Sendable (Element) async throws(Failure) -> Void
-) async -> [Failure?] {
-  await withTaskGroup(of: (Int, Failure?).self) { group in
-    var failures = [Failure?](repeating: nil, count: elements.count)
-    for (place, element) in elements.enumerated() {
-      if place >= maximum, let (done, failure) = await group.next() { failures[done] = failure }
-      group.addTask(executorPreference: executor) {
-        do throws(Failure) {
-          try await body(element)
-          return (place, nil)
-        } catch {
-          return (place, error)
-        }
-      }
+  /// Returns when its running jobs have ended; with `force` it stops them.
+  /// - Returns: the new registration, which the caller must announce.
+  func stopRunner(_ name: RunnerName, force: Bool) async throws(SupervisorError) -> RegisteredRunner {
+    let runner = try runner(name)
+    // Stop first, so that it works even if the disk refuses writes; the caller then learns that it was not persisted.
+    try await runner.stopRunner(force: force)
+    return try await record(runner, isStopped: true)
+  }
+
+  /// Writes whether it is stopped, so that a restart finds it as it was.
+  private func record(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
+    let entry = RegisteredRunner(
+      name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
+    try await storing(await context.store.save(entry))
+    return entry
+  }
+
+  /// Stops starting jobs and gives the running ones `time` to finish.
+  func drain(for time: Duration) async {
+    context.lifecycle.enter(.stopping)
+    for queue in queues.values { await queue.drain() }
+    await withDiscardingTaskGroup { group in
+      for runner in await context.held.runners { group.addTask { await runner.drain(for: time) } }
     }
-    for await (place, failure) in group { failures[place] = failure }
-    return failures
   }
 }

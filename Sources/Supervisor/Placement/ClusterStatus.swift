@@ -1,6 +1,3 @@
-import Cluster
-import Gossip
-
 /// A node as the membership sees it.
 public struct ClusterMember: Sendable {
   /// The name that identifies the node in the cluster.
@@ -59,56 +56,4 @@ public struct ClusterStatus: Sendable {
   public let pathFaults: [ReportedFault]
   /// Why the node has reached none of its configured peers; `nil` if that is not the case.
   public let solitude: String?
-}
-
-extension RunnerRegistry {
-  /// The advertised API addresses of all known members, whatever their state.
-  public var apiAddresses: [String] { ownership.members.values.map(\.profile.api).filter { !$0.utf8.isEmpty } }
-
-  /// Returns all members by name; a node without a cluster returns only itself.
-  public func members() async -> [ClusterMember] {
-    let counts = Dictionary(grouping: ownership.claims.values, by: \.owner).mapValues(\.count)
-    guard let cluster else {
-      return [
-        ClusterMember(
-          name: node, state: "alive", address: "", api: "", incarnation: 0, zone: "",
-          labels: context.labels[node].list, version: "",
-          runners: ownership.claims.count, since: started, isDraining: false, problems: [])
-      ]
-    }
-    let (now, wall, faults) = (GossipNode.now, Timestamp.now, pathFaults)
-    let isIsolated = await cluster.isolation.map { $0 >= PathFaults.patience } ?? false
-    return await cluster.members.map { member in
-      let (seconds, attoseconds) = (now - member.since).components
-      let age = max(0, seconds * 1000 + attoseconds / 1_000_000_000_000_000)
-      return ClusterMember(
-        name: member.nodeName, state: "\(member.state)",
-        address: member.profile.address.rawValue, api: member.profile.api, incarnation: member.incarnation.rawValue,
-        zone: member.profile.zone, labels: context.labels[member.nodeName].list,
-        version: member.profile.version, runners: counts[member.name] ?? 0,
-        since: Timestamp(milliseconds: wall.milliseconds - age), isDraining: member.profile.isDraining,
-        problems: member.name == node.member && isIsolated
-          ? ["no link with any member"] : problems(of: member.name, faults))
-    }
-  }
-
-  /// Summarizes members, runners and pending transfers from this node's view.
-  public func clusterStatus() async -> ClusterStatus {
-    var states = Dictionary(uniqueKeysWithValues: MemberState.allCases.map { ("\($0)", 0) })
-    for member in await members() { states[member.state, default: 0] += 1 }
-    let unavailable = ownership.claims.values.filter { !ownership.isPresent($0.owner) }.count
-    return ClusterStatus(
-      node: node, cluster: cluster?.configuration.cluster ?? "", members: states, runners: ownership.claims.count,
-      ownedRunners: ownership.claims.values.filter { $0.owner == node.member }.count, unavailableRunners: unavailable,
-      unreachable: ownership.absent, health: await cluster?.healthScore ?? 0, unreadiness: unreadiness,
-      jobsToHandOver: await jobsToHandOver(), jobsInDoubt: await local.incoming.count,
-      sharedStore: await context.shared?.sharedStatus(), pathFaults: pathFaults,
-      solitude: await cluster?.reasonForBeingAlone)
-  }
-
-  private func jobsToHandOver() async -> Int {
-    let names = await Array(local.departed.keys)
-    guard !names.isEmpty, let store = context.embedded else { return 0 }
-    return (try? await store.countWaiting(of: names)) ?? 0
-  }
 }

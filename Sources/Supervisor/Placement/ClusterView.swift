@@ -1,20 +1,22 @@
+import Cluster
 import EventLoop
 import Gossip
 import Synchronization
 
-/// This node's only copy of cluster membership and runner ownership. `RunnerRegistry` updates it and bases its
-/// decisions on it; `LocalNode` reads it during job transfers.
+/// This node's only copy of cluster membership and runner ownership. Placement updates it; routing and
+/// job transfers read it.
 final class ClusterView: Sendable {
   private struct State: Sendable {
     var ownership: Ownership
     var changeCount: UInt64 = 0
+    var cluster: ClusterNode?
     var hasEnded = false
   }
 
-  // Two actors access the state synchronously, hence the lock. They share one loop, so it is never contended.
+  // Several actors access the state synchronously, hence the lock. They share one loop, so it is never contended.
   private let state: Mutex<State>
   /// Calls that wait for changes of owners and members.
-  let changes: Waiters
+  private let changes: Waiters
 
   init(_ ownership: Ownership, on loop: EventLoop) {
     state = Mutex(State(ownership: ownership))
@@ -41,6 +43,25 @@ final class ClusterView: Sendable {
 
   /// Forgets members that the cluster has forgotten.
   func keep(_ members: [Member]) { state.withLock { $0.ownership.keep(members) } }
+
+  /// The membership layer, once the node has begun to join; always `nil` for a standalone node.
+  var cluster: ClusterNode? { state.withLock { $0.cluster } }
+  func attach(_ cluster: ClusterNode) { state.withLock { $0.cluster = cluster } }
+
+  /// How long this node has been isolated; `nil` unless that has reached the limit and peers can take over.
+  var lastingIsolation: Duration? {
+    get async {
+      guard let cluster, let time = await cluster.isolation, time >= cluster.configuration.isolationLimit,
+        ownership.hasCallableHeirs
+      else { return nil }
+      return time
+    }
+  }
+
+  /// Throws unless a node is a live member.
+  func requirePresent(_ node: NodeName) throws(SupervisorError) {
+    guard isPresent(node.member) else { throw .nodeUnavailable(node, "it is not a live member of the cluster") }
+  }
 
   // MARK: Waiting
 

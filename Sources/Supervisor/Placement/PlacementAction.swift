@@ -2,7 +2,7 @@ import Gossip
 
 /// A step that a node takes so that each runner has exactly one owner and is hosted there.
 ///
-/// Actions are computed from the node's view alone, without network, clock or disk. `RunnerRegistry` executes them and
+/// Actions are computed from the node's view alone, without network, clock or disk. `PlacementLoop` executes them and
 /// recomputes them after each change.
 enum PlacementAction: Hashable, Sendable {
   /// Release a local runner, or its remaining jobs, to the node that owns it as of `epoch`.
@@ -20,6 +20,8 @@ enum PlacementAction: Hashable, Sendable {
     case missing
     /// Their owner is gone.
     case adopted
+    /// The store has no working owner for them. `adopted` counts those that were not this node's own.
+    case vacant(adopted: Int)
     /// They are configured and have no owner.
     case configured
   }
@@ -30,13 +32,11 @@ struct PlacementState: Sendable {
   /// The runners that live here, each with its epoch.
   var hosted: [RunnerName: UInt64] = [:]
   /// Released runners whose jobs are still here, awaiting transfer to the new owner.
-  var departed: [RunnerName: RegisteredRunner] = [:]
+  var released: [RunnerName: RegisteredRunner] = [:]
   /// Runners that are being removed here.
   var removing: Set<RunnerName> = []
-  /// Whether a shared store decides ownership. If so, placement decides only what the store does not know.
-  var isShared = false
-  /// With a shared store, the nodes that hold a lease.
-  var leaseholders: Set<NodeName>?
+  /// The nodes that are able to acquire a runner; `nil` for all members.
+  var candidates: Set<NodeName>?
   /// The runners of the configuration.
   var configured: [RunnerName: QueueName] = [:]
   /// Members that joined soon after this node. They get their share of the configured runners despite starting later.
@@ -44,18 +44,21 @@ struct PlacementState: Sendable {
 }
 
 extension Ownership {
-  /// Returns the actions to execute now, in order; empty once placement has converged.
-  func actions(_ state: PlacementState, at now: ContinuousClock.Instant) -> [PlacementAction] {
+  /// Returns the actions that make this node host what the claims give it, and its share of the orphaned runners.
+  func failovers(_ state: PlacementState, at now: ContinuousClock.Instant) -> [PlacementAction] {
+    var actions = releases(state)
+    let missing = missing(state)
+    if !missing.isEmpty { actions.append(.host(missing, .missing)) }
+    let adopted = isDrained ? [] : adoptions(at: now)
+    if !adopted.isEmpty { actions.append(.host(adopted, .adopted)) }
+    return actions
+  }
+
+  /// Returns the actions that place configured runners and move queues to where they belong.
+  func placements(_ state: PlacementState) -> [PlacementAction] {
     var actions: [PlacementAction] = []
-    if !state.isShared {
-      actions = releases(state)
-      let missing = missing(state)
-      if !missing.isEmpty { actions.append(.host(missing, .missing)) }
-      let adopted = isDrained ? [] : adoptions(at: now)
-      if !adopted.isEmpty { actions.append(.host(adopted, .adopted)) }
-    }
     let configured = unplaced(state.configured).filter { name, queue in
-      (owner(of: queue) ?? place(queue, among: state.leaseholders))?.member == me
+      (owner(of: queue) ?? place(queue, among: state.candidates))?.member == me
     }
     if !configured.isEmpty {
       let entries = configured.map { RegisteredRunner(name: $0.key, queue: $0.value, epoch: nextEpoch($0.key)) }
@@ -84,7 +87,7 @@ extension Ownership {
       return .release(name, to: claim.ownerName, epoch: claim.epoch)
     }
     return hosted
-      + state.departed.compactMap { name, entry in
+      + state.released.compactMap { name, entry in
         if removed[name] != nil { return .end(name) }
         guard let claim = claims[name], claim.owner != me, claim.epoch >= entry.epoch,
           claim.epoch > entry.epoch || claim.ownerName != entry.newOwner
@@ -117,7 +120,7 @@ extension Ownership {
     let adopted = orphans.filter { orphan in
       let queue = orphan.runner.queue
       let keeper = owners[queue].flatMap { takesRunners($0.member) ? $0 : nil }
-      return (keeper ?? place(queue, among: state.leaseholders))?.member == me
+      return (keeper ?? place(queue, among: state.candidates))?.member == me
     }
     return (mine + adopted).map { owned in
       var runner = owned.runner

@@ -17,7 +17,7 @@ public actor JobQueue {
   /// Tells when jobs have ended for which others wait.
   private var dependencies: JobDependencies { context.dependencies }
   /// The store from which a long backlog is paged in; `nil` for a shared store, whose backlog is loaded in full.
-  private var store: (any EmbeddedJobStore)? { context.embedded }
+  private let store: (any EmbeddedJobStore)?
   /// The page read in flight.
   private var pageReading: Task<Void, Never>?
   /// Whether the last page read failed.
@@ -54,8 +54,10 @@ public actor JobQueue {
     let settings = context.settings
     dueAlarm = Alarm(on: context.loop)
     rateAlarm = Alarm(on: context.loop)
+    let store = context.store as? any EmbeddedJobStore
+    self.store = store
     backlog = Backlog(
-      aging: settings.priorityAging, window: context.embedded == nil ? .max : Self.page,
+      aging: settings.priorityAging, window: store == nil ? .max : Self.page,
       perCaller: settings.maxRunningPerCaller)
   }
 

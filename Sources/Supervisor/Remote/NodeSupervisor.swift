@@ -2,8 +2,7 @@ import Cluster
 import Distributed
 import Gossip
 
-/// The RPC interface of a node, called by peers and by the node itself. It only delegates: to `RunnerRegistry` for
-/// runner ownership, and to `LocalNode` for node-local work.
+/// The RPC interface of a node, called by peers and by the node itself. It only delegates.
 ///
 /// The names, arguments and results are part of the protocol between versions (docs/peer-protocol.md).
 public distributed actor NodeSupervisor {
@@ -11,15 +10,31 @@ public distributed actor NodeSupervisor {
   public typealias ActorSystem = ClusterSystem
   public nonisolated var unownedExecutor: UnownedSerialExecutor { actorSystem.loop.asUnownedSerialExecutor() }
 
-  /// The registry retains this actor, so the actor system can resolve it for as long as the registry exists.
-  private unowned let registry: RunnerRegistry
   private let local: LocalNode
+  private let jobs: LocalJobs
+  private let hosting: RunnerHosting
+  private let placement: PlacementLoop
+  private let faultReports: FaultReports
+  /// Each kind of ownership has its own messages between nodes. Those of the other kind get an empty response.
+  private let transfers: GossipOwnership?
+  private let leases: PeerLeases?
+  private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
 
-  init(_ registry: RunnerRegistry, _ local: LocalNode, actorSystem: ClusterSystem) {
-    self.registry = registry
+  init(
+    _ local: LocalNode, _ jobs: LocalJobs, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting,
+    _ placement: PlacementLoop, _ faultReports: FaultReports, actorSystem: ClusterSystem
+  ) {
     self.local = local
+    self.jobs = jobs
+    self.hosting = hosting
+    self.placement = placement
+    self.faultReports = faultReports
+    transfers = ownership as? GossipOwnership
+    leases = (ownership as? LeasedOwnership)?.leases
     self.actorSystem = actorSystem
   }
+
+  func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
 
   static func id(at node: NodeName) -> ClusterActorID { ClusterActorID(node: node.member, kind: "\(Self.self)") }
 
@@ -27,29 +42,31 @@ public distributed actor NodeSupervisor {
 
   /// Registers a runner on a queue that this node hosts or is about to host.
   distributed func register(_ name: RunnerName, queue: QueueName) async throws {
-    try await registry.registerHere(name, queue: queue)
+    try await hosting.register(name, queue: queue)
   }
 
   /// Stops a runner, fails its unfinished jobs and unregisters it. Other runners' jobs in its queue remain.
-  distributed func remove(_ name: RunnerName) async throws { try await registry.removeHere(name) }
+  distributed func remove(_ name: RunnerName) async throws { try await hosting.remove(name) }
 
-  distributed func startRunner(_ name: RunnerName) async throws { try await registry.startHere(name) }
+  distributed func startRunner(_ name: RunnerName) async throws { try await hosting.start(name) }
 
   /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
   distributed func stopRunner(_ name: RunnerName, force: Bool) async throws {
-    try await registry.stopHere(name, force: force)
+    try await hosting.stop(name, force: force)
   }
 
   distributed func status(_ name: RunnerName) async throws -> RunnerStatus { try await local.status(name) }
   /// Returns the effective settings of a local runner, encoded as `RunnerOverrides.text`.
-  distributed func settings(of name: RunnerName) async throws -> String { try await local.present(name).text }
+  distributed func settings(of name: RunnerName) async throws -> String {
+    try await local.effectiveSettings(of: name).text
+  }
   distributed func statuses() async -> [RunnerStatus] { await local.statuses() }
 
   /// Returns this node's per-minute job statistics for the last hour, omitting idle minutes.
-  distributed func history() async -> [JobMinute] { registry.measurements.lastHour }
+  distributed func history() async -> [JobMinute] { jobs.context.measurements.lastHour }
 
   /// The webhooks of this node.
-  distributed func webhooks() async -> [WebhookStatus] { await registry.webhookStatuses?() ?? [] }
+  distributed func webhooks() async -> [WebhookStatus] { await webhookStatuses() }
 
   /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
   /// their status already includes these jobs.
@@ -64,128 +81,133 @@ public distributed actor NodeSupervisor {
 
   /// Takes over runners that another node releases. Each entry carries its new epoch.
   distributed func takeOver(_ runners: [RegisteredRunner], from giver: NodeName) async throws {
-    try await registry.takeOver(runners, from: giver)
+    try await hosting.takeOver(runners, from: giver)
   }
 
   /// Transfers the runners of a local queue to another node. Returns once the backlog has arrived there too.
   distributed func move(_ queue: QueueName, to node: NodeName) async throws {
-    try await registry.moveHere(queue, to: node)
+    try await hosting.move(queue, to: node)
   }
 
   /// Transfers all runners to peers and accepts no new ones; with `undo`, accepts runners again.
-  distributed func drainNode(undo: Bool) async throws { try await registry.drainHere(undo: undo) }
+  distributed func drainNode(undo: Bool) async throws { try await hosting.drain(undo: undo) }
 
   /// Asks this node to adopt a runner first, because a call on a peer is waiting for it.
-  distributed func want(_ name: RunnerName) async throws { await registry.want(name) }
+  distributed func want(_ name: RunnerName) async throws { await placement.want(name) }
 
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
-  distributed func leaseState(_ session: Int) async -> LeaseState { await local.leaseState(Int64(session)) }
+  distributed func leaseState(_ session: Int) async -> LeaseState {
+    await leases?.leaseState(Int64(session)) ?? .unknown
+  }
 
   /// Notifies this node that a peer has lost its lease and no longer runs any job.
-  distributed func leaseIsOver(_ session: Int) async { await registry.leaseIsOver(Int64(session)) }
+  distributed func leaseIsOver(_ session: Int) async { await leases?.leaseIsOver(Int64(session)) }
 
   /// Records the path faults that a peer reports.
   distributed func noteFaults(_ faults: [PathFault], of observer: NodeName) async throws {
-    await registry.noteFaults(faults, of: observer)
+    await faultReports.record(faults, of: observer)
   }
 
   // MARK: Jobs between two owners
 
   /// Pulls a runner's jobs from its former owner. Returns once they have arrived and none still runs there.
   distributed func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws {
-    try await local.receive(name, epoch: epoch, from: giver)
+    try await transfers?.receiver.receive(name, epoch: epoch, from: giver)
   }
 
   /// Offers the head of the backlog to the runner's new owner and reports which jobs still run here. Waits until there
   /// is a job to offer or a change to report.
-  distributed func release(_ request: ReleaseRequest) async throws -> Release { try await local.release(request) }
+  distributed func release(_ request: ReleaseRequest) async throws -> Release {
+    try await transfers?.giver.release(request) ?? .empty
+  }
 
   /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer.
   /// - Returns: for each whether it was moved; if not, it never will be under this id.
-  distributed func claim(_ ids: [TransferID]) async throws -> [Bool] { await local.claim(ids) }
+  distributed func claim(_ ids: [TransferID]) async throws -> [Bool] {
+    await transfers?.giver.claim(ids) ?? ids.map { _ in false }
+  }
 
   /// Notifies the receiver that the former owner has committed these transfers.
-  distributed func confirm(_ ids: [TransferID]) async throws { try await local.confirm(ids) }
+  distributed func confirm(_ ids: [TransferID]) async throws { try await transfers?.receiver.confirm(ids) }
 
   /// Returns whether an identical job is running or has ended on this node.
-  distributed func hasStarted(_ job: Job) async throws -> Bool { try await local.hasStarted(job) }
+  distributed func hasStarted(_ job: Job) async throws -> Bool { try await jobs.hasStarted(job) }
 
   // MARK: Remote workers
 
   /// Leases jobs of a local runner to a long-polling worker.
-  distributed func fetch(_ request: WorkRequest) async throws -> [LeasedJob] { try await local.fetch(request) }
+  distributed func fetch(_ request: WorkRequest) async throws -> [LeasedJob] { try await jobs.fetch(request) }
 
-  distributed func renew(_ lease: WorkLease) async throws -> RenewalState { try await local.renew(lease) }
+  distributed func renew(_ lease: WorkLease) async throws -> RenewalState { try await jobs.renew(lease) }
 
   /// Stores output uploaded by a worker. Returns `true` once it is on disk, or `false` if it exceeds the limit.
   distributed func keep(_ piece: OutputPiece, of lease: WorkLease) async throws -> Bool {
-    try await local.keep(piece, of: lease)
+    try await jobs.keep(piece, of: lease)
   }
 
   /// Records the outcome that a worker reports. Returns once it is on disk.
   distributed func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws {
-    try await local.finish(lease, outcome)
+    try await jobs.finish(lease, outcome)
   }
 
   /// A worker gives a job back.
-  distributed func giveBack(_ lease: WorkLease) async throws { try await local.giveBack(lease) }
+  distributed func giveBack(_ lease: WorkLease) async throws { try await jobs.giveBack(lease) }
 
   // MARK: Jobs
 
   /// Creates jobs and, if `starts` is set, enqueues them in order.
   /// - Returns: one entry per job: its error, or `nil` on success.
   distributed func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    await local.submit(jobs, starts: starts)
+    await self.jobs.submit(jobs, starts: starts)
   }
 
   /// Queues jobs that were created, in this order.
   /// - Returns: one entry per job: its error, or `nil` on success.
-  distributed func start(_ jobs: [Job]) async -> [SupervisorError?] { await local.start(jobs) }
+  distributed func start(_ jobs: [Job]) async -> [SupervisorError?] { await self.jobs.start(jobs) }
 
-  distributed func create(_ job: Job) async throws { try await local.create(job) }
+  distributed func create(_ job: Job) async throws { try await jobs.create(job) }
 
   /// Creates and enqueues a job, then waits for its result.
-  distributed func run(_ job: Job) async throws -> JobResult { try await local.run(job) }
+  distributed func run(_ job: Job) async throws -> JobResult { try await jobs.run(job) }
 
-  distributed func start(_ id: JobID, of scope: JobScope) async throws { try await local.start(id, of: scope) }
+  distributed func start(_ id: JobID, of scope: JobScope) async throws { try await jobs.start(id, of: scope) }
   /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
-  distributed func startNow(_ id: JobID, of scope: JobScope) async throws { try await local.startNow(id, of: scope) }
-  distributed func stop(_ id: JobID, of scope: JobScope) async throws { try await local.stop(id, of: scope) }
+  distributed func startNow(_ id: JobID, of scope: JobScope) async throws { try await jobs.startNow(id, of: scope) }
+  distributed func stop(_ id: JobID, of scope: JobScope) async throws { try await jobs.stop(id, of: scope) }
 
   /// Deletes a job that is not running, even if its runner no longer exists.
-  distributed func delete(_ id: JobID, of scope: JobScope) async throws { try await local.delete(id, of: scope) }
+  distributed func delete(_ id: JobID, of scope: JobScope) async throws { try await jobs.delete(id, of: scope) }
 
   /// Queues an ended job for another attempt.
-  distributed func retry(_ id: JobID, of scope: JobScope) async throws { try await local.retry(id, of: scope) }
+  distributed func retry(_ id: JobID, of scope: JobScope) async throws { try await jobs.retry(id, of: scope) }
 
   /// A job with its history, and why it waits.
   distributed func details(_ id: JobID, of scope: JobScope) async throws -> JobDetails {
-    try await local.details(id, of: scope)
+    try await jobs.details(id, of: scope)
   }
 
   /// Returns the local jobs that depend on job `id`, which may be on any node.
   distributed func dependents(_ id: JobID, _ limit: Int) async -> [JobDependent] {
-    await local.context.dependencies.dependents(of: id, limit: limit)
+    await jobs.context.dependencies.dependents(of: id, limit: limit)
   }
 
   /// Reads a page of this node's event log, or of any node's log in a shared store.
-  distributed func log(_ request: LogRequest) async throws -> LogPage { try await local.log(request) }
+  distributed func log(_ request: LogRequest) async throws -> LogPage { try await jobs.log(request) }
 
-  distributed func summary(_ id: JobID) async throws -> JobSummary { try await local.summary(id) }
+  distributed func summary(_ id: JobID) async throws -> JobSummary { try await jobs.summary(id) }
 
   /// Whether the job is in this node's store, or on its way to or from it.
-  distributed func has(_ id: JobID) async throws -> Bool { try await local.has(id) }
+  distributed func has(_ id: JobID) async throws -> Bool { try await jobs.has(id) }
 
   /// Waits for a job to end and returns its result.
   distributed func result(_ id: JobID, of scope: JobScope) async throws -> JobResult {
-    await registry.lookForCopy(of: id)
-    return try await local.result(id, of: scope)
+    try await jobs.result(id, of: scope)
   }
 
-  distributed func query(_ query: JobQuery) async throws -> JobPage { try await local.query(query) }
+  distributed func query(_ query: JobQuery) async throws -> JobPage { try await jobs.query(query) }
 
   /// Reads a job's output. Long-polls if there is nothing new and the job may still write.
   distributed func output(_ id: JobID, of scope: JobScope, _ request: OutputRequest) async throws -> OutputPart {
-    try await local.output(id, of: scope, request)
+    try await jobs.output(id, of: scope, request)
   }
 }

@@ -8,7 +8,7 @@ final class Peers: Sendable {
   private let system: ClusterSystem
   /// Call latencies. Excludes calls that wait for a job or an event, recognized by a longer timeout or none.
   let times = Histogram(.short)
-  // Locked because two actors use it. They share one loop, so the lock is never contended.
+  // Locked because several actors use it. They share one loop, so the lock is never contended.
   private let known = Mutex<[NodeName: NodeSupervisor]>([:])
 
   init(_ system: ClusterSystem) { self.system = system }
@@ -40,10 +40,16 @@ final class Peers: Sendable {
     }
   }
 
+  /// Sends the same notification to several nodes concurrently, and ignores failures.
+  func notify(_ nodes: [NodeName], _ body: @escaping @Sendable (NodeSupervisor) async throws -> Void) async {
+    _ = await nodes.concurrentMap(on: system.loop) { try? await self.ask($0, within: .seconds(5), "", body) }
+  }
+
   private func supervisor(of node: NodeName) throws -> NodeSupervisor {
     if let known = known.withLock({ $0[node] }) { return known }
     let found = try NodeSupervisor.resolve(id: NodeSupervisor.id(at: node), using: system)
-    known.withLock { $0[node] = found }
+    // This node's own supervisor retains `Peers`, so caching it would make a cycle.
+    if node.member != system.node { known.withLock { $0[node] = found } }
     return found
   }
 }

@@ -85,10 +85,9 @@ public final class RunnerContext: Sendable {
   public let schedules: ScheduleDirectory
   /// The labels that nodes advertise.
   public let labels: LabelDirectory
-  /// The store, if all nodes of a cluster share it.
-  let shared: (any SharedJobStore)?
-  /// The store, if it is this node's alone.
-  let embedded: (any EmbeddedJobStore)?
+  let lifecycle = NodeLifecycle()
+  /// Tasks that end when the node shuts down, before it leaves its cluster.
+  let tasks: BackgroundTasks
   let held: HeldJobs
   let dependencies: JobDependencies
   let gate: StartGate
@@ -115,8 +114,7 @@ public final class RunnerContext: Sendable {
     self.overrides = overrides
     self.schedules = schedules
     self.labels = labels
-    shared = store as? any SharedJobStore
-    embedded = store as? any EmbeddedJobStore
+    tasks = BackgroundTasks(on: loop)
     held = HeldJobs(loop: loop)
     dependencies = JobDependencies(loop: loop)
     gate = StartGate(loop: loop, logger: logger)
@@ -128,5 +126,10 @@ public final class RunnerContext: Sendable {
   func fail(_ id: JobID, _ reason: String) async {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     if let record = try? await store.transition(id, step) { logEnd(of: record, reason: reason) }
+  }
+
+  /// Fails many such jobs, several in one commit.
+  func fail(_ ids: [JobID], _ reason: String) async {
+    _ = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
   }
 }

@@ -1,7 +1,6 @@
 import Cluster
 import EventLoop
 import ExactText
-import Gossip
 import Logging
 import Synchronization
 
@@ -88,11 +87,9 @@ public actor Runner: QueueConsumer {
   /// Replaces the settings. They apply from the next job that starts.
   func adjust(_ settings: RunnerSettings) { currentSettings.withLock { $0 = settings } }
 
-  /// The claim that this node announces for the runner.
-  var claim: RunnerClaim {
-    RunnerClaim(
-      runner: name.rawValue, queue: settings.queue.rawValue, owner: context.node.member, epoch: epoch,
-      revision: RunnerRegistry.revision, state: state == .running ? .running : .stopped)
+  /// The runner as the store and the claims describe it.
+  var registration: RegisteredRunner {
+    RegisteredRunner(name: name, queue: settings.queue, isStopped: state != .running, epoch: epoch)
   }
 
   // MARK: Jobs

@@ -70,7 +70,7 @@ public actor Scheduler {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // A shared store deduplicates a firing's job, whichever node creates it.
-      let mayFinish = entry.author == registry.node.member || isOwner && registry.context.shared != nil
+      let mayFinish = entry.author == registry.node.member || isOwner && registry.context.store is any SharedJobStore
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         makeOwed(owed, schedule)
       } else if let last = entry.last, !last.isDone, mayFinish {

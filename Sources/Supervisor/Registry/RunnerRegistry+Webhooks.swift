@@ -35,14 +35,14 @@ public struct WebhookStatus: Hashable, Sendable {
 
 extension RunnerRegistry {
   /// Installs the callback that reports this node's webhooks.
-  public func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) {
-    webhookStatuses = statuses
+  public func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) async {
+    await supervisor.whenLocal { $0.provideWebhooks(by: statuses) }
   }
 
   /// The webhooks of all nodes, by name and node.
   /// - Returns: the statuses, and the nodes that did not respond.
   public func webhooks() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
-    let answers = await askAll([node] + ownership.peers) { try await $0.webhooks() }
+    let answers = await router.askAll([node] + view.ownership.peers) { try await $0.webhooks() }
     let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }
     return (webhooks, answers.unreachable)
   }

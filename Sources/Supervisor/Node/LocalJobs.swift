@@ -1,12 +1,24 @@
 import EventLoop
 
-// Calls about jobs of this node.
+/// Carries out calls about the jobs in this node's store, by passing each to the runner that is responsible.
+actor LocalJobs {
+  let context: RunnerContext
+  let local: LocalNode
+  let view: ClusterView
+  private let ownership: any RunnerOwnership
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-extension LocalNode {
+  init(_ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ ownership: any RunnerOwnership) {
+    self.context = context
+    self.local = local
+    self.view = view
+    self.ownership = ownership
+  }
+
   func create(_ job: Job) async throws(SupervisorError) {
-    guard !isDraining else { throw .draining }
-    try refuseIfMoving(job.id)
-    try await runner(job.runner).create(job)
+    try context.lifecycle.refuseIfStopping()
+    try await ownership.refuseIfMoving(job.id)
+    try await local.runner(job.runner).create(job)
   }
 
   /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
@@ -26,8 +38,9 @@ extension LocalNode {
   }
 
   private func start(_ job: Job) async throws(SupervisorError) {
-    guard !isDraining else { throw .draining }
-    do throws(SupervisorError) { try await runner(job.runner).start(job.id) } catch .store(.wrongState(_, let status))
+    try context.lifecycle.refuseIfStopping()
+    do throws(SupervisorError) { try await local.runner(job.runner).start(job.id) } catch .store(
+      .wrongState(_, let status))
       where status.isFinal
     {
       // An earlier call, whose response was lost, already started the job.
@@ -36,26 +49,26 @@ extension LocalNode {
 
   private func submit(_ job: Job, starts: Bool) async throws(SupervisorError) {
     guard starts else { return try await create(job) }
-    guard !isDraining else { throw .draining }
-    try refuseIfMoving(job.id)
-    try await runner(job.runner).submit(job)
+    try context.lifecycle.refuseIfStopping()
+    try await ownership.refuseIfMoving(job.id)
+    try await local.runner(job.runner).submit(job)
   }
 
   /// Creates and starts a job, then waits for its result.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
-    guard !isDraining else { throw .draining }
-    try refuseIfMoving(job.id)
-    return try await runner(job.runner).run(job).outcome
+    try context.lifecycle.refuseIfStopping()
+    try await ownership.refuseIfMoving(job.id)
+    return try await local.runner(job.runner).run(job).outcome
   }
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    guard !isDraining else { throw .draining }
+    try context.lifecycle.refuseIfStopping()
     try await runner(ofJob: id, scope).start(id)
   }
 
   /// Starts a job that waits for its time, or for its next attempt.
   func startNow(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    guard !isDraining else { throw .draining }
+    try context.lifecycle.refuseIfStopping()
     try await runner(ofJob: id, scope).startNow(id)
   }
 
@@ -67,18 +80,27 @@ extension LocalNode {
   func delete(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     let record = try await record(id)
     try scope.check(record.job)
-    if let runner = runners[record.job.runner] { return try await runner.delete(id) }
-    try refuseIfMoving(record)
+    if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
+    try await refuseIfMoving(record)
     try await storing(await context.store.delete(id))
   }
 
-  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
-
-  /// Returns why a runner's queue is on hold; `nil` if it is not.
-  func holdReason(_ runner: RunnerName) async -> String? {
-    guard let queue = runners[runner]?.queue else { return nil }
-    return await context.gate.reason(of: queue.name)
+  /// Requeues a finished job, and transfers it if another node owns its runner.
+  func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    try context.lifecycle.refuseIfStopping()
+    let job = try await record(id).job
+    try scope.check(job)
+    guard let runner = await local.runners[job.runner] else { return try await ownership.retryForOwner(job) }
+    try await runner.retry(id)
   }
+
+  /// Whether an identical job is running or has ended on this node.
+  func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
+    let record = try await storing(await context.store.record(job.id))
+    return (record.status.isFinal || record.status == .running) && record.job == job
+  }
+
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
   /// Whether the job is in this node's store, or on its way to or from it.
   func has(_ id: JobID) async throws(SupervisorError) -> Bool {
@@ -94,10 +116,11 @@ extension LocalNode {
 
   /// Waits for a job to end and returns its result.
   func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
+    await ownership.prepareWait(for: id)
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
     do throws(JobStoreError) { record = try await context.store.finished(id) } catch {
-      if case .notFound = error { try refuseIfMoving(id) }
+      if case .notFound = error { try await ownership.refuseIfMoving(id) }
       throw .store(error)
     }
     // Another job may have the id by now.
@@ -160,15 +183,9 @@ extension LocalNode {
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {
     do throws(JobStoreError) { return try await context.store.record(id) } catch {
-      if case .notFound = error { try refuseIfMoving(id) }
+      if case .notFound = error { try await ownership.refuseIfMoving(id) }
       throw .store(error)
     }
-  }
-
-  /// Throws `moving` for a job that is in transit between two stores.
-  private func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
-    if incoming.count > 0, incoming.giver(of: id) != nil { throw .moving(id, to: context.node) }
-    if let receiver = outgoing.receiver(of: id) { throw .moving(id, to: receiver) }
   }
 
   /// Returns the runner responsible for a local job; throws `wrongState` for a finished job whose runner is gone.
@@ -177,17 +194,17 @@ extension LocalNode {
     try scope.check(record.job)
     // What was running when the runner changed owner ends here.
     if record.status == .running, let holder = await context.held.holder(of: id) { return holder }
-    if let runner = runners[record.job.runner] { return runner }
+    if let runner = await local.runners[record.job.runner] { return runner }
     if record.status.isFinal { throw .store(.wrongState(id, record.status)) }
-    try refuseIfMoving(record)
+    try await refuseIfMoving(record)
     throw .runnerNotFound(record.job.runner)
   }
 
-  /// Throws `moving` for an unfinished job of a departed runner. Only the new owner, which may already have the job,
+  /// Throws `moving` for an unfinished job of a released runner. Only the new owner, which may already have the job,
   /// may start, stop or delete it.
-  private func refuseIfMoving(_ record: JobRecord) throws(SupervisorError) {
-    guard !record.status.isFinal, let departure = departed[record.job.runner] else { return }
-    throw .moving(record.job.id, to: departure.newOwner)
+  private func refuseIfMoving(_ record: JobRecord) async throws(SupervisorError) {
+    guard !record.status.isFinal, let owner = await ownership.newOwner(of: record.job.runner) else { return }
+    throw .moving(record.job.id, to: owner)
   }
 }
 

@@ -3,7 +3,7 @@
 extension RunnerRegistry {
   /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
   public func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
-    try requireOpen()
+    try context.lifecycle.requireOpen()
     let deadline = ContinuousClock.now + .milliseconds(request.patience)
     while true {
       var asked = request
@@ -11,7 +11,9 @@ extension RunnerRegistry {
       asked.patience = Int(rest / .milliseconds(1))
       let request = asked
       do throws(SupervisorError) {
-        return try await askOwner(of: request.runner, within: rest + .seconds(10)) { try await $0.fetch(request) }
+        return try await router.askOwner(of: request.runner, within: rest + .seconds(10)) {
+          try await $0.fetch(request)
+        }
       } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {
         // The runner changed owner while the worker waited.
         guard await view.change(within: .milliseconds(100)) else { throw .runnerNotFound(request.runner) }
@@ -23,7 +25,7 @@ extension RunnerRegistry {
   /// - Throws: if the node that holds the job is unreachable. The lease may still be valid.
   public func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
     do throws(SupervisorError) {
-      return try await askHolder(of: lease.job) { try await $0.renew(lease) }
+      return try await routing.askHolder(of: lease.job) { try await $0.renew(lease) }
     } catch .store(.notFound) {
       return .lost
     }
@@ -34,7 +36,7 @@ extension RunnerRegistry {
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     do throws(SupervisorError) {
-      return try await askHolder(of: lease.job) { try await $0.keep(piece, of: lease) }
+      return try await routing.askHolder(of: lease.job) { try await $0.keep(piece, of: lease) }
     } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
@@ -44,7 +46,7 @@ extension RunnerRegistry {
   /// - Throws: `leaseOver` if the worker no longer holds the job; the outcome is discarded.
   public func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
     do throws(SupervisorError) {
-      try await askHolder(of: lease.job) { try await $0.finish(lease, outcome) }
+      try await routing.askHolder(of: lease.job) { try await $0.finish(lease, outcome) }
     } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
@@ -54,7 +56,7 @@ extension RunnerRegistry {
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
     do throws(SupervisorError) {
-      try await askHolder(of: lease.job) { try await $0.giveBack(lease) }
+      try await routing.askHolder(of: lease.job) { try await $0.giveBack(lease) }
     } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }

@@ -1,5 +1,6 @@
 import Cluster
 import Distributed
+import EventLoop
 
 // Cluster-wide events. Each node has a log, and a cursor holds a position in each, so a client can resume on any node
 // without gaps or duplicates.
@@ -41,7 +42,7 @@ extension RunnerRegistry {
     var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, patience: 0)
     var page = await read(request, try ClusterCursor(cursor), isNew: cursor == nil)
     // A log that could not be read is followed from this cursor's start time, which other watchers do not share.
-    if let start = page.positions.start, !([node] + ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
+    if let start = page.positions.start, !([node] + view.ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
       request.place = .since(start)
     }
     while page.events.isEmpty, page.oldest == nil, !Task.isCancelled {
@@ -65,22 +66,23 @@ extension RunnerRegistry {
 
   /// Reads all logs.
   private func read(_ request: LogRequest, _ positions: ClusterCursor, isNew: Bool) async -> EventPage {
-    let (present, absent) = ([node] + ownership.peers, ownership.absent)
+    let (present, absent) = ([node] + view.ownership.peers, view.ownership.absent)
     var positions = positions
     if positions.start == nil { positions.start = .now }
     var requests = present.map { ($0, $0) }
     // The logs of nodes that are gone are in a shared store.
-    if context.shared != nil { requests += absent.map { (node, $0) } }
+    if routing.storeHasAllJobs { requests += absent.map { (node, $0) } }
     var events: [LoggedEvent] = []
-    var missing = context.shared == nil ? absent : []
+    var missing = routing.storeHasAllJobs ? [] : absent
     var (oldest, isTruncated) = (positions, false)
     let asked = requests.map { reader, node in
       var part = request
       part.node = node
       part.place = place(of: node, positions, isNew: isNew)
       return (reader, part)
-    }
-    for (node, page) in await ask(asked) {
+    }.sorted { $0.1.node < $1.1.node }
+    let pages = await asked.concurrentMap { await self.read($0.1, at: $0.0) }
+    for (node, page) in zip(asked.map(\.1.node), pages) {
       guard let page else {
         missing.append(node)
         continue
@@ -95,23 +97,11 @@ extension RunnerRegistry {
       events: events, positions: positions, missing: missing.sorted(), oldest: isTruncated ? oldest.text : nil)
   }
 
-  private func ask(_ requests: [(NodeName, LogRequest)]) async -> [(NodeName, LogPage?)] {
-    await withTaskGroup(of: (NodeName, LogPage?).self) { group in
-      for (reader, request) in requests {
-        group.addTask {
-          if let page = try? await self.ask(reader, within: .seconds(5), "events", { try await $0.log(request) }) {
-            return (request.node, page)
-          }
-          // Fall back to reading that node's log from the shared store.
-          guard self.context.shared != nil, reader != self.node else { return (request.node, nil) }
-          let page = try? await self.local.log(request)
-          return (request.node, page)
-        }
-      }
-      var answers: [(NodeName, LogPage?)] = []
-      for await answer in group { answers.append(answer) }
-      return answers.sorted { $0.0 < $1.0 }
+  private func read(_ request: LogRequest, at reader: NodeName) async -> LogPage? {
+    if let page = try? await router.ask(reader, within: .seconds(5), "events", { try await $0.log(request) }) {
+      return page
     }
+    return routing.storeHasAllJobs && reader != node ? await read(request, at: node) : nil
   }
 
   /// The timeout of one long poll for a node's events.
@@ -120,7 +110,7 @@ extension RunnerRegistry {
   /// Long-polls all nodes for events after `start`, and returns the first response.
   /// - Returns: `nil` if membership changed or a log was truncated; the caller must then read all logs again.
   private func search(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.News? {
-    let peers = ownership.peers
+    let peers = view.ownership.peers
     return await withTaskGroup(of: EventWatches.News?.self) { group in
       group.addTask {
         await self.membersChange(from: peers)
@@ -133,7 +123,7 @@ extension RunnerRegistry {
         let asked = part
         group.addTask {
           let limit = Self.patience + ClusterSystem.defaultLimit
-          guard let page = try? await self.ask(node, within: limit, "events", { try await $0.log(asked) }) else {
+          guard let page = try? await self.router.ask(node, within: limit, "events", { try await $0.log(asked) }) else {
             // The node may be back soon. Meanwhile, let the polls of the other nodes continue.
             try? await self.context.loop.sleep(for: Self.patience)
             return EventWatches.News(node: node, events: [], positions: start)
@@ -152,39 +142,6 @@ extension RunnerRegistry {
 
   /// Waits until the set of peers changes, the node shuts down or the task is cancelled.
   private func membersChange(from peers: [NodeName]) async {
-    while ownership.peers == peers, await view.change(within: .seconds(60)) {}
-  }
-
-  // MARK: One job
-
-  /// A job with its history, its attempts, and why it waits.
-  public func details(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobDetails {
-    if let shared = context.shared {
-      let place = try await storing(await shared.place(id))
-      // Only the owner knows why the job waits. If it does not respond, the store has everything else.
-      if let details = try? await askOwner(
-        of: place.runner, within: .seconds(2), waits: false, { try await $0.details(id, of: scope) })
-      {
-        return details
-      }
-      return try await local.details(id, of: scope)
-    }
-    return try await askHolder(of: id) { try await $0.details(id, of: scope) }
-  }
-
-  /// Returns the jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
-  /// - Parameter limit: the maximum number of jobs to return.
-  public func dependents(of id: JobID, limit: Int) async -> [JobDependent] {
-    let nodes = ownership.peers + [node]
-    let answers = await askAll(nodes, within: .milliseconds(500)) { try await $0.dependents(id, limit) }
-    return Array(answers.values.flatMap(\.self).sorted { $0.id < $1.id }.prefix(limit))
-  }
-
-  /// Queues an ended job for another attempt.
-  public func retry(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
-    try requireOpen()
-    guard let shared = context.shared else { return try await askHolder(of: id) { try await $0.retry(id, of: scope) } }
-    let place = try await storing(await shared.place(id))
-    try await askOwner(of: place.runner) { try await $0.retry(id, of: scope) }
+    while view.ownership.peers == peers, await view.change(within: .seconds(60)) {}
   }
 }

@@ -25,7 +25,9 @@ extension RunnerRegistry {
     for (place, job) in jobs.enumerated() {
       if hopeless.contains(job.id) {
         errors[place] = Self.cycle
-      } else if let owner = try? owner(of: job.runner), view.isPresent(owner.member), (try? requireOpen()) != nil {
+      } else if let owner = try? router.owner(of: job.runner), view.isPresent(owner.member),
+        (try? context.lifecycle.requireOpen()) != nil
+      {
         places[owner, default: []].append(place)
       } else {
         rest.append(place)
@@ -68,7 +70,7 @@ extension RunnerRegistry {
   /// that this call created.
   public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     let lookups = await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
-      _ = try await self.askStore(of: job) { try await $0.summary(job.id) }
+      _ = try await self.routing.askStore(of: job) { try await $0.summary(job.id) }
     }
     // Nothing is created unless it is known which jobs are new: a rollback must delete no others.
     var errors = lookups.map { $0?.isJobNotFound == true ? nil : $0 }
@@ -86,19 +88,11 @@ extension RunnerRegistry {
   /// Deletes jobs that nobody has started, and returns for each why that failed.
   private func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
     await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
-      try await self.askStore(of: job) {
+      try await self.routing.askStore(of: job) {
         guard try await $0.summary(job.id).status == .created else { return }
         try await $0.delete(job.id, of: JobScope(runners: [job.runner]))
       }
     }
-  }
-
-  /// Asks a node that has the store in which this job would be created. Unlike a search by id, it needs no other member.
-  private func askStore<Value: Sendable>(
-    of job: Job, _ body: (NodeSupervisor) async throws -> Value
-  ) async throws(SupervisorError) -> Value {
-    if context.shared != nil { return try await ask(node, "", body) }
-    return try await askOwner(of: job.runner, waits: false, body)
   }
 
   public static var refusedWithOthers: SupervisorError {
@@ -120,7 +114,7 @@ extension RunnerRegistry {
       rest = rest.dropFirst(part.count)
       let sent = part.map { jobs[$0] }
       do throws(SupervisorError) {
-        let errors = try await ask(owner, "\(sent.count) jobs") {
+        let errors = try await router.ask(owner, "\(sent.count) jobs") {
           try await step == .start ? $0.start(sent) : $0.submit(sent, starts: step == .createAndStart)
         }
         answers += zip(part, errors)

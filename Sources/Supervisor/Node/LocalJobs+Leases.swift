@@ -2,14 +2,15 @@ import EventLoop
 
 // Calls of remote workers about jobs of this node (`WorkLease.swift`).
 
-extension LocalNode {
+extension LocalJobs {
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
-    guard !isDraining else { throw .draining }
+    try context.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
-      return try await runner(request.runner).fetch(request)
+      return try await local.runner(request.runner).fetch(request)
     } catch .runnerNotFound(let name) {
       // The node may have begun to stop while the fetch was waiting.
-      throw isDraining ? .draining : .runnerNotFound(name)
+      try context.lifecycle.refuseIfStopping()
+      throw .runnerNotFound(name)
     }
   }
 

@@ -1,23 +1,42 @@
 import Cluster
 import Distributed
+import EventLoop
 import Gossip
 import Logging
 
-// A job can exist on two nodes: it was created on one that was then declared dead, and again on the runner's next
-// owner. If it ran on the first, the copy on the second never starts, and callers there would wait forever. The started
-// job wins: the copy is deleted, and its waiters look the job up again.
-//
-// Copies that are both still waiting are reconciled during transfer (`LocalNode+Arrival.swift`).
+/// Deletes local copies of jobs that another node has started.
+///
+/// A job can exist on two nodes: it was created on one that was then declared dead, and again on the runner's next
+/// owner. If it ran on the first, the copy on the second never starts, and callers there would wait forever. The started
+/// job wins: the copy is deleted, and its waiters look the job up again.
+///
+/// Copies that are both still waiting are reconciled during transfer (`JobReceiver`).
+actor DuplicateJobs {
+  private let context: RunnerContext
+  private let store: any EmbeddedJobStore
+  private let view: ClusterView
+  private let peers: Peers
+  /// When each absent member went away.
+  private var awaySince: [MemberName: Timestamp] = [:]
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-extension RunnerRegistry {
+  init(_ context: RunnerContext, _ store: any EmbeddedJobStore, _ view: ClusterView, _ peers: Peers) {
+    self.context = context
+    self.store = store
+    self.view = view
+    self.peers = peers
+  }
+
   /// Tracks when a member goes away, and checks for duplicate jobs when it returns.
-  func noticeReturn(of member: Member) {
-    guard context.embedded != nil, member.name != node.member else { return }
+  func memberChanged(_ member: Member) {
+    guard member.name != context.node.member else { return }
     if !member.isPresent {
+      let members = view.ownership.members
+      awaySince = awaySince.filter { members[$0.key] != nil }
       if awaySince[member.name] == nil { awaySince[member.name] = .now }
     } else if let since = awaySince.removeValue(forKey: member.name) {
       let peer = member.nodeName
-      chore { await self.dropCopies(ofJobsAt: peer, createdFrom: since) }
+      context.tasks.start { await self.dropCopies(ofJobsAt: peer, createdFrom: since) }
     }
   }
 
@@ -26,9 +45,9 @@ extension RunnerRegistry {
     var query = JobQuery(limit: 64)
     query.status = .created
     query.createdFrom = since
-    while view.isPresent(peer.member), state != .draining {
+    while view.isPresent(peer.member), context.lifecycle.phase < .leaving {
       do {
-        let page = try await local.query(query)
+        let page = try await store.query(query)
         for record in page.jobs where try await hasStarted(record.job, at: peer) {
           await dropCopy(of: record.job, at: peer)
         }
@@ -42,17 +61,17 @@ extension RunnerRegistry {
   }
 
   /// Checks in the background whether a job that is unstarted here was started elsewhere. Called before waiting for it.
-  func lookForCopy(of id: JobID) async {
-    guard context.embedded != nil, isClustered, let record = try? await context.store.record(id),
+  func check(_ id: JobID) async {
+    guard view.cluster != nil, let record = try? await store.record(id),
       record.status == .created
     else { return }
-    chore { await self.dropCopyIfStarted(record.job) }
+    context.tasks.start { await self.dropCopyIfStarted(record.job) }
   }
 
   /// Deletes the local, unstarted copy of a job if any peer has started it.
-  func dropCopyIfStarted(_ job: Job) async {
+  private func dropCopyIfStarted(_ job: Job) async {
     await withDiscardingTaskGroup { group in
-      for peer in ownership.peers {
+      for peer in view.ownership.peers {
         group.addTask {
           if (try? await self.hasStarted(job, at: peer)) == true { await self.dropCopy(of: job, at: peer) }
         }
@@ -63,9 +82,9 @@ extension RunnerRegistry {
   /// Whether an identical job is running or has ended on a peer. Sends the full job only if the peer knows its id.
   private func hasStarted(_ job: Job, at peer: NodeName) async throws(SupervisorError) -> Bool {
     do throws(SupervisorError) {
-      let summary = try await ask(peer, "job \(job.id)") { try await $0.summary(job.id) }
+      let summary = try await peers.ask(peer, "job \(job.id)") { try await $0.summary(job.id) }
       guard summary.status.isFinal || summary.status == .running else { return false }
-      return try await ask(peer, "job \(job.id)") { try await $0.hasStarted(job) }
+      return try await peers.ask(peer, "job \(job.id)") { try await $0.hasStarted(job) }
     } catch {
       switch error {
       case .store(.notFound), .moving: return false
@@ -75,19 +94,10 @@ extension RunnerRegistry {
   }
 
   private func dropCopy(of job: Job, at holder: NodeName) async {
-    guard let store = context.embedded else { return }
     // It may have been started here meanwhile.
     do throws(JobStoreError) { try await store.dropCreated(job.id) } catch { return }
     context.logger.notice(
       "a job that was created here as well was started elsewhere, where its result is",
       metadata: ["job": "\(job.id)", "node": "\(holder)"])
-  }
-}
-
-extension LocalNode {
-  /// Whether an identical job is running or has ended on this node.
-  func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
-    let record = try await storing(await context.store.record(job.id))
-    return (record.status.isFinal || record.status == .running) && record.job == job
   }
 }

@@ -1,5 +1,5 @@
 import Cluster
-import ExactText
+import EventLoop
 
 // Lists of jobs of the whole cluster: pages of all nodes, merged by the time of creation, newest first.
 
@@ -39,19 +39,27 @@ extension RunnerRegistry {
   ///   first. `nil` accepts whichever nodes respond.
   /// - Throws: `nodeNotReached` if one of `nodes` is unreachable.
   public func query(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> Page {
-    guard isClustered, context.shared == nil else {
-      let page = try await ask(node, "") { try await $0.query(query) }
+    if routing.storeHasAllJobs {
+      let page = try await router.ask(node, "") { try await $0.query(query) }
       return Page(
         jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions), isLast: page.isLast)
     }
     let positions = try ClusterCursor(query.cursor)
     // Take both lists at the same instant: a node that returns during the query is still missing from the page.
-    let members = nodes ?? [node] + ownership.peers
-    var unreachable = nodes == nil ? ownership.absent : []
+    let members = nodes ?? [node] + view.ownership.peers
+    var unreachable = nodes == nil ? view.ownership.absent : []
     let asked = members.filter { !positions.isAtEnd($0) }
-    let answers = await askEach(asked, query, positions)
+    let answers = await asked.concurrentMap { node in
+      var part = query
+      part.cursor = positions[node]
+      // Split the caller's byte budget among the nodes.
+      part.maximumBytes /= asked.count
+      return await Result.of { [part] () async throws(SupervisorError) in
+        try await self.router.ask(node, within: .seconds(5), "jobs") { try await $0.query(part) }
+      }
+    }
     var pages: [NodeName: JobPage] = [:]
-    for (node, answer) in answers {
+    for (node, answer) in zip(asked, answers) {
       switch answer {
       case .success(let page): pages[node] = page
       case .failure(let error):
@@ -62,32 +70,6 @@ extension RunnerRegistry {
     return Self.merge(
       pages, query, from: positions, nodes: members.filter { !unreachable.contains($0) },
       unreachable: unreachable.sorted())
-  }
-
-  private func askEach(
-    _ nodes: [NodeName], _ query: JobQuery, _ positions: ClusterCursor
-  ) async -> [(NodeName, Result<JobPage, SupervisorError>)] {
-    await withTaskGroup(of: (NodeName, Result<JobPage, SupervisorError>).self) { group in
-      for node in nodes {
-        var part = query
-        part.cursor = positions[node]
-        // Split the caller's byte budget among the nodes.
-        part.maximumBytes /= nodes.count
-        let asked = part
-        group.addTask {
-          let answer: Result<JobPage, SupervisorError>
-          do throws(SupervisorError) {
-            answer = .success(try await self.ask(node, within: .seconds(5), "jobs", { try await $0.query(asked) }))
-          } catch {
-            answer = .failure(error)
-          }
-          return (node, answer)
-        }
-      }
-      var answers: [(NodeName, Result<JobPage, SupervisorError>)] = []
-      for await answer in group { answers.append(answer) }
-      return answers
-    }
   }
 
   /// Merges the nodes' pages into one, newest first. Stops when it exhausts the page of a node that has more jobs,
@@ -130,71 +112,4 @@ extension RunnerRegistry {
       jobs: jobs, unreachable: unreachable, nodes: nodes, positions: .ofCluster(positions, end: position),
       isLast: position.isComplete(pages.keys.sorted()))
   }
-}
-
-/// Where the next page of a list of the whole cluster begins: a position for each node that was asked.
-struct ClusterCursor: Sendable {
-  private var positions: [NodeName: String] = [:]
-  /// For an event stream, the time at which the first page was read.
-  var start: Timestamp?
-  private static let end = "end"
-
-  /// - Throws: `invalidCursor`.
-  init(_ text: String?) throws(SupervisorError) {
-    guard let text else { return }
-    var bytes: [UInt8] = []
-    var rest = text.utf8[...]
-    while rest.count >= 2, let byte = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) {
-      bytes.append(byte)
-      rest = rest.dropFirst(2)
-    }
-    guard rest.isEmpty, let words = try? [String](wireBytes: bytes), !words.isEmpty, words.count.isMultiple(of: 2)
-    else {
-      throw .store(.invalidCursor(text))
-    }
-    for place in stride(from: 0, to: words.count, by: 2) {
-      if words[place].isEmpty, let milliseconds = Int64(words[place + 1]) {
-        start = Timestamp(milliseconds: milliseconds)
-        continue
-      }
-      guard let node = try? NodeName(words[place]) else { throw .store(.invalidCursor(text)) }
-      positions[node] = words[place + 1]
-    }
-  }
-
-  /// The encoded cursor. Hexadecimal, so that clients never need to escape it.
-  var text: String {
-    let words =
-      (start.map { ["", "\($0.milliseconds)"] } ?? [])
-      + positions.sorted { $0.key < $1.key }.flatMap { [$0.key.rawValue, $0.value] }
-    return words.wireBytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-  }
-
-  subscript(node: NodeName) -> String? {
-    get { positions[node] }
-    set { positions[node] = newValue }
-  }
-
-  // MARK: Positions in logs
-
-  /// The read position in a node's log; 0 if unknown.
-  func position(in node: NodeName) -> Int64 { positions[node].flatMap { Int64($0) } ?? 0 }
-
-  /// Whether this cursor is at or past `other` in every log that `other` covers.
-  func reaches(_ other: ClusterCursor) -> Bool {
-    other.positions.keys.allSatisfy { positions[$0] != nil && position(in: $0) >= other.position(in: $0) }
-  }
-
-  /// Advances each position to that of `other`, where `other` is ahead.
-  mutating func advance(to other: ClusterCursor) {
-    for (node, position) in other.positions where other.position(in: node) > self.position(in: node) {
-      positions[node] = position
-    }
-  }
-
-  // MARK: Ends of lists
-
-  mutating func end(_ node: NodeName) { positions[node] = Self.end }
-  func isAtEnd(_ node: NodeName) -> Bool { positions[node]?.isExactly(Self.end) ?? false }
-  func isComplete(_ nodes: [NodeName]) -> Bool { nodes.allSatisfy(isAtEnd) }
 }

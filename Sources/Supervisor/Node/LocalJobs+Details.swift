@@ -1,7 +1,4 @@
-import Cluster
 import EventLoop
-import ExactText
-import Gossip
 
 // Queries about the history of jobs and about why a job is waiting.
 
@@ -17,49 +14,7 @@ public struct JobDetails: Hashable, Sendable {
   public let waiting: String?
 }
 
-/// A request for a page of a node's event log.
-public struct LogRequest: Hashable, Sendable {
-  /// Whose log to read. With a shared store, any node can read the logs of nodes that are gone.
-  public var node: NodeName
-  /// Where to start reading.
-  public var place: LogPlace
-  /// Selects the events to return.
-  public var filter: EventFilter
-  /// The maximum number of steps to read; one step may have several events.
-  public var limit: Int
-  /// For how long to wait for an event that matches, in milliseconds.
-  public var patience: Int
-}
-
-/// Selects job events. A `nil` field matches all.
-public struct EventFilter: Hashable, Sendable {
-  /// Matches events of any of these kinds.
-  public var kinds: Set<JobEvent.Kind>?
-  /// Matches the events of this job.
-  public var job: JobID?
-  /// Matches the jobs of any of these runners.
-  public var runners: Set<RunnerName>?
-  /// Matches the jobs of this caller, compared by bytes.
-  public var callerID: String?
-
-  /// Creates a filter that matches every event.
-  public init() {}
-
-  /// Returns whether an event satisfies every field that is set.
-  public func matches(_ event: LoggedEvent) -> Bool {
-    kinds?.contains(event.event.kind) ?? true && job.map { $0 == event.job } ?? true
-      && runners?.contains(event.runner) ?? true && callerID.map { $0.isExactly(event.callerID) } ?? true
-  }
-}
-
-extension LogPage {
-  /// Keeps only the matching events; a store returns all events of a step if any of them matches.
-  func only(_ filter: EventFilter) -> LogPage {
-    LogPage(events: events.filter(filter.matches), last: last, isFull: isFull, oldest: oldest)
-  }
-}
-
-extension LocalNode {
+extension LocalJobs {
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let record = try await record(id)
     try scope.check(record.job)
@@ -75,7 +30,7 @@ extension LocalNode {
     case .queued: break
     default: return nil
     }
-    guard let runner = runners[name] else {
+    guard let runner = await local.runners[name] else {
       guard let owner = view.claim(of: name)?.ownerName else { return "its runner \(name) is not registered" }
       return "it is on its way to node \(owner), which owns runner \(name)"
     }
@@ -84,7 +39,7 @@ extension LocalNode {
     }
     guard await runner.state == .running else { return "runner \(name) is stopped" }
     if context.overrides[name].isPaused { return "runner \(name) is paused" }
-    if let other = await runner.queue.misplaced.min(), let settings = runners[other]?.settings {
+    if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
       return "runner \(other) requires what this node does not have: \(settings.nodes.text)"
     }
     let missing = await context.dependencies.missing(for: record.job.id)
@@ -111,25 +66,6 @@ extension LocalNode {
     let orMore = count == JobQueue.farthest ? " or more" : ""
     if count > 0 { return "behind \(count)\(orMore) of queue \(runner.queue.name), \(limit)" }
     return "next in queue \(runner.queue.name), \(limit)"
-  }
-
-  /// Requeues a finished job, and transfers it if another node owns its runner.
-  func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    guard !isDraining else { throw .draining }
-    let job = try await record(id).job
-    try scope.check(job)
-    if let runner = runners[job.runner] { return try await runner.retry(id) }
-    guard context.shared == nil, let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
-    let entry = RegisteredRunner(
-      name: job.runner, queue: claim.queueName, isStopped: claim.state == .stopped, epoch: claim.epoch,
-      newOwner: claim.ownerName)
-    // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
-    if departed[job.runner] == nil {
-      try await storing(await context.store.save(entry))
-    }
-    _ = try await storing(await context.store.transition(id, .retry(at: .now)))
-    guard departed[job.runner] == nil else { return transferChanged() }
-    depart(entry, runner: nil, isRecorded: true)
   }
 
   /// A part of a log. Waits for an event that matches, if there is none yet.

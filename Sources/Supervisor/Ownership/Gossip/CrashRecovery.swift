@@ -1,0 +1,123 @@
+import EventLoop
+import Logging
+
+/// Recovers a node's own store after a restart: kills the processes of the previous run, then restores every
+/// acknowledged job to a legal state. No job starts before `LocalNode.open`.
+struct CrashRecovery {
+  let context: RunnerContext
+  let store: any EmbeddedJobStore
+  let local: LocalNode
+
+  /// - Parameter hostsConfigured: whether to host all configured runners; in a cluster, placement decides later.
+  /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
+  func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
+    let running = try await runningJobs()
+    await local.killOrphans(running.compactMap(\.process))
+    let waiting = try await storing(await store.countWaiting())
+    var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
+    let names = Set(running.map(\.job.runner)).union(waiting.keys)
+    var orphans: [JobID] = []
+    for name in names where await local.runners[name] == nil && released[name] == nil {
+      if let settings = local.configured[name] {
+        // The runner lived here before the node joined a cluster. If another node owns it, its jobs move there later.
+        await local.add(settings, isStopped: false, epoch: 1, isOpen: false)
+      } else {
+        orphans += running.filter { $0.job.runner == name }.map(\.job.id)
+        orphans += try await storing(await store.waiting(of: name, limit: .max))
+      }
+    }
+    let hosted = await local.runners
+    for job in running.map(\.job) {
+      let entry = released[job.runner]?.entry
+      guard let settings = hosted[job.runner]?.settings ?? entry.map({ local.settings(for: $0.name, queue: $0.queue) })
+      else {
+        continue
+      }
+      let started = try await storing(await store.record(job.id))
+      if started.lease != nil {
+        // Its worker may continue, whoever owns the runner now.
+        if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = former(entry) }
+        await (hosted[job.runner] ?? released[job.runner]?.runner)?.resume(Backlog.Ticket(started: started), started)
+      } else {
+        try await queueAgain(started, by: settings)
+      }
+    }
+    await context.fail(orphans, "its runner is no longer registered")
+    // The first page of each backlog, in one read. It includes the jobs that were just requeued.
+    let positions = hosted.filter { names.contains($0.key) }.mapValues { _ in Int64.min }
+    for (name, page) in try await storing(await store.backlog(behind: positions, limit: JobQueue.page)) {
+      await hosted[name]?.queue.take(page, of: name)
+    }
+    let count = waiting.values.reduce(running.count, +)
+    if count > 0 {
+      context.logger.info(
+        "unfinished jobs recovered",
+        metadata: ["jobs": "\(count)", "failed": "\(orphans.count)", "runners": "\(hosted.count)"])
+    }
+    return Array(released.values)
+  }
+
+  /// What this node ran when it stopped, without payloads.
+  private func runningJobs() async throws(SupervisorError) -> [JobRecord] {
+    var query = JobQuery(limit: 1000, parts: [])
+    query.status = .running
+    var jobs: [JobRecord] = []
+    while true {
+      let page = try await storing(await store.query(query))
+      jobs += page.jobs
+      guard let next = page.next else { return jobs }
+      query.cursor = next
+    }
+  }
+
+  /// Recreates a runner that has another owner, to serve the leases that this node granted to remote workers.
+  private func former(_ entry: RegisteredRunner) -> Runner {
+    let settings = context.overrides[entry.name].applied(
+      to: local.settings(for: entry.name, queue: entry.queue), withheld: context.executors.withheld)
+    let queue = JobQueue(name: entry.queue, context: context)
+    return Runner(settings, queue: queue, context: context, isStopped: entry.isStopped, epoch: entry.epoch)
+  }
+
+  /// Restores the configured runners, then the registered ones; none takes jobs yet.
+  /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
+  private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
+    let registered = try await storing(await store.registeredRunners())
+    var released: [RunnerName: RegisteredRunner] = [:]
+    var entries: [RunnerName: RegisteredRunner] = [:]
+    for entry in registered { entries[entry.name] = entry }
+    for settings in local.configured.values.sorted(by: { $0.name < $1.name }) {
+      let entry = entries[settings.name]
+      guard hostsConfigured || (entry != nil && entry?.newOwner == nil) else { continue }
+      await local.add(settings, isStopped: entry?.isStopped ?? false, epoch: entry?.epoch ?? 1, isOpen: false)
+    }
+    for entry in registered {
+      if let present = local.configured[entry.name], present.queue != entry.queue {
+        context.logger.warning(
+          "the configuration gives a runner another queue than its registration; the configuration holds",
+          metadata: ["runner": "\(entry.name)", "queue": "\(present.queue)", "registered": "\(entry.queue)"])
+      }
+      if await local.runners[entry.name] != nil { continue }
+      if entry.newOwner == nil {
+        await local.add(
+          local.settings(for: entry.name, queue: entry.queue), isStopped: entry.isStopped, epoch: entry.epoch,
+          isOpen: false)
+      } else {
+        released[entry.name] = entry
+      }
+    }
+    return released
+  }
+
+  /// Requeues or fails an interrupted job, according to its runner's `onNodeLoss` and the attempt limit.
+  private func queueAgain(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
+    let id = started.job.id
+    let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
+    if settings.onNodeLoss == .requeue && started.attempt < maximum {
+      _ = try await storing(await store.transition(id, .requeue(at: .now)))
+      return
+    }
+    let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
+    let record = try await storing(await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
+    context.logEnd(of: record, reason: reason)
+  }
+}

@@ -1,0 +1,151 @@
+import Cluster
+import EventLoop
+import Gossip
+import Logging
+
+/// Ownership with a store for each node. The highest claim in gossip wins, and waiting jobs follow their runner by the
+/// two-phase protocol of `JobTransfer.swift`.
+final class GossipOwnership: RunnerOwnership {
+  private let context: RunnerContext
+  private let store: any EmbeddedJobStore
+  private let local: LocalNode
+  private let view: ClusterView
+  private let staged: StagedJobs
+  private let duplicates: DuplicateJobs
+  let giver: JobGiver
+  let receiver: JobReceiver
+
+  init(_ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers)
+  {
+    self.context = context
+    self.store = store
+    self.local = local
+    self.view = view
+    staged = StagedJobs(context, store)
+    duplicates = DuplicateJobs(context, store, view, peers)
+    giver = JobGiver(context, store, local, view, peers, staged)
+    receiver = JobReceiver(context, store, local, view, peers, staged, giver)
+  }
+
+  // MARK: Lifecycle
+
+  func recover(isStandalone: Bool) async throws(SupervisorError) {
+    let released = try await CrashRecovery(context: context, store: store, local: local).run(
+      hostsConfigured: isStandalone)
+    let transfers = try await storing(await store.transfers())
+    await receiver.restore(transfers.incoming)
+    await giver.restore(transfers.moved)
+    for runner in released { await giver.begin(runner) }
+  }
+
+  func open(at address: String?) -> [PlacementAction] { [] }
+
+  func handle(_ event: ClusterNode.Event) {
+    switch event {
+    case .member(let member): duplicates.assumeIsolated { $0.memberChanged(member) }
+    case .faults: context.tasks.start { await self.warnOfIsolation() }
+    case .claim, .mustStop: break
+    }
+  }
+
+  func abandonWrites() {}
+
+  func close() async {
+    await receiver.close()
+    await giver.close()
+  }
+
+  // MARK: Placement
+
+  func failovers() async -> [PlacementAction] {
+    var state = await local.placementState
+    state.released = await giver.entries
+    return view.ownership.failovers(state, at: .now)
+  }
+
+  /// An adopter may die before it adopts, and an unknown owner counts as gone only after a while.
+  var hasPendingFailovers: Bool { view.ownership.hasOrphans }
+
+  func candidates() -> Set<NodeName>? { nil }
+
+  func acquire(
+    _ entries: [RegisteredRunner], from former: NodeName?
+  ) async throws(SupervisorError) -> [RegisteredRunner] {
+    // Skip runners that another node claimed first.
+    let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
+    // End transfers before saving ownership, so that a transfer's last write cannot come after it.
+    var returned: [RunnerName: ReleasedRunner] = [:]
+    for entry in entries { returned[entry.name] = await giver.cancel(entry.name) }
+    do throws(SupervisorError) {
+      try await withEach(entries) { [store] (entry) async throws(SupervisorError) in
+        try await storing(await store.save(entry))
+      }
+    } catch {
+      for runner in returned.values { await giver.begin(runner) }
+      throw error
+    }
+    for entry in entries where await local.runners[entry.name] == nil {
+      let earlier = returned[entry.name]
+      let runner = await local.add(
+        local.settings(for: entry.name, queue: entry.queue), isStopped: entry.isStopped, epoch: entry.epoch,
+        isRead: earlier == nil && former == nil)
+      if let former {
+        await receiver.beginPull(runner, from: former)
+        if earlier == nil { await runner.queue.setRead(runner.name) }
+      }
+      if let earlier { await receiver.takeBack(runner, from: earlier.runner) }
+    }
+    return entries
+  }
+
+  func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async {
+    guard let runner = await local.detach(name, for: owner, epoch: epoch) else {
+      return await giver.redirect(name, to: owner, epoch: epoch)
+    }
+    var entry = await runner.registration
+    (entry.epoch, entry.newOwner) = (epoch, owner)
+    await giver.begin(ReleasedRunner(entry: entry, runner: runner, isRecorded: false))
+  }
+
+  func abandon(_ name: RunnerName) async throws(SupervisorError) {
+    guard await giver.cancel(name) != nil else { return }
+    let ids = try await storing(await store.waiting(of: name, limit: .max))
+    await context.fail(ids, "its runner \(name) was removed")
+    try await storing(await store.forgetDeparted(name))
+  }
+
+  func waitForTransfers(of names: [RunnerName]) async { await giver.waitForBacklogs(of: names) }
+
+  // MARK: Jobs
+
+  func newOwner(of name: RunnerName) async -> NodeName? { await giver.newOwner(of: name) }
+
+  func refuseIfMoving(_ id: JobID) async throws(SupervisorError) {
+    if await staged.contains(id) { throw .moving(id, to: context.node) }
+    if let receiver = await giver.receiver(of: id) { throw .moving(id, to: receiver) }
+  }
+
+  func retryForOwner(_ job: Job) async throws(SupervisorError) { try await giver.retry(job) }
+
+  func prepareWait(for id: JobID) async { await duplicates.check(id) }
+
+  // MARK: Status
+
+  func status() async -> OwnershipStatus {
+    let names = await Array(giver.entries.keys)
+    let waiting = names.isEmpty ? 0 : (try? await store.countWaiting(of: names)) ?? 0
+    return OwnershipStatus(jobsToTransfer: waiting, jobsInDoubt: await staged.incoming.count)
+  }
+
+  var isolationOutcome: String? {
+    view.ownership.hasRunners ? "its runners stay, since their jobs are in its own store" : nil
+  }
+
+  /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
+  private func warnOfIsolation() async {
+    guard let time = await view.lastingIsolation, view.ownership.hasRunners else { return }
+    context.logger.warning(
+      "no member can call this node, and its runners stay here, since their jobs are in its own store",
+      metadata: ["seconds": "\(time.components.seconds)"])
+  }
+}

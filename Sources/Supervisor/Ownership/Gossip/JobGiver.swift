@@ -1,0 +1,361 @@
+import Cluster
+import EventLoop
+import Logging
+
+/// A runner that has another owner, and that may still have jobs on this node.
+struct ReleasedRunner: Sendable {
+  var entry: RegisteredRunner
+  /// The instance whose jobs still run here; `nil` if the runner was lost while this node was down.
+  var runner: Runner?
+  /// Whether `entry` has been committed to the store.
+  var isRecorded = true
+
+  var newOwner: NodeName { entry.newOwner! }
+}
+
+/// The giver's side of `JobTransfer.swift`. When a runner changes owner, its running jobs finish here and the new owner
+/// pulls the waiting ones. This node commits the change of owner before the first job moves.
+actor JobGiver {
+  private let context: RunnerContext
+  private let store: any EmbeddedJobStore
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: Peers
+  private let staged: StagedJobs
+  private let retries: TransferRetries
+  private var released: [RunnerName: ReleasedRunner] = [:]
+  /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
+  private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
+  private var outgoing = OutgoingTransfers()
+  /// Counts the changes that a transfer may wait for.
+  private var changeCount: UInt64 = 0
+  private let changes: Waiters
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
+    _ staged: StagedJobs
+  ) {
+    self.context = context
+    self.store = store
+    self.local = local
+    self.view = view
+    self.peers = peers
+    self.staged = staged
+    retries = TransferRetries(context)
+    changes = Waiters(on: context.loop)
+  }
+
+  /// The limits of one transfer batch, in jobs and in bytes.
+  private static var batchJobs: Int { 64 }
+  private static var batchBytes: Int { 4 << 20 }
+  /// The limit on the output that moves with a job, not counting its last attempt.
+  private static var movedOutputBytes: Int { 1 << 20 }
+
+  var entries: [RunnerName: RegisteredRunner] { released.mapValues(\.entry) }
+  func newOwner(of name: RunnerName) -> NodeName? { released[name]?.newOwner }
+  func receiver(of id: JobID) -> NodeName? { outgoing.receiver(of: id) }
+
+  /// Resumes the moves that were not acknowledged before a restart.
+  func restore(_ moved: [MovedJob]) async {
+    outgoing = OutgoingTransfers(moved: moved)
+    await scheduleConfirmations()
+  }
+
+  /// Stops all transfers at shutdown.
+  func close() async {
+    await retries.close()
+    for name in Array(released.keys) { await cancel(name) }
+  }
+
+  /// Wakes the transfers after a job has come, gone or changed.
+  func changed() {
+    changeCount += 1
+    changes.resumeAll()
+  }
+
+  // MARK: Released runners
+
+  /// Starts transferring a runner's jobs, or resumes doing so after a restart.
+  func begin(_ former: ReleasedRunner) async {
+    let name = former.entry.name
+    released[name] = former
+    progress[name] = (Task(executorPreference: context.loop) { await self.transferJobs(of: name) }, false)
+    await former.runner?.observe(handler { $0.changed() })
+  }
+
+  /// Redirects a transfer after the runner has changed owner again.
+  func redirect(_ name: RunnerName, to owner: NodeName, epoch: UInt64) {
+    guard var former = released[name], let task = progress[name]?.task, former.entry.epoch <= epoch,
+      former.entry.epoch < epoch || former.newOwner != owner
+    else { return }
+    (former.entry.newOwner, former.entry.epoch, former.isRecorded) = (owner, epoch, false)
+    released[name] = former
+    outgoing.withdraw(name)
+    task.cancel()
+    progress[name]?.task = Task(executorPreference: context.loop) {
+      await task.value
+      await self.transferJobs(of: name)
+    }
+    changed()
+  }
+
+  /// Ends a runner's transfer, as when it returns to this node.
+  /// - Returns: the runner, whose jobs may still be here; `nil` if it was not being transferred.
+  @discardableResult
+  func cancel(_ name: RunnerName) async -> ReleasedRunner? {
+    guard let former = released.removeValue(forKey: name) else { return nil }
+    let task = progress.removeValue(forKey: name)?.task
+    outgoing.withdraw(name)
+    task?.cancel()
+    changed()
+    await task?.value
+    return former
+  }
+
+  /// Waits until no job of these runners waits here any more.
+  func waitForBacklogs(of names: [RunnerName]) async {
+    await changes.waitUnlessCancelled(while: { names.contains { progress[$0]?.isIdle == false } })
+  }
+
+  /// Requeues a finished job and transfers it to the owner of its runner.
+  func retry(_ job: Job) async throws(SupervisorError) {
+    guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
+    let entry = RegisteredRunner(releasedTo: claim, job.runner)
+    // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
+    if released[job.runner] == nil { try await storing(await store.save(entry)) }
+    _ = try await storing(await store.transition(job.id, .retry(at: .now)))
+    if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed() }
+  }
+
+  /// Records the owner of a runner that is not hosted here, so that an arriving job is passed on. Must commit before
+  /// the job.
+  /// - Returns: whether the runner was removed.
+  func expectJob(of name: RunnerName) async throws(SupervisorError) -> Bool {
+    guard await local.runners[name] == nil, released[name] == nil else { return false }
+    if view.isRemoved(name) { return true }
+    guard let claim = view.claim(of: name), claim.ownerName != context.node else { throw .runnerNotFound(name) }
+    let entry = RegisteredRunner(releasedTo: claim, name)
+    try await storing(await store.save(entry))
+    if await local.runners[name] == nil, released[name] == nil { await begin(ReleasedRunner(entry: entry)) }
+    return false
+  }
+
+  /// Asks the new owner to pull the runner's jobs until none is left.
+  private func transferJobs(of name: RunnerName) async {
+    var pause = Duration.milliseconds(50)
+    while !Task.isCancelled, let former = released[name] {
+      do {
+        if !former.isRecorded {
+          try await store.save(former.entry)
+          if released[name]?.entry == former.entry { released[name]!.isRecorded = true }
+          continue
+        }
+        let change = changeCount
+        let isWriting = await former.runner?.activity.isWriting == true
+        let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
+        let waits = isWriting || hasWaiting
+        guard released[name]?.entry == former.entry else { continue }
+        progress[name]?.isIdle = !waits
+        changes.resumeAll()
+        if !waits, await context.held.jobs(of: name).isEmpty {
+          // A call that found the runner may just have written a job.
+          guard changeCount == change else { continue }
+          if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
+            // `TransferRetries` asks the other nodes.
+            await changes.waitUnlessCancelled(while: { changeCount == change })
+            continue
+          }
+          (released[name], progress[name]) = (nil, nil)
+          try? await store.forgetDeparted(name)
+          return changed()
+        }
+        let (owner, epoch, node) = (former.newOwner, former.entry.epoch, context.node)
+        try await peers.ask(owner, within: nil, "the jobs of runner \(name)") {
+          try await $0.receive(name, epoch: epoch, from: node)
+        }
+        // Usually no job is left; any that is may stay for long, so back off.
+        try await context.loop.sleep(for: pause)
+        pause = min(pause * 2, .seconds(2))
+      } catch {
+        guard !Task.isCancelled else { return }
+        context.logger.debug(
+          "jobs wait for their runner's new owner",
+          metadata: ["runner": "\(name)", "node": "\(former.newOwner)", "reason": "\(error)"])
+        guard await view.change(within: pause) else { return }
+        pause = min(pause * 2, .seconds(2))
+      }
+    }
+  }
+
+  /// Returns a runner's first queued jobs in order or, if there are none, some of its `created` jobs.
+  private func waiting(of name: RunnerName, limit: Int) async throws(SupervisorError) -> [JobID] {
+    let queued = try await storing(await store.waiting(of: name, limit: limit))
+    if !queued.isEmpty { return queued }
+    var query = JobQuery(limit: limit, parts: [])
+    query.runner = name
+    query.status = .created
+    return try await storing(await store.query(query)).jobs.reversed().map(\.job.id)
+  }
+
+  // MARK: Offers
+
+  /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
+  /// while there is neither an offer nor a change to report.
+  func release(_ request: ReleaseRequest) async throws(SupervisorError) -> Release {
+    try await forgetMoved(request.settled)
+    await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
+    while true {
+      let change = changeCount
+      guard let former = released[request.runner] else {
+        guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
+        return .empty
+      }
+      let ids = try await waiting(of: request.runner, limit: Self.batchJobs)
+      let records = await firstRecords(of: ids, former)
+      guard released[request.runner]?.entry == former.entry, former.isRecorded,
+        former.newOwner == request.receiver, former.entry.epoch == request.epoch
+      else { throw notReleased(request.runner) }
+      let isWriting = await former.runner?.activity.isWriting == true
+      let running = await context.held.jobs(of: request.runner)
+      // Sorted, for the comparison with `request.known`.
+      let activity = GiverActivity(running: running.sorted(), waits: !ids.isEmpty || isWriting)
+      if !activity.waits {
+        progress[request.runner]?.isIdle = true
+        changes.resumeAll()
+      }
+      if !records.isEmpty || activity != request.known {
+        let offers = records.map { record in
+          let id = TransferID.random()
+          outgoing.offer(record, to: request.receiver, as: id)
+          return OfferedJob(transfer: id, record: record)
+        }
+        let histories = try? await store.histories(records.map(\.job.id))
+        return Release(
+          offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
+          pieces: await pieces(of: records))
+      }
+      guard await changes.waitUnlessCancelled(while: { changeCount == change }) else {
+        throw SupervisorError.store(.cancelled)
+      }
+    }
+  }
+
+  /// Returns the output of each offered job's earlier attempts.
+  private func pieces(of records: [JobRecord]) async -> [[AttemptPiece]] {
+    guard records.contains(where: { $0.attempt > 0 }) else { return [] }
+    var pieces: [[AttemptPiece]] = []
+    for record in records {
+      let own =
+        record.attempt > 0
+        ? try? await store.pieces(of: record.job.id, atMost: Self.movedOutputBytes) : nil
+      pieces.append(own ?? [])
+    }
+    return pieces
+  }
+
+  private func notReleased(_ name: RunnerName) -> SupervisorError {
+    .nodeUnavailable(context.node, "it has not heard of the new owner of runner \(name)")
+  }
+
+  private func firstRecords(of ids: [JobID], _ former: ReleasedRunner) async -> [JobRecord] {
+    var records: [JobRecord] = []
+    var bytes = 0
+    for id in ids.prefix(Self.batchJobs) where bytes < Self.batchBytes {
+      // From here on no runner of the queue can start it.
+      await former.runner?.queue.withdraw(id)
+      if await context.held.contains(id) { break }
+      guard let record = try? await store.record(id), record.status == .queued || record.status == .created
+      else { continue }
+      records.append(record)
+      bytes += record.job.bytes
+    }
+    return records
+  }
+
+  private func fail(_ ids: [JobID], of runner: RunnerName, _ reason: String) async {
+    var waiting: [JobID] = []
+    for id in ids {
+      guard let record = try? await store.record(id), record.job.runner == runner, !record.status.isFinal,
+        record.status != .running
+      else { continue }
+      waiting.append(id)
+    }
+    guard !waiting.isEmpty else { return }
+    await context.fail(waiting, reason)
+    changed()
+  }
+
+  // MARK: Decisions
+
+  /// Commits the move of each job that the receiver has staged, provided it is unchanged since the offer.
+  /// - Returns: for each whether it was moved; if not, it never will be under this id.
+  func claim(_ ids: [TransferID]) async -> [Bool] {
+    let decisions = ids.compactMap { id in
+      if case .decide(let offer) = outgoing.claim(id) { (id, offer) } else { nil }
+    }
+    await withDiscardingTaskGroup { group in
+      for (id, offer) in decisions { group.addTask { await self.decide(id, offer) } }
+    }
+    await changes.wait(while: { ids.contains { outgoing.isMoved($0) == nil } })
+    await scheduleConfirmations()
+    changed()
+    return ids.map { outgoing.isMoved($0)! }
+  }
+
+  private func decide(_ id: TransferID, _ offer: OutgoingTransfers.Offer) async {
+    let job = MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)
+    let isMoved: Bool
+    do {
+      try await store.move(job, from: offer.status, attempt: offer.attempt)
+      isMoved = true
+    } catch {
+      isMoved = false
+    }
+    outgoing.decided(id, isMoved: isMoved)
+    if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }
+    changes.resumeAll()
+  }
+
+  /// Deletes the records of moves that the receiver has acknowledged.
+  private func forgetMoved(_ ids: [TransferID]) async throws(SupervisorError) {
+    let known = outgoing.settled(ids)
+    guard !known.isEmpty else { return }
+    try await storing(await store.forgetMoved(known))
+    outgoing.forget(known)
+    changed()
+  }
+
+  private func scheduleConfirmations() async {
+    if !outgoing.moved.isEmpty { await retries.start { await self.confirmMoves() } }
+  }
+
+  /// Confirms to receivers the moves that they have not acknowledged, and returns whether any are left.
+  private func confirmMoves() async -> Bool {
+    for (receiver, jobs) in Dictionary(grouping: outgoing.moved, by: \.receiver) {
+      let ids = jobs.map(\.transfer)
+      do {
+        try await peers.ask(receiver, "jobs that were moved") { try await $0.confirm(ids) }
+        try await forgetMoved(ids)
+      } catch {
+        context.logger.debug(
+          "a node to which jobs were moved cannot be asked", metadata: ["node": "\(receiver)", "reason": "\(error)"])
+      }
+    }
+    return !outgoing.moved.isEmpty
+  }
+}
+
+extension Release {
+  /// The response of a node that has nothing of the runner.
+  static var empty: Release { Release(offers: [], activity: GiverActivity(running: [], waits: false)) }
+}
+
+extension Job {
+  /// The approximate size on the wire, ignoring a few numbers and names.
+  fileprivate var bytes: Int {
+    environment.reduce(payload.utf8.count + callerID.utf8.count + contextID.utf8.count) {
+      $0 + $1.key.rawValue.utf8.count + $1.value.utf8.count
+    }
+  }
+}

@@ -1,0 +1,270 @@
+import Cluster
+import EventLoop
+import Logging
+
+/// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes one
+/// that still waits there, and jobs that still run there occupy slots here.
+actor JobReceiver {
+  private let context: RunnerContext
+  private let store: any EmbeddedJobStore
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: Peers
+  private let staged: StagedJobs
+  /// Passes on jobs whose runner has left this node again.
+  private let forwarder: JobGiver
+  private let retries: TransferRetries
+  private let tasks: BackgroundTasks
+  private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
+  private let pullEnds: Waiters
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
+    _ staged: StagedJobs, _ forwarder: JobGiver
+  ) {
+    self.context = context
+    self.store = store
+    self.local = local
+    self.view = view
+    self.peers = peers
+    self.staged = staged
+    self.forwarder = forwarder
+    retries = TransferRetries(context)
+    tasks = BackgroundTasks(on: context.loop)
+    pullEnds = Waiters(on: context.loop)
+  }
+
+  /// How long a live but unreachable giver may block local jobs from starting.
+  private static var giverTimeout: Duration { .seconds(30) }
+
+  /// Resumes the transfers that were undecided before a restart.
+  func restore(_ jobs: [IncomingJob]) async {
+    await staged.restore(jobs)
+    if !jobs.isEmpty { await retries.start { await self.claimStaged() } }
+  }
+
+  /// Stops all pulls at shutdown.
+  func close() async {
+    await retries.close()
+    await tasks.cancelAndWait()
+  }
+
+  // MARK: Pulling
+
+  /// Pulls a runner's jobs at its previous owner's request. Returns when they have arrived and none runs there any
+  /// more.
+  func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws(SupervisorError) {
+    try context.lifecycle.refuseIfStopping()
+    let runner = try await local.runner(name)
+    guard runner.epoch >= epoch else { throw SupervisorError.runnerNotFound(name) }
+    await beginPull(runner, from: giver)
+    let transfer = Backlog.Transfer(runner: name, giver: giver)
+    await pullEnds.waitUnlessCancelled(while: { pulls[transfer] != nil })
+  }
+
+  /// Starts pulling a runner's jobs from a giver, unless that is already in progress.
+  func beginPull(_ runner: Runner, from giver: NodeName) async {
+    let transfer = Backlog.Transfer(runner: runner.name, giver: giver)
+    if let pull = pulls[transfer], pull.runner !== runner {
+      // The pull belongs to an earlier instance of the runner on this node.
+      pull.task.cancel()
+      await pull.task.value
+    }
+    guard await local.runners[runner.name] === runner else { return }
+    await runner.queue.begin(transfer)
+    guard pulls[transfer] == nil else { return }
+    let task = tasks.start {
+      await self.pull(runner, transfer)
+      await self.endPull(runner, transfer)
+    }
+    pulls[transfer] = (runner, task)
+  }
+
+  private func endPull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
+    await runner.queue.setRunning([], at: transfer)
+    await runner.queue.end(transfer)
+    if pulls[transfer]?.runner === runner { pulls[transfer] = nil }
+    pullEnds.resumeAll()
+    await forwarder.changed()
+  }
+
+  private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
+    let (giver, queue) = (transfer.giver, runner.queue)
+    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: context.node)
+    var pause = Duration.milliseconds(20)
+    var deadline: ContinuousClock.Instant?
+    while await local.runners[runner.name] === runner, !Task.isCancelled {
+      do throws(SupervisorError) {
+        let asked = request
+        let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
+          try await $0.release(asked)
+        }
+        (request.settled, request.refused, request.known) = ([], [], nil)
+        deadline = nil
+        if release.activity.waits {
+          await queue.begin(transfer)
+          if let first = release.offers.first?.record.position { await queue.expect(first, of: transfer) }
+        }
+        await queue.setRunning(Set(release.activity.running), at: transfer)
+        if !release.activity.waits { await queue.end(transfer) }
+        if !release.offers.isEmpty {
+          try await take(release, from: transfer, runner, &request)
+          // Back off while the giver cannot commit any move.
+          if request.settled.isEmpty {
+            guard (try? await context.loop.sleep(for: pause)) != nil else { return }
+            pause = min(pause * 2, .seconds(2))
+          } else {
+            pause = .milliseconds(20)
+          }
+        } else if !release.activity.waits && release.activity.running.isEmpty {
+          return
+        } else {
+          request.known = release.activity
+        }
+      } catch {
+        // An absent giver calls `receive` again when it returns.
+        guard view.isPresent(giver.member) else { return }
+        let now = ContinuousClock.now
+        if let deadline, deadline < now {
+          context.logger.warning(
+            "jobs start although a former owner of their runner cannot be asked what it has",
+            metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
+          await queue.end(transfer)
+        }
+        if deadline.map({ $0 < now }) ?? true { deadline = now + Self.giverTimeout }
+        guard await view.change(within: pause) else { return }
+        pause = min(pause * 2, .seconds(2))
+      }
+    }
+  }
+
+  /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
+  private func take(
+    _ release: Release, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
+  ) async throws(SupervisorError) {
+    var jobs: [IncomingJob] = []
+    for (place, offer) in release.offers.enumerated() {
+      if let present = try? await store.record(offer.record.job.id), present.job != offer.record.job {
+        request.refused.append(offer.record.job.id)
+      } else {
+        jobs.append(
+          IncomingJob(
+            transfer: offer.transfer, record: offer.record, giver: transfer.giver,
+            history: release.histories.isEmpty ? "" : release.histories[place],
+            pieces: release.pieces.isEmpty ? [] : release.pieces[place]))
+      }
+    }
+    guard !jobs.isEmpty else { return }
+    try await staged.add(jobs)
+    await retries.start { await self.claimStaged() }
+    let ids = jobs.map(\.transfer)
+    let verdicts = try await peers.ask(transfer.giver, "jobs of runner \(runner.name)") { try await $0.claim(ids) }
+    try await resolve(ids, verdicts)
+    request.settled = zip(ids, verdicts).filter(\.1).map(\.0)
+    // The backlog is complete up to the first job that was not moved.
+    let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
+    if let arrived, request.refused.isEmpty { await runner.queue.advance(transfer, to: arrived) }
+  }
+
+  // MARK: Decisions
+
+  /// Admits staged jobs that the giver confirms as moved.
+  func confirm(_ ids: [TransferID]) async throws(SupervisorError) {
+    guard context.lifecycle.opened != nil else { throw SupervisorError.joining }
+    try await resolve(ids, ids.map { _ in true })
+  }
+
+  /// Asks the givers of all staged jobs for their decisions, and returns whether any job is still staged.
+  private func claimStaged() async -> Bool {
+    for giver in await staged.incoming.givers.sorted() {
+      let ids = await staged.incoming.unknown(from: giver)
+      do {
+        try await resolve(ids, try await peers.ask(giver, "its decision") { try await $0.claim(ids) })
+      } catch {
+        context.logger.debug(
+          "a node that may have moved jobs here cannot be asked",
+          metadata: ["node": "\(giver)", "reason": "\(error)"])
+      }
+    }
+    return await staged.incoming.count > 0
+  }
+
+  /// Admits or discards staged jobs as the giver decided; returns once that is committed.
+  private func resolve(_ ids: [TransferID], _ verdicts: [Bool]) async throws(SupervisorError) {
+    guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for another number of jobs") }
+    let errors = await failures(of: Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
+      try await staged.resolve(id) { (job) async throws(SupervisorError) in
+        if isMoved { try await admit(job) } else { try await storing(await store.drop([id])) }
+      }
+    }
+    await forwarder.changed()
+    for case let error? in errors { throw error }
+  }
+
+  private func admit(_ job: IncomingJob) async throws(SupervisorError) {
+    let name = job.record.job.runner
+    let isRemoved = try await forwarder.expectJob(of: name)
+    let creation: JobCreation
+    do { creation = try await store.admit(job) } catch {
+      if case .conflict(let id) = error {
+        context.logger.error(
+          "a job that was moved here has the id of another, and waits until that one is deleted",
+          metadata: ["job": "\(id)", "node": "\(job.giver)"])
+      }
+      throw .store(error)
+    }
+    let record: JobRecord
+    switch creation {
+    case .created(let created): record = created
+    case .existed(var present):
+      if present.status == .created, job.record.status == .queued {
+        // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
+        let generation = await local.runners[name]?.queue.generation ?? 0
+        present = try await storing(await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
+      }
+      try await storing(await store.drop([job.transfer]))
+      record = present
+    }
+    if let runner = await local.runners[name] {
+      if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
+    } else if isRemoved, await forwarder.newOwner(of: name) == nil {
+      await context.fail(record.job.id, "its runner \(name) was removed")
+    }
+  }
+
+  // MARK: Returning runners
+
+  /// Reloads the backlog of a runner that has returned; the queue starts no job until then. Jobs that its earlier
+  /// instances still run occupy slots until they end.
+  func takeBack(_ runner: Runner, from previous: Runner?) async {
+    // Several earlier instances of the runner may still hold jobs.
+    var instances = await context.held.runners.filter { $0.name == runner.name && $0 !== runner }
+    if let previous, !instances.contains(where: { $0 === previous }) { instances.append(previous) }
+    var running: [(instance: Runner, jobs: [JobID])] = []
+    for instance in instances {
+      var jobs: [JobID] = []
+      for id in await instance.running.keys where await !runner.queue.knows(id) {
+        jobs.append(id)
+        await runner.queue.occupy(id, of: runner.name)
+      }
+      running.append((instance, jobs))
+    }
+    tasks.start { [running] in
+      await runner.queue.read(runner.name)
+      // The runner may have left again and returned as a new instance.
+      guard await self.local.runners[runner.name] === runner else { return }
+      await runner.queue.setRead(runner.name)
+      await withDiscardingTaskGroup { group in
+        for (instance, jobs) in running {
+          group.addTask {
+            await instance.idle()
+            // Jobs that the old instance requeued meanwhile go first.
+            await runner.queue.read(runner.name)
+            for id in jobs { await runner.queue.vacate(id, of: runner.name) }
+          }
+        }
+      }
+    }
+  }
+}

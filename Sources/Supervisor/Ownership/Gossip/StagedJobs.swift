@@ -1,0 +1,46 @@
+import EventLoop
+
+/// Jobs that a giver has offered and that this node has on disk, but may not run until the giver has decided.
+actor StagedJobs {
+  private let context: RunnerContext
+  private let store: any EmbeddedJobStore
+  private(set) var incoming = IncomingTransfers()
+  /// Calls that wait while another call resolves the same transfer.
+  private let resolutions: Waiters
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(_ context: RunnerContext, _ store: any EmbeddedJobStore) {
+    self.context = context
+    self.store = store
+    resolutions = Waiters(on: context.loop)
+  }
+
+  func restore(_ jobs: [IncomingJob]) { incoming = IncomingTransfers(jobs) }
+
+  func contains(_ id: JobID) -> Bool { incoming.count > 0 && incoming.giver(of: id) != nil }
+
+  /// Stages jobs, and returns once they are on disk.
+  func add(_ jobs: [IncomingJob]) async throws(SupervisorError) {
+    try await storing(await store.keep(jobs))
+    incoming.keep(jobs)
+  }
+
+  /// Removes a staged job once `commit` has admitted or discarded it in the store. Of concurrent calls for the same
+  /// transfer only the first commits; the others wait for its outcome.
+  func resolve(
+    _ id: TransferID, by commit: @Sendable (IncomingJob) async throws(SupervisorError) -> Void
+  ) async throws(SupervisorError) {
+    guard let job = incoming[id] else { return }
+    guard incoming.beginEnd(id) else {
+      await resolutions.wait(while: { incoming.isEnding(id) })
+      if incoming[id] == nil { return }
+      throw .store(.unavailable("a job could not be moved", retryAfterMilliseconds: 100))
+    }
+    defer { resolutions.resumeAll() }
+    do { try await commit(job) } catch {
+      incoming.end(id, isWritten: false)
+      throw error
+    }
+    incoming.end(id, isWritten: true)
+  }
+}

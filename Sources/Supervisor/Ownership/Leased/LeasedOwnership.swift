@@ -1,0 +1,221 @@
+import Cluster
+import EventLoop
+import Gossip
+import Logging
+
+/// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only while
+/// it holds a lease, and a runner is taken without its owner's consent only after that lease was ended.
+actor LeasedOwnership: RunnerOwnership {
+  private let context: RunnerContext
+  private let shared: any SharedJobStore
+  private let local: LocalNode
+  private let view: ClusterView
+  private let schedule: ReconciliationSchedule
+  private let backlogs: SharedBacklogs
+  let leases: PeerLeases
+  /// Released runners, until their running jobs have finished here.
+  private var released: [RunnerName: (runner: Runner, owner: NodeName, epoch: UInt64)] = [:]
+  private let tasks: BackgroundTasks
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
+    _ schedule: ReconciliationSchedule
+  ) {
+    self.context = context
+    self.shared = shared
+    self.local = local
+    self.view = view
+    self.schedule = schedule
+    backlogs = SharedBacklogs(context, shared, local)
+    leases = PeerLeases(context, shared, view, peers, schedule)
+    tasks = BackgroundTasks(on: context.loop)
+  }
+
+  /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
+  private static var interval: Duration { .seconds(3) }
+
+  // MARK: Lifecycle
+
+  func recover(isStandalone: Bool) async throws(SupervisorError) {
+    await shared.observe(eventHandler { $0.storeChanged($1) })
+    // Kill the previous run's processes before `begin` ends that run's lease.
+    await local.killOrphans([])
+    try await storing(await shared.begin())
+    context.tasks.start { [context, schedule] in
+      while (try? await context.loop.sleep(for: Self.interval)) != nil { schedule.request() }
+    }
+  }
+
+  func open(at address: String?) async -> [PlacementAction] {
+    // The store remembers the address even if this write fails.
+    do { if let address { try await shared.noteJoined(at: address) } } catch {
+      context.logger.warning("cannot note in the store that this node has joined", metadata: ["reason": "\(error)"])
+    }
+    return await failovers()
+  }
+
+  nonisolated func handle(_ event: ClusterNode.Event) {
+    guard case .member(let member) = event, member.state == .failed else { return }
+    context.tasks.start { await self.leases.endLease(of: member) }
+  }
+
+  func abandonWrites() async { await shared.giveUp() }
+
+  func close() async {
+    await backlogs.cancelWaits()
+    await tasks.cancelAndWait()
+  }
+
+  private func storeChanged(_ event: SharedStoreEvent) {
+    switch event {
+    case .leaseHeld(let end): context.tasks.start { await self.context.processes.expectLife(until: end) }
+    case .leaseLost(let reason):
+      context.lifecycle.suspend(reason)
+      view.changed()
+      context.tasks.start { await self.stopAtOnce(reason) }
+    case .leaseRegained:
+      context.lifecycle.resume()
+      schedule.request()
+    case .queued(let names): context.tasks.start { await self.backlogs.reload(names) }
+    case .recovered: context.tasks.start { await self.backlogs.reload(nil) }
+    // Handle these synchronously: the store's next response may enqueue a job behind them.
+    case .arriving(let name, let position): backlogs.expectJobs(of: name, after: position)
+    case .arrived(let jobs, let name, let isLast): backlogs.insert(jobs, of: name, isLast: isLast)
+    }
+  }
+
+  /// Releases all runners and kills their jobs immediately, because this node has lost its lease.
+  private func stopAtOnce(_ reason: String) async {
+    await backlogs.cancelWaits()
+    for runner in await local.detachAll() {
+      track(runner, owner: context.node, epoch: runner.epoch)
+      await runner.killAll(reason)
+    }
+    for runner in await context.held.runners { await runner.killAll(reason) }
+    await leases.announceLoss()
+  }
+
+  // MARK: Placement
+
+  func failovers() async -> [PlacementAction] {
+    await releaseIfIsolated()
+    do throws(SupervisorError) {
+      if !context.lifecycle.isSuspended { await leases.tryToEndLeases() }
+      let all = try await learnOwners()
+      var state = await local.placementState
+      if all.contains(where: { !$0.isAlive && !$0.isMine }) {
+        state.candidates = try await storing(await shared.leaseholders())
+      }
+      let due = view.ownership.due(all, state)
+      guard !context.lifecycle.isSuspended else { return [] }
+      await backlogs.catchUp()
+      // Reclaiming this node's own runners after a restart or a lost lease does not count as adoption.
+      let own = Set(all.filter(\.isMine).map(\.runner.name))
+      return due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))]
+    } catch {
+      context.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
+      return []
+    }
+  }
+
+  /// The store is polled in any case.
+  nonisolated var hasPendingFailovers: Bool { false }
+
+  func candidates() async -> Set<NodeName>? { try? await shared.leaseholders() }
+
+  func acquire(
+    _ entries: [RegisteredRunner], from former: NodeName?
+  ) async throws(SupervisorError) -> [RegisteredRunner] {
+    let owned = try await storing(await shared.claim(entries, consented: former != nil))
+    var fresh: [RunnerName] = []
+    for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
+      // Another node may have owned the runner in the meantime without this node noticing.
+      _ = await local.detach(entry.name, for: context.node, epoch: entry.epoch)
+      released[entry.name] = nil
+      fresh.append(entry.name)
+      let settings = local.settings(for: entry.name, queue: entry.queue)
+      await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isRead: false)
+    }
+    await backlogs.reload(fresh)
+    if owned.count < entries.count { try await learnOwners() }
+    return owned
+  }
+
+  func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async {
+    if let runner = await local.detach(name, for: owner, epoch: epoch) {
+      track(runner, owner: owner, epoch: epoch)
+    } else if let former = released[name], former.epoch <= epoch {
+      released[name] = (former.runner, owner, epoch)
+    }
+  }
+
+  func abandon(_ name: RunnerName) { released[name] = nil }
+
+  func waitForTransfers(of names: [RunnerName]) {}
+
+  private func track(_ runner: Runner, owner: NodeName, epoch: UInt64) {
+    released[runner.name] = (runner, owner, epoch)
+    tasks.start { await self.forgetWhenIdle(runner) }
+  }
+
+  private func forgetWhenIdle(_ runner: Runner) async {
+    await runner.idle()
+    if released[runner.name]?.runner === runner { released[runner.name] = nil }
+  }
+
+  /// Updates the view with owners that the store knows and gossip has not delivered yet.
+  /// - Returns: all runners, as the store has them.
+  @discardableResult
+  private func learnOwners() async throws(SupervisorError) -> [OwnedRunner] {
+    let all = try await storing(await shared.ownedRunners())
+    for owned in all {
+      let (name, epoch) = (owned.runner.name, owned.runner.epoch)
+      if view.ownership.nextEpoch(name) <= epoch {
+        view.learn(RunnerClaim(owned.runner, owner: owned.owner, revision: 0))
+      }
+      // A peer may have taken the runner without this node noticing.
+      if !owned.isMine, await local.runners[name] != nil { await release(name, to: owned.owner, epoch: epoch) }
+    }
+    view.changed()
+    return all
+  }
+
+  /// Releases this node's runners when no peer has been able to call it for long, as behind a firewall that drops TCP
+  /// but passes UDP. Running jobs finish here.
+  private func releaseIfIsolated() async {
+    guard let time = await view.lastingIsolation else { return }
+    let hosted = await Array(local.runners.values)
+    guard !hosted.isEmpty else { return }
+    let names = hosted.map(\.name).sorted()
+    // Stop starting jobs here before another node can start them.
+    await local.setOpen(names, false)
+    do throws(JobStoreError) { try await shared.release(names) } catch {
+      await local.setOpen(names, true)
+      return context.logger.warning(
+        "no member can call this node, and its runners cannot be given away yet", metadata: ["reason": "\(error)"])
+    }
+    for runner in hosted {
+      // This is a prediction: the actual owner is known only once it claims the runner.
+      let successor = view.ownership.place(runner.settings.queue, besides: context.node) ?? context.node
+      await release(runner.name, to: successor, epoch: runner.epoch)
+    }
+    context.logger.warning(
+      "no member can call this node: others take its runners, and what runs here ends here",
+      metadata: [
+        "seconds": "\(time.components.seconds)", "runners": "\(names.map(\.rawValue).joined(separator: ", "))",
+      ])
+  }
+
+  // MARK: Jobs
+
+  func newOwner(of name: RunnerName) -> NodeName? { released[name]?.owner }
+  nonisolated func refuseIfMoving(_ id: JobID) {}
+  nonisolated func retryForOwner(_ job: Job) throws(SupervisorError) { throw .runnerNotFound(job.runner) }
+  nonisolated func prepareWait(for id: JobID) {}
+
+  // MARK: Status
+
+  func status() async -> OwnershipStatus { OwnershipStatus(sharedStore: await shared.sharedStatus()) }
+  nonisolated var isolationOutcome: String? { "others have its runners, and it takes none" }
+}

@@ -1,0 +1,123 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// Ends the leases of other nodes, so that their runners can be adopted, and reports to them on this node's lease.
+///
+/// A lease is ended for one of three reasons: its holder reports that it has stopped, the holder is absent and has not
+/// renewed for a full lease period, or its process is certainly gone.
+actor PeerLeases {
+  private let context: RunnerContext
+  private let shared: any SharedJobStore
+  private let view: ClusterView
+  private let peers: Peers
+  private let schedule: ReconciliationSchedule
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ shared: any SharedJobStore, _ view: ClusterView, _ peers: Peers,
+    _ schedule: ReconciliationSchedule
+  ) {
+    self.context = context
+    self.shared = shared
+    self.view = view
+    self.peers = peers
+    self.schedule = schedule
+  }
+
+  // MARK: This node's lease
+
+  /// Reports the state of this node's lease to a peer that wants to take over its runners.
+  func leaseState(_ session: Int64) async -> LeaseState {
+    guard session == shared.session else { return .unknown }
+    // Order matters: a renewal sent after this first check carries a different heartbeat than the peer has read.
+    guard await shared.sayLeaseOver() else { return .inForce }
+    for runner in await context.held.runners where await !runner.isStillNow { return .inForce }
+    return .over
+  }
+
+  /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
+  func announceLoss() async {
+    guard context.lifecycle.isSuspended else { return }
+    for runner in await context.held.runners { await runner.becomeStill() }
+    let session = Int(shared.session)
+    guard context.lifecycle.isSuspended, !Task.isCancelled else { return }
+    await peers.notify(view.ownership.peers) { try await $0.leaseIsOver(session) }
+  }
+
+  // MARK: Leases of others
+
+  /// Handles a peer's report that it has lost its lease.
+  func leaseIsOver(_ session: Int64) {
+    guard !context.lifecycle.isSuspended, context.lifecycle.phase == .open else { return }
+    context.tasks.start {
+      await self.tryToEndLeases(told: session)
+      self.schedule.request()
+    }
+  }
+
+  /// Ends the leases that are over. Only logs a failure, so as not to delay the adoption of known orphans.
+  func tryToEndLeases(told: Int64? = nil) async {
+    do throws(SupervisorError) { try await endLeases(told: told) } catch {
+      context.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
+    }
+  }
+
+  /// Ends the leases of nodes that do not work any more.
+  /// - Parameter told: the session of a lease that its holder has just reported as over.
+  private func endLeases(told: Int64? = nil) async throws(SupervisorError) {
+    // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
+    let leases = try await storing(await shared.peerLeases())
+    for lease in leases {
+      var verdict = lease.verdict(isPresent: view.isPresent(lease.node.member), hasTold: lease.session == told)
+      if case .ask = verdict {
+        let answer = try? await peers.ask(lease.node, within: .seconds(2), "the state of its lease") {
+          try await $0.leaseState(Int(lease.session))
+        }
+        verdict = answer.map(lease.verdict(after:)) ?? .wait
+      }
+      guard case .end = verdict else { continue }
+      let ended = try await storing(await shared.end([NodeLease(lease)]))
+      if !ended.isEmpty {
+        context.logger.notice(
+          "the lease of a node is over", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
+      }
+    }
+  }
+
+  // MARK: Certain deaths
+
+  /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
+  /// guard has killed its jobs. A timeout proves nothing.
+  ///
+  /// The leases are read before the probe, and only those whose port has been open, so the lease of a process that has
+  /// just started is never ended.
+  func endLease(of member: Member) async {
+    guard context.lifecycle.phase == .open, member.name != context.node.member else { return }
+    let name = member.nodeName
+    do throws(SupervisorError) {
+      let leases = try await storing(await shared.leases(of: name, at: member.profile.address.rawValue))
+      guard !leases.isEmpty, await isRefused(by: member) else { return schedule.request() }
+      // The guard kills within milliseconds and was never observed to take this long (docs/operations.md).
+      try? await context.loop.sleep(for: .milliseconds(200))
+      _ = try await storing(await shared.end(leases))
+      context.logger.notice("the process of a node is gone, its lease was ended", metadata: ["node": "\(name)"])
+    } catch {
+      context.logger.debug("cannot end a lease, waiting for its end", metadata: ["reason": "\(error)"])
+    }
+    schedule.request()
+  }
+
+  /// Whether the system at a member's address refuses connections to its port (RFC 9293, section 3.10.7.1: a segment
+  /// for a port that is not open is answered by a reset).
+  private func isRefused(by member: Member) async -> Bool {
+    guard let address = try? SocketAddress(parsing: member.profile.address.rawValue) else { return false }
+    let code = await context.loop.withTimeout(.seconds(1)) { [loop = context.loop] () -> Int32 in
+      do throws(UVError) { try await TCPStream.connect(to: address, on: loop).close() } catch { return error.code }
+      return 0
+    }
+    return code == UVError.connectionRefused
+  }
+}

@@ -1,0 +1,193 @@
+import EventLoop
+import Logging
+
+/// Keeps the queues of this node's runners in step with a shared store, which other nodes write to as well.
+actor SharedBacklogs {
+  private let context: RunnerContext
+  private let shared: any SharedJobStore
+  private let local: LocalNode
+  /// Waits for the end of jobs that run elsewhere and take slots here.
+  private var elsewhere: [JobID: Task<Void, Never>] = [:]
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(_ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode) {
+    self.context = context
+    self.shared = shared
+    self.local = local
+  }
+
+  /// The number of waiting jobs per store read.
+  private static var page: Int { 2000 }
+
+  /// Reloads the jobs of those named runners that this node hosts; of all hosted runners if `names` is `nil`.
+  func reload(_ names: [RunnerName]?) async {
+    guard !context.lifecycle.isSuspended else { return }
+    let hosted = await local.runners
+    let found = names.map { $0.compactMap { hosted[$0] } } ?? Array(hosted.values)
+    guard !found.isEmpty else { return }
+    do throws(SupervisorError) { try await takeJobs(of: found) } catch {
+      // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
+      context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
+    }
+  }
+
+  /// Reconciles with the store to catch missed notifications: unknown waiting jobs, jobs of lost nodes, runners whose
+  /// jobs could not be read, and jobs that no longer run elsewhere.
+  func catchUp() async {
+    guard !context.lifecycle.isSuspended, await !local.runners.isEmpty else { return }
+    guard let check = try? await shared.check() else { return }
+    var names = Set(check.lost)
+    var elsewhere: [RunnerName: Set<JobID>] = [:]
+    for queue in await local.queues.values {
+      names.formUnion(await queue.unread)
+      elsewhere.merge(await queue.elsewhere) { $1 }
+    }
+    let held = context.held
+    if !elsewhere.isEmpty, let now = try? await shared.backlog(of: Array(elsewhere.keys), limit: 1) {
+      let running = Set(now.running.map(\.id))
+      for (runner, jobs) in elsewhere where !jobs.isSubset(of: running) { names.insert(runner) }
+      for job in now.running where job.isLost || job.isMine && !held.assumeIsolated({ $0.contains(job.id) }) {
+        names.insert(job.runner)
+      }
+    }
+    for job in check.first {
+      guard let runner = await local.runners[job.runner] else { continue }
+      if await !runner.queue.knows(job.id) { names.insert(job.runner) }
+    }
+    if !names.isEmpty { await reload(Array(names)) }
+  }
+
+  /// Holds back a runner's jobs after `position` until `insert` brings those that other nodes have enqueued there.
+  nonisolated func expectJobs(of name: RunnerName, after position: Int64) {
+    queue(of: name)?.assumeIsolated { $0.expect(position + 1, of: arrival(of: name)) }
+  }
+
+  nonisolated func insert(_ jobs: [WaitingJob], of name: RunnerName, isLast: Bool) {
+    queue(of: name)?.assumeIsolated { queue in
+      for job in jobs { queue.enqueue(Backlog.Ticket(job)) }
+      if isLast { queue.end(arrival(of: name)) }
+    }
+  }
+
+  private nonisolated func queue(of name: RunnerName) -> JobQueue? { local.assumeIsolated { $0.runners[name]?.queue } }
+
+  /// No node transfers jobs to itself, so its own name stands for the store.
+  private nonisolated func arrival(of name: RunnerName) -> Backlog.Transfer {
+    Backlog.Transfer(runner: name, giver: context.node)
+  }
+
+  /// Stops waiting for jobs that run elsewhere.
+  func cancelWaits() {
+    for task in elsewhere.values { task.cancel() }
+    elsewhere = [:]
+  }
+
+  /// Reads the unfinished jobs of runners: recovers what ran on nodes that are gone, inserts what waits, and takes
+  /// account of what runs elsewhere.
+  private func takeJobs(of runners: [Runner]) async throws(SupervisorError) {
+    let names = runners.map(\.name)
+    var readings: [(queue: JobQueue, runners: [RunnerName], number: Int)] = []
+    for (queue, group) in Dictionary(grouping: runners, by: { ObjectIdentifier($0.queue) }).values.map({
+      ($0[0].queue, $0.map(\.name))
+    }) {
+      readings.append((queue, group, await queue.beginReading()))
+    }
+    let found: SharedBacklog
+    var waiting: [WaitingJob]
+    do throws(SupervisorError) {
+      found = try await recovered(runners.map(\.settings))
+      waiting = found.waiting
+      // A runner whose backlog is loaded needs only the requeued jobs, which are at the front.
+      let areNew = await areUnread(readings.map(\.queue))
+      var page = found.waiting.count
+      while page == Self.page, let last = waiting.last {
+        if !areNew, await !isAnyUnknown(waiting.suffix(page)) { break }
+        let next = try await storing(await shared.waiting(names, after: last.position, limit: Self.page))
+        page = next.count
+        waiting += next
+      }
+    } catch {
+      for reading in readings { await reading.queue.cancelReading(reading.number) }
+      throw error
+    }
+    let waitingOf = Dictionary(grouping: waiting, by: \.runner)
+    let runningOf = Dictionary(grouping: found.running, by: \.runner)
+    for reading in readings {
+      let snapshot = Backlog.Snapshot(
+        waiting: reading.runners.flatMap { waitingOf[$0] ?? [] }.map { Backlog.Ticket($0) },
+        running: reading.runners.flatMap { runningOf[$0] ?? [] }.map { ($0.id, $0.runner) })
+      let elsewhere = await reading.queue.apply(snapshot, of: reading.runners, since: reading.number)
+      awaitEnds(of: elsewhere)
+    }
+  }
+
+  private func areUnread(_ queues: [JobQueue]) async -> Bool {
+    for queue in queues where await !queue.unread.isEmpty { return true }
+    return false
+  }
+
+  private func isAnyUnknown(_ jobs: some Sequence<WaitingJob>) async -> Bool {
+    for job in jobs where await local.runners[job.runner]?.queue.knows(job.id) == false { return true }
+    return false
+  }
+
+  /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
+  private func recovered(
+    _ settings: [RunnerSettings]
+  ) async throws(SupervisorError) -> SharedBacklog {
+    let names = settings.map(\.name)
+    var attempts = 0
+    while true {
+      let found = try await storing(await shared.backlog(of: names, limit: Self.page))
+      let held = context.held
+      let unheld = found.running.filter { job in job.isMine && !held.assumeIsolated { $0.contains(job.id) } }
+      let lost = found.running.filter(\.isLost)
+      await takeLeased((unheld + lost).filter(\.isLeased))
+      let abandoned = unheld.filter { !$0.isLeased }
+      attempts += 1
+      guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else { return found }
+      try await storing(await shared.recoverRunning(settings, abandoned: abandoned))
+    }
+  }
+
+  /// Adopts jobs leased to remote workers, whichever node granted the lease.
+  private func takeLeased(_ jobs: [RunningJob]) async {
+    guard !jobs.isEmpty else { return }
+    do throws(JobStoreError) {
+      for record in try await shared.adoptLeased(jobs) {
+        await local.runners[record.job.runner]?.resume(Backlog.Ticket(started: record), record)
+      }
+    } catch {
+      // `catchUp` finds them again.
+      context.logger.warning("cannot go on with leased jobs yet", metadata: ["reason": "\(error)"])
+    }
+  }
+
+  /// Frees the slot of each job that runs elsewhere when it ends. The store reports requeued jobs separately.
+  private func awaitEnds(of jobs: [RunnerName: Set<JobID>]) {
+    for (runner, ids) in jobs {
+      for id in ids where elsewhere[id] == nil { awaitEnd(of: id, runner) }
+    }
+  }
+
+  private func awaitEnd(of id: JobID, _ runner: RunnerName) {
+    context.logger.info(
+      "a job runs elsewhere, and takes a slot of its runner here", metadata: ["job": "\(id)", "runner": "\(runner)"])
+    elsewhere[id] = Task(executorPreference: context.loop) {
+      let isOver: Bool
+      do throws(JobStoreError) {
+        _ = try await self.shared.finished(id)
+        isOver = true
+      } catch {
+        // `catchUp` catches any end that a store failure hides.
+        isOver = error == .notFound(id)
+      }
+      await self.endedElsewhere(id, of: runner, isOver: isOver)
+    }
+  }
+
+  private func endedElsewhere(_ id: JobID, of runner: RunnerName, isOver: Bool) async {
+    elsewhere[id] = nil
+    if isOver { await local.runners[runner]?.queue.vacate(id, of: runner) }
+  }
+}

@@ -1,0 +1,66 @@
+import Cluster
+
+/// How a node acquires and releases runners, and how their jobs reach the next owner.
+///
+/// With a store for each node, gossip decides and jobs are transferred (`GossipOwnership`). With a shared store, the
+/// store's leases decide and jobs stay where they are (`LeasedOwnership`). Make all calls on the loop.
+protocol RunnerOwnership: Sendable {
+  // MARK: Lifecycle
+
+  /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
+  /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
+  func recover(isStandalone: Bool) async throws(SupervisorError)
+  /// Returns the actions that must precede the node's first call.
+  /// - Parameter address: where peers reach the node; `nil` without a cluster.
+  func open(at address: String?) async -> [PlacementAction]
+  /// Reacts to a cluster event that the `ClusterView` already reflects.
+  func handle(_ event: ClusterNode.Event)
+  /// Stops waiting for writes that hold up a shutdown.
+  func abandonWrites() async
+  /// Ends all background work.
+  func close() async
+
+  // MARK: Placement
+
+  /// Returns the actions that make this node host what it owns, and its share of the runners that have lost their owner.
+  func failovers() async -> [PlacementAction]
+  /// Whether `failovers` must be asked again soon, even without an event.
+  var hasPendingFailovers: Bool { get }
+  /// The nodes that are able to acquire a runner; `nil` for all members.
+  func candidates() async -> Set<NodeName>?
+  /// Records this node as the owner of runners, and hosts them.
+  /// - Parameter former: their present owner, if it consents.
+  /// - Returns: the runners that this node now owns. Other nodes may have been first for the rest.
+  func acquire(_ entries: [RegisteredRunner], from former: NodeName?) async throws(SupervisorError)
+    -> [RegisteredRunner]
+  /// Releases a runner to the node that owns it as of `epoch`. Its running jobs finish here.
+  func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async
+  /// Cleans up after a released runner that its new owner has removed.
+  func abandon(_ name: RunnerName) async throws(SupervisorError)
+  /// Waits until the new owner of these released runners has their backlog.
+  func waitForTransfers(of names: [RunnerName]) async
+
+  // MARK: Jobs
+
+  /// The owner of a released runner that still has jobs here.
+  func newOwner(of name: RunnerName) async -> NodeName?
+  /// Throws `moving` for a job that is in transit between two stores.
+  func refuseIfMoving(_ id: JobID) async throws(SupervisorError)
+  /// Requeues a finished job whose runner this node does not host.
+  func retryForOwner(_ job: Job) async throws(SupervisorError)
+  /// Makes sure that a wait for this job's end will not last forever because the job ran elsewhere.
+  func prepareWait(for id: JobID) async
+
+  // MARK: Status
+
+  func status() async -> OwnershipStatus
+  /// What lasting isolation means for this node's runners, in words; `nil` if nothing.
+  var isolationOutcome: String? { get }
+}
+
+/// The part of `ClusterStatus` that depends on the kind of ownership.
+struct OwnershipStatus {
+  var jobsToTransfer = 0
+  var jobsInDoubt = 0
+  var sharedStore: SharedStoreStatus?
+}

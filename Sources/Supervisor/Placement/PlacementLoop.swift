@@ -1,0 +1,257 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// The one loop that reconciles what this node hosts with what it should own: it applies cluster events to the view,
+/// computes `PlacementAction`s from it, and carries them out.
+actor PlacementLoop {
+  private let context: RunnerContext
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: Peers
+  private let ownership: any RunnerOwnership
+  private let schedule: ReconciliationSchedule
+  private let hosting: RunnerHosting
+  private var task: Task<Void, Never>?
+  private let started = ContinuousClock.now
+  /// The members that this node knew right after joining.
+  private var metWhenJoining: Set<MemberName> = []
+  /// Set once the wait for configured runners to be placed has timed out.
+  private var hasWaitedForConfigured = false
+  /// Runners for which calls await a new owner, each with the node last expected to adopt it.
+  private(set) var wanted: [RunnerName: NodeName] = [:]
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ peers: Peers, _ ownership: any RunnerOwnership,
+    _ schedule: ReconciliationSchedule, _ hosting: RunnerHosting
+  ) {
+    self.context = context
+    self.local = local
+    self.view = view
+    self.peers = peers
+    self.ownership = ownership
+    self.schedule = schedule
+    self.hosting = hosting
+  }
+
+  /// How long unplaced configured runners may delay the node's readiness.
+  private static let placingTime = Duration.seconds(30)
+  /// How long after its start a node shares the configured runners with members that join.
+  private static let timeToSpread = Duration.seconds(30)
+  /// The batch size for hosting many runners.
+  private static let batchSize = 256
+
+  // MARK: Lifecycle
+
+  /// Learns the labels of nodes and the settings of runners, now and whenever they change.
+  func observeSettings() {
+    context.labels.observe { [view, schedule, loop = context.loop] (node, labels) in
+      view.learn(labels, of: node)
+      loop.execute { schedule.request() }
+    }
+    for name in Set(local.configured.keys).union(context.overrides.names) { learnDemand(of: name) }
+    context.overrides.observe { [weak self, local, context] name in
+      Task(executorPreference: context.loop) {
+        await local.adjust(name)
+        await self?.learnDemand(of: name)
+      }
+    }
+  }
+
+  /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
+  private func learnDemand(of name: RunnerName) {
+    let settings = local.configured[name]
+    let overrides = context.overrides[name]
+    var demand = settings?.nodes ?? NodeDemand()
+    demand.required = overrides.required ?? demand.required
+    demand.preferred = overrides.preferred ?? demand.preferred
+    view.learn(demand, of: name, queue: settings?.queue)
+    view.changed()
+    schedule.request()
+  }
+
+  /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
+  func join(_ cluster: ClusterNode) async {
+    view.attach(cluster)
+    await cluster.join()
+    guard await !cluster.hasToStop else { return }
+    let members = await cluster.members
+    for member in members { view.learn(member) }
+    metWhenJoining = Set(members.map(\.name))
+    await hosting.reclaim()
+    guard context.lifecycle.phase == .joining else { return }
+    await open(at: await cluster.member(context.node.member)?.profile.address.rawValue ?? "")
+  }
+
+  /// Lets the node take calls, and starts the loop.
+  /// - Parameter address: where peers reach the node; `nil` without a cluster.
+  func open(at address: String?) async {
+    context.lifecycle.enter(.open)
+    await carryOut(await ownership.open(at: address))
+    await local.open()
+    // A standalone node has all configured runners before it serves its first call.
+    if address == nil { await carryOut(await placements()) }
+    schedule.request()
+    task = Task(executorPreference: context.loop) { await self.run() }
+  }
+
+  func stop() async {
+    task?.cancel()
+    await task?.value
+  }
+
+  /// Applies a cluster event to the view, and schedules what follows from it.
+  func handle(_ event: ClusterNode.Event) {
+    switch event {
+    case .claim(let claim): learn(claim)
+    case .member(let member):
+      view.learn(member)
+      schedule.request()
+    case .faults, .mustStop: break
+    }
+    ownership.handle(event)
+    view.changed()
+  }
+
+  private func learn(_ claim: RunnerClaim) {
+    let before = claim.runnerName.flatMap(view.claim)
+    view.learn(claim)
+    guard context.lifecycle.phase != .joining else { return }
+    let isMine = claim.owner == context.node.member && claim.state != .removed
+    if !isMine { Task(executorPreference: context.loop) { await self.hosting.yield(claim) } }
+    if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch { schedule.request(isUrgent: false) }
+  }
+
+  // MARK: Reconciliation
+
+  private func run() async {
+    var earliest = ContinuousClock.now
+    while await schedule.next(notBefore: earliest), context.lifecycle.phase == .open {
+      let start = ContinuousClock.now
+      if let cluster = view.cluster {
+        view.keep(await cluster.members)
+        view.setIsolated(await cluster.isolatedMembers)
+      }
+      if context.lifecycle.isSuspended { continue }
+      await carryOut(await ownership.failovers())
+      await carryOut(await placements())
+      limitPlacing()
+      // A reconciliation scans all runners, so one per registration would be quadratic. Unless urgent, they are
+      // throttled to a tenth of the time.
+      earliest = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
+      // Retry without an event: a member that is still joining may be able to take a queue by then.
+      if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misfits.isEmpty {
+        try? await context.loop.sleep(for: .milliseconds(500))
+        schedule.request()
+      }
+    }
+  }
+
+  private func placements() async -> [PlacementAction] {
+    var state = PlacementState(configured: local.configured.mapValues(\.queue))
+    // Nodes that start at about the same time share the configured runners, whichever came first. After that, runners
+    // stay with their owner. Members' start times are not compared, because clocks differ.
+    if started.duration(to: .now) < Self.timeToSpread {
+      state.newcomers = Set(view.ownership.members.keys).subtracting(metWhenJoining)
+    }
+    if !unplaced.isEmpty { state.candidates = await ownership.candidates() }
+    return view.ownership.placements(state)
+  }
+
+  func carryOut(_ actions: [PlacementAction]) async {
+    for action in actions {
+      switch action {
+      case .release(let name, let owner, let epoch): await hosting.release(name, to: owner, epoch: epoch)
+      case .end(let name): await hosting.end(name)
+      case .move(let queue, let target): try? await hosting.move(queue, to: target)
+      case .host(let entries, let cause):
+        do { try await host(entries, cause) } catch {
+          let (level, what): (Logger.Level, String) =
+            switch cause {
+            case .missing: (.error, "host its own runners again")
+            case .adopted: (.error, "adopt runners")
+            case .configured: (.error, "start runners of the configuration")
+            // The store logs its own outage.
+            case .vacant: (.debug, "take over runners")
+            }
+          context.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
+        }
+      }
+    }
+  }
+
+  private func host(_ entries: [RegisteredRunner], _ cause: PlacementAction.Cause) async throws(SupervisorError) {
+    switch cause {
+    case .missing, .configured: try await hosting.host(entries)
+    case .adopted:
+      // An owner may have returned since the runners were chosen.
+      try await hostInBatches(entries) { view.ownership.isOrphan($0.name) }
+      let adopted = entries.filter { view.claim(of: $0.name)?.owner == context.node.member }
+      if !adopted.isEmpty { report("runners adopted", adopted, count: adopted.count) }
+    case .vacant(let count):
+      try await hostInBatches(entries) { _ in true }
+      report("runners taken over", entries, count: count)
+    }
+  }
+
+  private func report(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
+    context.measurements.adopted(count)
+    context.logger.notice(
+      message, metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
+  }
+
+  /// Hosts runners in batches, starting with those that calls are waiting for.
+  private func hostInBatches(
+    _ entries: [RegisteredRunner], where isStillDue: (RegisteredRunner) -> Bool
+  ) async throws(SupervisorError) {
+    var rest = Dictionary(entries.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
+    while !rest.isEmpty {
+      let asked = wanted.keys.compactMap { rest[$0] }
+      let batch = asked.isEmpty ? Array(rest.values.prefix(Self.batchSize)) : asked
+      for entry in batch { rest[entry.name] = nil }
+      try await hosting.host(batch.filter(isStillDue))
+      for entry in batch { wanted[entry.name] = nil }
+    }
+    wanted = [:]
+  }
+
+  /// Prioritizes the adoption of a runner that a call is waiting for. If the next owner is a peer, notifies it.
+  func want(_ name: RunnerName) {
+    // The name may come from a peer, so it may be unknown here.
+    guard let queue = view.claim(of: name).map(\.queueName),
+      let successor = view.ownership.owner(of: queue) ?? view.ownership.place(queue),
+      // The expected owner changes once the previous owner's death is known.
+      wanted.updateValue(successor, forKey: name) != successor, successor != context.node
+    else { return }
+    context.tasks.start { try? await self.peers.ask(successor, within: .seconds(1), "") { try await $0.want(name) } }
+  }
+
+  /// Undoes `want`. Call it on the loop.
+  nonisolated func stopWanting(_ name: RunnerName) { assumeIsolated { $0.wanted[name] = nil } }
+
+  // MARK: Configured runners
+
+  /// The configured runners that have no owner yet.
+  private var unplaced: [RunnerName] { view.ownership.unplaced(local.configured.mapValues(\.queue)).keys.sorted() }
+
+  /// The reason for not being ready while configured runners are unplaced, as calls would get `runnerNotFound`.
+  var unreadiness: String? {
+    let missing = hasWaitedForConfigured ? [] : unplaced
+    if missing.isEmpty { return nil }
+    return "runners of the configuration have no owner yet: \(missing.map(\.rawValue).joined(separator: ", "))"
+  }
+
+  /// Stops waiting for unplaced runners after `placingTime`: their designated node may have a different configuration.
+  private func limitPlacing() {
+    guard !hasWaitedForConfigured, let opened = context.lifecycle.opened, opened.duration(to: .now) > Self.placingTime
+    else { return }
+    hasWaitedForConfigured = true
+    let names = unplaced.map(\.rawValue).joined(separator: ", ")
+    guard !names.isEmpty else { return }
+    context.logger.warning(
+      "no node has these runners of the configuration; do all nodes have the same?", metadata: ["runners": "\(names)"])
+  }
+}

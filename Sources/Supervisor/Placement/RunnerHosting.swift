@@ -1,0 +1,218 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// Changes which runners this node owns, and announces each change to the cluster as a claim. Operators and the
+/// `PlacementLoop` decide on the changes.
+actor RunnerHosting {
+  private let context: RunnerContext
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: Peers
+  private let ownership: any RunnerOwnership
+  private let schedule: ReconciliationSchedule
+  /// Runners whose registration is in progress, and the calls that wait for it.
+  private var registering: Set<RunnerName> = []
+  private let registrations: Waiters
+  private nonisolated var node: NodeName { context.node }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ peers: Peers, _ ownership: any RunnerOwnership,
+    _ schedule: ReconciliationSchedule
+  ) {
+    self.context = context
+    self.local = local
+    self.view = view
+    self.peers = peers
+    self.ownership = ownership
+    self.schedule = schedule
+    registrations = Waiters(on: context.loop)
+  }
+
+  // MARK: Claims
+
+  /// Returns the claims for the runners that this node hosts.
+  func claims() async -> [RunnerClaim] {
+    var claims: [RunnerClaim] = []
+    for runner in await local.runners.values { claims.append(RunnerClaim(await runner.registration, owner: node)) }
+    return claims
+  }
+
+  /// Reclaims the runners that this node owned before its restart, and releases those that peers have taken since.
+  func reclaim() async {
+    var claims: [RunnerClaim] = []
+    for mine in await self.claims() {
+      if let theirs = await view.cluster?.claim(of: mine.runner), theirs.overrides(mine) {
+        view.learn(theirs)
+        await yield(theirs)
+      } else {
+        claims.append(mine)
+      }
+    }
+    await publish(claims)
+  }
+
+  /// Announces claims, and returns once the peers know them.
+  private func publish(_ claims: [RunnerClaim]) async {
+    guard !claims.isEmpty else { return }
+    let claims = claims.map { claim in
+      var claim = claim
+      // The later claim must win even if the clock was set back.
+      if let known = claim.runnerName.flatMap({ view.claim(of: $0) }), known.owner == claim.owner {
+        claim.revision = max(claim.revision, known.revision + 1)
+      }
+      return claim
+    }
+    if let cluster = view.cluster { return await cluster.announce(claims) }
+    for claim in claims { view.learn(claim) }
+    view.changed()
+  }
+
+  /// Takes ownership of runners and announces the claims.
+  /// - Parameter former: the current owner, if it consents to the transfer.
+  func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    guard !entries.isEmpty else { return }
+    let owned = try await ownership.acquire(entries, from: former)
+    await publish(owned.map { RunnerClaim($0, owner: node) })
+    // Another node's claim that came in the meantime may have won.
+    for entry in owned {
+      if let claim = view.claim(of: entry.name), claim.owner != node.member { await yield(claim) }
+    }
+  }
+
+  /// Releases or ends a local runner that another node now owns or has removed.
+  func yield(_ claim: RunnerClaim) async {
+    guard let name = claim.runnerName else { return }
+    if claim.state == .removed { await end(name) } else { await release(name, to: claim.ownerName, epoch: claim.epoch) }
+  }
+
+  /// Releases a runner, unless it has returned to this node meanwhile.
+  func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async {
+    if view.claim(of: name)?.owner != node.member { await ownership.release(name, to: owner, epoch: epoch) }
+  }
+
+  /// Cleans up after a removed runner, unless it was registered here again meanwhile.
+  func end(_ name: RunnerName) async {
+    guard view.claim(of: name)?.owner != node.member else { return }
+    try? await local.forget(name)
+    try? await ownership.abandon(name)
+  }
+
+  // MARK: Calls of operators
+
+  /// Returns whether a runner is registered on any node.
+  /// - Throws: `queueConflict` if it is registered with another queue.
+  nonisolated func isRegistered(_ name: RunnerName, _ queue: QueueName) throws(SupervisorError) -> Bool {
+    guard let claim = view.claim(of: name) else { return false }
+    let present = claim.queueName
+    guard present == queue else { throw .queueConflict(name, present) }
+    return true
+  }
+
+  func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    await registrations.wait(while: { registering.contains(name) })
+    if try isRegistered(name, queue) { return }
+    registering.insert(name)
+    defer {
+      registering.remove(name)
+      registrations.resumeAll()
+    }
+    try await host([RegisteredRunner(name: name, queue: queue, epoch: view.ownership.nextEpoch(name))])
+    // Another node may have registered it first, with another queue.
+    _ = try isRegistered(name, queue)
+    // The registration has failed if the claim was rejected, or lost to the claim of an absent node.
+    guard let owner = view.claim(of: name)?.owner, view.isPresent(owner) else {
+      throw .store(.unavailable("another claim on runner \(name) has won, try again", retryAfterMilliseconds: 1000))
+    }
+    context.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
+  }
+
+  func remove(_ name: RunnerName) async throws(SupervisorError) {
+    guard let claim = view.claim(of: name), await local.beginRemoval(name) else { throw .runnerNotFound(name) }
+    defer { local.endRemoval(name) }
+    try await local.forget(name)
+    var tombstone = claim
+    tombstone.owner = node.member
+    tombstone.epoch += 1
+    tombstone.revision = RunnerClaim.newRevision
+    tombstone.state = .removed
+    await publish([tombstone])
+  }
+
+  func start(_ name: RunnerName) async throws(SupervisorError) {
+    await publish([RunnerClaim(try await local.startRunner(name), owner: node)])
+  }
+
+  func stop(_ name: RunnerName, force: Bool) async throws(SupervisorError) {
+    await publish([RunnerClaim(try await local.stopRunner(name, force: force), owner: node)])
+  }
+
+  // MARK: Moving
+
+  /// Accepts runners that another node transfers, unless this node is drained.
+  func takeOver(_ entries: [RegisteredRunner], from giver: NodeName) async throws(SupervisorError) {
+    if view.ownership.isDrained { throw .nodeUnavailable(node, "it is drained and takes no runners") }
+    try await host(entries, from: giver)
+  }
+
+  /// Transfers the local runners of a queue to another node. Returns once the backlog has arrived there too.
+  func move(_ queue: QueueName, to target: NodeName) async throws(SupervisorError) {
+    guard target != node else { return }
+    let mine = view.ownership.claims.filter { $0.value.queue == queue.rawValue && $0.value.owner == node.member }
+    guard !mine.isEmpty else { return }
+    let names = Array(mine.keys)
+    let entries = mine.map { RegisteredRunner(next: $0.value, $0.key) }
+    // Stop starting jobs here before the target can start them.
+    await local.setOpen(names, false)
+    do throws(SupervisorError) {
+      try await peers.ask(target, "moving queue \(queue)") { try await $0.takeOver(entries, from: node) }
+    } catch {
+      // The target may have taken over despite the error. Its claim will then arrive and close the runners again.
+      await local.setOpen(names, true)
+      throw error
+    }
+    // The new owner's claims have normally arrived by now. Apply them here in case the update was lost.
+    for entry in entries where view.claim(of: entry.name)?.owner == node.member {
+      let claim = RunnerClaim(entry, owner: target, revision: 0)
+      view.learn(claim)
+      schedule.request(isUrgent: false)
+      await yield(claim)
+    }
+    await ownership.waitForTransfers(of: names)
+  }
+
+  /// Transfers all runners to peers and accepts no new ones; with `undo`, accepts runners again.
+  func drain(undo: Bool) async throws(SupervisorError) {
+    if !undo, view.ownership.peers.isEmpty {
+      throw .nodeUnavailable(nil, "there is no other node that could take the runners")
+    }
+    await setNodeDrained(!undo)
+    guard !undo else { return schedule.request() }
+    do throws(SupervisorError) { try await moveAll() } catch .nodeUnavailable(nil, let reason) {
+      // The drain is rejected as a whole, so do not leave the node marked as draining.
+      await setNodeDrained(false)
+      throw .nodeUnavailable(nil, reason)
+    }
+  }
+
+  private func setNodeDrained(_ isDrained: Bool) async {
+    await view.cluster?.setDraining(isDrained)
+    if let me = await view.cluster?.member(node.member) { view.learn(me) }
+  }
+
+  /// Gives every queue of this node to another.
+  func moveAll() async throws(SupervisorError) {
+    let queues = Set(view.ownership.claims.values.filter { $0.owner == node.member }.map(\.queueName))
+    try await withEach(Array(queues)) { (queue) async throws(SupervisorError) in
+      guard let target = self.view.ownership.place(queue, besides: self.node) else {
+        throw .nodeUnavailable(nil, "there is no other node that could take the queue \(queue)")
+      }
+      try await self.move(queue, to: target)
+    }
+  }
+}

@@ -1,0 +1,91 @@
+import EventLoop
+
+// Calls about one job. `JobRouting` finds the node that carries them out.
+
+extension RunnerRegistry {
+  /// Stores a job without enqueuing it. Repeating the call with an identical job has no effect.
+  public func create(_ job: Job) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    try await refuseCycle(job)
+    try await routing.create(job)
+  }
+
+  /// Creates and enqueues a job, then waits for its result.
+  public func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+    try context.lifecycle.requireOpen()
+    try await refuseCycle(job)
+    return try await routing.run(job)
+  }
+
+  /// Enqueues a created job. Has no effect if it is already queued or running.
+  public func start(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    try await routing.start(id, of: scope)
+  }
+
+  /// Queues an ended job for another attempt.
+  public func retry(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    try await routing.retry(id, of: scope)
+  }
+
+  /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
+  public func startNow(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    try await routing.askHolder(of: id) { try await $0.startNow(id, of: scope) }
+  }
+
+  /// Ends an unfinished job as `failed`, and returns once that is on disk.
+  public func stop(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+    // No timeout: stopping a job may take the whole kill grace period.
+    try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) }
+  }
+
+  /// Deletes a job that is not running, even if its runner no longer exists.
+  public func delete(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+    try await routing.askHolder(of: id) { try await $0.delete(id, of: scope) }
+    await routing.forget(id)
+  }
+
+  /// Returns a job's status and timestamps, from whichever store holds it.
+  public func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
+    try await routing.summary(id)
+  }
+
+  /// A job with its history, its attempts, and why it waits.
+  public func details(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobDetails {
+    try await routing.details(id, of: scope)
+  }
+
+  /// Returns the jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
+  /// - Parameter limit: the maximum number of jobs to return.
+  public func dependents(of id: JobID, limit: Int) async -> [JobDependent] {
+    let nodes = view.ownership.peers + [node]
+    let answers = await router.askAll(nodes, within: .milliseconds(500)) { try await $0.dependents(id, limit) }
+    return Array(answers.values.flatMap(\.self).sorted { $0.id < $1.id }.prefix(limit))
+  }
+
+  /// Waits for a job to end and returns its result.
+  public func result(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobResult {
+    try await routing.result(id, of: scope)
+  }
+
+  /// Waits at most `time` for a job's result.
+  /// - Returns: `nil` on timeout.
+  public func result(
+    _ id: JobID, of scope: JobScope, within time: Duration
+  ) async throws(SupervisorError) -> JobResult? {
+    try await context.loop.withTimeout(time) {
+      await Result.of { () async throws(SupervisorError) in try await self.result(id, of: scope) }
+    }?.get()
+  }
+
+  /// Reads a job's output. Long-polls if there is nothing new and the job may still write.
+  public func output(
+    _ id: JobID, of scope: JobScope = .all, _ request: OutputRequest
+  ) async throws(SupervisorError) -> OutputPart {
+    try await routing.askHolder(of: id, within: .milliseconds(request.patience) + .seconds(10)) {
+      try await $0.output(id, of: scope, request)
+    }
+  }
+}

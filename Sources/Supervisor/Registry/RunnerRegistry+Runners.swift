@@ -1,0 +1,104 @@
+import Distributed
+import Gossip
+
+// Calls about runners, which go to their owners.
+
+extension RunnerRegistry {
+  /// The names of all runners.
+  public var list: [RunnerName] { view.names }
+
+  /// Whether a runner of this name is registered.
+  public nonisolated func isKnown(_ name: RunnerName) -> Bool { view.claim(of: name) != nil }
+
+  /// Returns the queue that a runner drains, or `nil` if the runner is unknown.
+  public nonisolated func queue(of name: RunnerName) -> QueueName? {
+    view.claim(of: name).map(\.queueName)
+  }
+
+  /// Registers and starts a runner on the node that hosts its queue, or by default on this node. Idempotent.
+  /// - Throws: `queueConflict` if the runner is registered with another queue.
+  public func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    if try hosting.isRegistered(name, queue) { return }
+    let owner =
+      view.ownership.owner(of: queue) ?? (view.ownership.isDrained ? view.ownership.place(queue) : node) ?? node
+    if owner == node { return try await hosting.register(name, queue: queue) }
+    try await router.ask(owner, "registering runner \(name)") { try await $0.register(name, queue: queue) }
+  }
+
+  /// Stops a runner, fails its unfinished jobs and unregisters it.
+  public func remove(_ name: RunnerName) async throws(SupervisorError) {
+    try await router.askOwner(of: name, within: nil) { try await $0.remove(name) }
+  }
+
+  /// Lets a stopped runner take jobs from its queue again.
+  public func start(_ name: RunnerName) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    try await router.askOwner(of: name) { try await $0.startRunner(name) }
+  }
+
+  /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
+  public func stop(_ name: RunnerName, force: Bool) async throws(SupervisorError) {
+    try await router.askOwner(of: name, within: nil) { try await $0.stopRunner(name, force: force) }
+  }
+
+  /// Moves a runner, with all others of its queue, to another node, without losing or repeating a job.
+  public func move(_ name: RunnerName, to target: NodeName) async throws(SupervisorError) {
+    try context.lifecycle.requireOpen()
+    guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
+    try view.requirePresent(target)
+    let queue = claim.queueName
+    try await router.askOwner(of: name, within: nil) { try await $0.move(queue, to: target) }
+  }
+
+  /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
+  public func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
+    let status = try await router.askOwner(of: name) { try await $0.status(name) }
+    return await withEndsElsewhere([status])[0]
+  }
+
+  /// Returns a runner's effective settings: run-time overrides on top of its owner's configuration.
+  public func settings(of name: RunnerName) async throws(SupervisorError) -> RunnerOverrides {
+    RunnerOverrides(text: try await router.askOwner(of: name) { try await $0.settings(of: name) })
+  }
+
+  /// Returns why a runner's queue is on hold; `nil` if it is not, or if its owner does not respond.
+  public func holdReason(of name: RunnerName) async -> String? {
+    guard let owner = try? router.owner(of: name) else { return nil }
+    let answer = try? await router.ask(owner, within: .seconds(1), "runner \(name)") { try await $0.holdReason(name) }
+    return answer ?? nil
+  }
+
+  /// All runners, by name. Those whose owner cannot be reached are `unavailable`, and the owner is named.
+  public func statuses() async -> (runners: [RunnerStatus], unreachable: [NodeName]) {
+    let owners = Set(view.ownership.claims.values.map(\.ownerName)).union([node])
+    let answers = await router.askAll(Array(owners)) { try await $0.statuses() }
+    var known: [RunnerName: RunnerStatus] = [:]
+    for status in answers.values.flatMap(\.self) { known[status.name] = status }
+    let runners = view.names.compactMap { name -> RunnerStatus? in
+      guard let claim = view.claim(of: name) else { return nil }
+      return known[name] ?? .unavailable(name, claim)
+    }
+    return (
+      await withEndsElsewhere(runners), answers.unreachable.filter { node in runners.contains { $0.node == node } }
+    )
+  }
+
+  /// Returns the local runners' statuses for metrics, counting only jobs that ended since each was hosted here.
+  public func localStatuses() async -> [RunnerStatus] {
+    await local.ownStatuses().sorted { $0.name < $1.name }
+  }
+
+  private func withEndsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
+    let counts = await routing.endedElsewhere(statuses)
+    return statuses.map { status in counts[status.name].map { status.with(status.ended + $0) } ?? status }
+  }
+}
+
+extension RunnerStatus {
+  static func unavailable(_ name: RunnerName, _ claim: RunnerClaim) -> RunnerStatus {
+    RunnerStatus(
+      name: name, queue: claim.queueName, node: claim.ownerName,
+      state: .unavailable, epoch: claim.epoch, concurrency: 0, queued: 0, running: 0, ended: EndedJobs())
+  }
+}

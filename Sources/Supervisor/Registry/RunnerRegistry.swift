@@ -1,0 +1,151 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// The entry point to the domain. It wires the parts of one node, starts and stops them, and has no state of its own.
+///
+/// The calls that it routes to the responsible node are grouped by subject in the other files of this folder.
+public actor RunnerRegistry {
+  nonisolated let context: RunnerContext
+  nonisolated let started = Timestamp.now
+  nonisolated let view: ClusterView
+  nonisolated let schedule: ReconciliationSchedule
+  nonisolated let watches: EventWatches
+  nonisolated let local: LocalNode
+  nonisolated let ownership: any RunnerOwnership
+  nonisolated let hosting: RunnerHosting
+  nonisolated let placement: PlacementLoop
+  nonisolated let faultReports: FaultReports
+  nonisolated let supervisor: NodeSupervisor
+  nonisolated let router: Router
+  nonisolated let routing: any JobRouting
+  /// How long calls to other nodes take.
+  public nonisolated let peerCalls: Histogram
+  nonisolated var node: NodeName { context.node }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  /// Creates a registry that does not serve yet; call `recover` next.
+  /// - Parameters:
+  ///   - wishes: the configured placement preferences.
+  ///   - system: the cluster's actor system, or `nil` for a standalone node. If set, call `join` after `recover`.
+  public init(
+    context: RunnerContext, configured: [RunnerSettings] = [], wishes: [QueueName: NodeName] = [:],
+    system: ClusterSystem? = nil
+  ) {
+    let isClustered = system != nil
+    let system =
+      system
+      ?? ClusterSystem(node: context.node.member, loop: context.loop, errors: SupervisorError.self) {
+        (peer, _, _) throws(ClusterError) in throw .unreachable(peer, reason: "this node is not in a cluster")
+      }
+    let peers = Peers(system)
+    self.context = context
+    peerCalls = peers.times
+    view = ClusterView(Ownership(me: context.node, wishes: wishes), on: context.loop)
+    schedule = ReconciliationSchedule(on: context.loop)
+    watches = EventWatches(on: context.loop)
+    local = LocalNode(context, configured: configured)
+    switch context.store {
+    case let store as any SharedJobStore: ownership = LeasedOwnership(context, store, local, view, peers, schedule)
+    case let store as any EmbeddedJobStore: ownership = GossipOwnership(context, store, local, view, peers)
+    default: preconditionFailure("a node's store is either shared or embedded")
+    }
+    let jobs = LocalJobs(context, local, view, ownership)
+    hosting = RunnerHosting(context, local, view, peers, ownership, schedule)
+    placement = PlacementLoop(context, local, view, peers, ownership, schedule, hosting)
+    faultReports = FaultReports(context, view, peers)
+    supervisor = NodeSupervisor(local, jobs, ownership, hosting, placement, faultReports, actorSystem: system)
+    router = Router(context, view, peers, placement, supervisor, isClustered: isClustered)
+    if let store = context.store as? any SharedJobStore {
+      routing = SharedRouting(context, store, local, view, placement, router, jobs)
+    } else {
+      routing = EmbeddedRouting(context, view, router, jobs)
+    }
+  }
+
+  // MARK: Lifecycle
+
+  /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens.
+  public func recover() async throws(SupervisorError) {
+    await context.dependencies.use { [weak self] (id) async throws(SupervisorError) in
+      guard let self else { throw .draining }
+      return try await self.result(id)
+    }
+    await placement.observeSettings()
+    do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
+      await context.tasks.cancelAndWait()
+      await context.workspaces.close()
+      throw error
+    }
+    for claim in await hosting.claims() { view.learn(claim) }
+    if !router.isClustered { await placement.open(at: nil) }
+  }
+
+  /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
+  public func join(_ cluster: ClusterNode) async {
+    await placement.join(cluster)
+  }
+
+  /// Applies a cluster event. Must be called on the loop.
+  public nonisolated func happened(_ event: ClusterNode.Event) {
+    if case .faults(let faults) = event { faultReports.assumeIsolated { $0.publish(faults) } }
+    placement.assumeIsolated { $0.handle(event) }
+  }
+
+  /// Shuts down gracefully: transfers runners to peers, gives running jobs `time` to end, then leaves the cluster.
+  public func drain(for time: Duration) async {
+    let deadline = ContinuousClock.now + time
+    let wasOpen = context.lifecycle.phase == .open
+    context.lifecycle.enter(.leaving)
+    view.changed()
+    // A store outage may last long, so pending writes get only a little longer than the jobs.
+    context.tasks.start { [context, ownership] in
+      let limit = time + context.settings.killGrace + .seconds(2)
+      if (try? await context.loop.sleep(for: limit)) != nil { await ownership.abandonWrites() }
+    }
+    await placement.stop()
+    if let cluster = view.cluster, wasOpen, await !cluster.isClosed, !view.ownership.peers.isEmpty {
+      await cluster.setDraining(true)
+      await context.loop.withTimeout(max(.milliseconds(500), time)) { [context, hosting] in
+        do { try await hosting.moveAll() } catch {
+          context.logger.warning("not all runners could be moved", metadata: ["reason": "\(error)"])
+        }
+      }
+    }
+    await local.drain(for: max(.zero, deadline - ContinuousClock.now))
+    await context.tasks.cancelAndWait()
+    await view.cluster?.leave()
+    await view.cluster?.close()
+    await ownership.close()
+  }
+
+  /// Stops serving: ends calls that wait for updates, and leaves nothing pending on the loop.
+  public func end() async {
+    view.end()
+    await context.workspaces.close()
+  }
+
+  // MARK: Status
+
+  /// Why the node is not ready to serve calls; `nil` if it is ready.
+  public var unreadiness: String? {
+    get async {
+      if let reason = context.lifecycle.unreadiness { return reason }
+      return await placement.unreadiness
+    }
+  }
+
+  /// Workspaces and payload files of ended jobs that could not be removed so far.
+  public var workspacesNotRemoved: Int { get async { await context.workspaces.notRemoved } }
+
+  /// Which queues of this node may start jobs, and which are on hold.
+  public nonisolated var gate: StartGate { context.gate }
+
+  /// The runner settings that were changed at run time.
+  public nonisolated var overrides: RunnerDirectory { context.overrides }
+
+  /// The schedules of the cluster.
+  public nonisolated var schedules: ScheduleDirectory { context.schedules }
+}

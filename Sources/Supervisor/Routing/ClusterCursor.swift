@@ -1,0 +1,64 @@
+import Cluster
+import ExactText
+
+/// Where the next page of a list of the whole cluster begins: a position for each node that was asked.
+struct ClusterCursor: Sendable {
+  private var positions: [NodeName: String] = [:]
+  /// For an event stream, the time at which the first page was read.
+  var start: Timestamp?
+  private static let end = "end"
+
+  /// - Throws: `invalidCursor`.
+  init(_ text: String?) throws(SupervisorError) {
+    guard let text else { return }
+    guard let bytes = [UInt8](hexadecimal: text), let words = try? [String](wireBytes: bytes), !words.isEmpty,
+      words.count.isMultiple(of: 2)
+    else {
+      throw .store(.invalidCursor(text))
+    }
+    for place in stride(from: 0, to: words.count, by: 2) {
+      if words[place].isEmpty, let milliseconds = Int64(words[place + 1]) {
+        start = Timestamp(milliseconds: milliseconds)
+        continue
+      }
+      guard let node = try? NodeName(words[place]) else { throw .store(.invalidCursor(text)) }
+      positions[node] = words[place + 1]
+    }
+  }
+
+  /// The encoded cursor. Hexadecimal, so that clients never need to escape it.
+  var text: String {
+    let words =
+      (start.map { ["", "\($0.milliseconds)"] } ?? [])
+      + positions.sorted { $0.key < $1.key }.flatMap { [$0.key.rawValue, $0.value] }
+    return words.wireBytes.hexadecimal
+  }
+
+  subscript(node: NodeName) -> String? {
+    get { positions[node] }
+    set { positions[node] = newValue }
+  }
+
+  // MARK: Positions in logs
+
+  /// The read position in a node's log; 0 if unknown.
+  func position(in node: NodeName) -> Int64 { positions[node].flatMap { Int64($0) } ?? 0 }
+
+  /// Whether this cursor is at or past `other` in every log that `other` covers.
+  func reaches(_ other: ClusterCursor) -> Bool {
+    other.positions.keys.allSatisfy { positions[$0] != nil && position(in: $0) >= other.position(in: $0) }
+  }
+
+  /// Advances each position to that of `other`, where `other` is ahead.
+  mutating func advance(to other: ClusterCursor) {
+    for (node, position) in other.positions where other.position(in: node) > self.position(in: node) {
+      positions[node] = position
+    }
+  }
+
+  // MARK: Ends of lists
+
+  mutating func end(_ node: NodeName) { positions[node] = Self.end }
+  func isAtEnd(_ node: NodeName) -> Bool { positions[node]?.isExactly(Self.end) ?? false }
+  func isComplete(_ nodes: [NodeName]) -> Bool { nodes.allSatisfy(isAtEnd) }
+}

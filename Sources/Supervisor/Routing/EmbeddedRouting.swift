@@ -1,0 +1,165 @@
+import Distributed
+import EventLoop
+import Gossip
+
+/// Routes calls about jobs when each node has its own store: a new job goes to its runner's owner, and an existing one
+/// is searched for among all nodes.
+actor EmbeddedRouting: JobRouting {
+  private let context: RunnerContext
+  private let view: ClusterView
+  private let router: Router
+  private let jobs: LocalJobs
+  /// Where jobs of other nodes were found.
+  private var locations = LocationCache()
+  private nonisolated var node: NodeName { context.node }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(_ context: RunnerContext, _ view: ClusterView, _ router: Router, _ jobs: LocalJobs) {
+    self.context = context
+    self.view = view
+    self.router = router
+    self.jobs = jobs
+  }
+
+  nonisolated var storeHasAllJobs: Bool { !router.isClustered }
+
+  func create(_ job: Job) async throws(SupervisorError) {
+    try await router.askOwner(of: job.runner) { try await $0.create(job) }
+    remember(job)
+  }
+
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+    do throws(SupervisorError) {
+      let result = try await router.askOwner(of: job.runner, within: nil) { try await $0.run(job) }
+      remember(job)
+      return result
+    } catch .store(.notFound) where router.isClustered {
+      // The job moved to another owner during the wait.
+      return try await result(job.id, of: JobScope(runners: [job.runner]))
+    }
+  }
+
+  func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    try await askHolder(of: id) { try await $0.start(id, of: scope) }
+  }
+
+  func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    try await askHolder(of: id) { try await $0.retry(id, of: scope) }
+  }
+
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
+    guard router.isClustered else { return try await jobs.summary(id) }
+    return try await askHolder(of: id) { try await $0.summary(id) }
+  }
+
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
+    try await askHolder(of: id) { try await $0.details(id, of: scope) }
+  }
+
+  func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
+    try await askHolder(of: id, within: nil, waits: true) { try await $0.result(id, of: scope) }
+  }
+
+  func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: id, within: limit, waits: false, body)
+  }
+
+  func askStore<Value: Sendable>(
+    of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await router.askOwner(of: job.runner, waits: false, body)
+  }
+
+  /// A job stays on the node where it ended, so all nodes are asked. A short timeout keeps an unresponsive node from
+  /// holding up a status request.
+  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
+    // A runner that never changed owner has no ended jobs elsewhere.
+    let names = statuses.filter { $0.epoch > 1 || $0.state == .unavailable }.map(\.name)
+    guard router.isClustered, !names.isEmpty else { return [:] }
+    let answers = await router.askAll(view.ownership.peers + [node], within: .seconds(1)) {
+      try await $0.endedJobs(of: names)
+    }
+    return Dictionary(answers.values.filter { $0.count == names.count }.flatMap { zip(names, $0) }, uniquingKeysWith: +)
+  }
+
+  func forget(_ id: JobID) { locations[id] = nil }
+
+  // MARK: Looking for a job
+
+  private func remember(_ job: Job) {
+    if router.isClustered, let owner = try? router.owner(of: job.runner) {
+      locations[job.id] = owner == node ? nil : owner
+    }
+  }
+
+  /// Calls the node that holds a job, following the job if it moves meanwhile.
+  /// - Parameter waits: whether to wait for as long as the job is on its way to another node; otherwise 3 s at most.
+  private func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, waits: Bool,
+    _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    guard router.isClustered else { return try await router.ask(node, "", body) }
+    let deadline = ContinuousClock.now + Router.takeoverTime
+    var holder = locations[id] ?? node
+    while true {
+      do throws(SupervisorError) {
+        return try await router.ask(holder, within: limit, "job \(id)", body)
+      } catch .store(.notFound) {
+        locations[id] = nil
+        holder = try await find(id, besides: holder)
+        if holder != node { locations[id] = holder }
+      } catch .nodeNotReached(let gone, let reason) {
+        // The node may have transferred the job before it went away. If not, the error names that node.
+        locations[id] = nil
+        do throws(SupervisorError) { holder = try await find(id, besides: gone) } catch {
+          // A forgotten node is not expected to return, so do not report it as unreachable.
+          guard view.ownership.members[gone.member] != nil else { throw error }
+          throw .ownerUnreachable([gone], reason)
+        }
+      } catch .moving(_, let next) {
+        guard waits || ContinuousClock.now < deadline, await view.change(within: .milliseconds(50)) else {
+          throw .moving(id, to: next)
+        }
+      } catch .runnerNotFound(let name) where view.claim(of: name) != nil && ContinuousClock.now < deadline {
+        // Its node has just lost the runner, or does not have it yet.
+        guard await view.change(within: .milliseconds(50)) else { throw .runnerNotFound(name) }
+      }
+    }
+  }
+
+  /// Locates a job by querying all other nodes concurrently. The first that has it wins.
+  /// - Throws: `ownerUnreachable` when it may be on a node that cannot be asked.
+  private func find(_ id: JobID, besides asked: NodeName) async throws(SupervisorError) -> NodeName {
+    if asked != node, try await router.ask(node, "", { try await $0.has(id) }) { return node }
+    // Take both lists at the same instant: a node that returned in between would be in neither, yet may have the job.
+    let (peers, absent) = (view.ownership.peers.filter { $0 != asked }, view.ownership.absent)
+    let found = await withTaskGroup(of: (NodeName, Bool?).self) { group in
+      for peer in peers {
+        group.addTask {
+          let has = try? await self.router.ask(peer, within: .seconds(5), "", { try await $0.has(id) })
+          return (peer, has)
+        }
+      }
+      var silent: [NodeName] = []
+      for await (peer, has) in group {
+        if has == true {
+          group.cancelAll()
+          return Result<NodeName, Unfound>.success(peer)
+        }
+        if has == nil { silent.append(peer) }
+      }
+      return .failure(Unfound(silent: silent))
+    }
+    switch found {
+    case .success(let peer): return peer
+    case .failure(let unfound):
+      let missing = (unfound.silent + absent).sorted()
+      if missing.isEmpty { throw .store(.notFound(id)) }
+      throw .ownerUnreachable(missing, "no node that can be reached has job \(id)")
+    }
+  }
+
+  private struct Unfound: Error { let silent: [NodeName] }
+}

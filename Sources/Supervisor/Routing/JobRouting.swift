@@ -1,0 +1,40 @@
+/// Finds the node for a call about a job, which depends on where jobs are stored: on their runner's owner
+/// (`EmbeddedRouting`) or in one store for all nodes (`SharedRouting`). The calls are those of `RunnerRegistry`.
+protocol JobRouting: Sendable {
+  /// Whether this node's store has the jobs and event logs of all nodes.
+  var storeHasAllJobs: Bool { get }
+
+  func create(_ job: Job) async throws(SupervisorError)
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult
+  func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
+  func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails
+  func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult
+
+  /// Calls the node that is responsible for an existing job, following the job if it moves meanwhile.
+  /// - Parameter limit: the timeout of a remote call; `nil` waits for as long as the node is alive.
+  func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value
+
+  /// Calls a node that has the store in which this job would be created. Unlike a search by id, it needs no other member.
+  func askStore<Value: Sendable>(
+    of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value
+
+  /// Counts the ended jobs that the owners' statuses do not include.
+  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs]
+
+  /// Drops what is cached about a deleted job.
+  func forget(_ id: JobID) async
+}
+
+extension JobRouting {
+  /// Like `askHolder(of:within:_:)`, for a call that waits for nothing but the store.
+  func askHolder<Value: Sendable>(
+    of id: JobID, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: id, within: .seconds(10), body)
+  }
+}

@@ -1,0 +1,104 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+
+/// Sends calls to a node, to the owner of a runner or to many nodes. This node is called like any other.
+actor Router {
+  private let context: RunnerContext
+  private let view: ClusterView
+  private let peers: Peers
+  private let placement: PlacementLoop
+  private let supervisor: NodeSupervisor
+  /// Whether other nodes may exist.
+  let isClustered: Bool
+  private nonisolated var node: NodeName { context.node }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ view: ClusterView, _ peers: Peers, _ placement: PlacementLoop,
+    _ supervisor: NodeSupervisor, isClustered: Bool
+  ) {
+    self.context = context
+    self.view = view
+    self.peers = peers
+    self.placement = placement
+    self.supervisor = supervisor
+    self.isClustered = isClustered
+  }
+
+  /// How long a call waits for a runner to get a new owner.
+  static var takeoverTime: Duration { .seconds(3) }
+
+  /// Calls a node, which may be this one, and maps failures to `SupervisorError`.
+  /// - Parameters:
+  ///   - limit: the timeout of a remote call; `nil` waits for as long as the node is alive.
+  ///   - what: describes the request in error messages.
+  func ask<Value: Sendable>(
+    _ node: NodeName, within limit: Duration? = ClusterSystem.defaultLimit, _ what: @autoclosure @Sendable () -> String,
+    _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    guard node == self.node else { return try await peers.ask(node, within: limit, what(), body) }
+    do { return try await body(supervisor) } catch let error as SupervisorError { throw error } catch {
+      preconditionFailure("a call within the node failed with \(error)")
+    }
+  }
+
+  /// The node on which a runner lives.
+  nonisolated func owner(of name: RunnerName) throws(SupervisorError) -> NodeName {
+    guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
+    return claim.ownerName
+  }
+
+  /// Calls the owner of a runner. Retries against the new owner if the old one lost the runner or died.
+  /// - Parameter waits: whether to wait for a new owner if the current one is unreachable.
+  func askOwner<Value: Sendable>(
+    of name: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit, waits: Bool = true,
+    _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    let deadline = ContinuousClock.now + Self.takeoverTime
+    var isWaiting = false
+    defer { if isWaiting { placement.stopWanting(name) } }
+    while true {
+      let owner = try owner(of: name)
+      do throws(SupervisorError) {
+        guard view.isPresent(owner.member) else {
+          throw .nodeNotReached(owner, "runner \(name) has no owner at present")
+        }
+        return try await ask(owner, within: limit, "runner \(name)", body)
+      } catch {
+        if case .nodeNotReached = error, !waits { throw error }
+        if case .nodeNotReached = error, isClustered {
+          await placement.want(name)
+          isWaiting = true
+        }
+        guard isClustered, Self.mayBeElsewhere(error, name), ContinuousClock.now < deadline,
+          await view.change(within: .milliseconds(100))
+        else { throw error }
+      }
+    }
+  }
+
+  /// Whether the call was certainly not carried out, and another node may do it soon.
+  private static func mayBeElsewhere(_ error: SupervisorError, _ name: RunnerName) -> Bool {
+    switch error {
+    case .runnerNotFound(name), .nodeNotReached, .draining, .joining: true
+    default: false
+    }
+  }
+
+  struct Answers<Value: Sendable>: Sendable {
+    var values: [Value] = []
+    var unreachable: [NodeName] = []
+  }
+
+  /// Sends the same request to several nodes concurrently.
+  func askAll<Value: Sendable>(
+    _ nodes: [NodeName], within limit: Duration = .seconds(5),
+    _ body: @escaping @Sendable (NodeSupervisor) async throws -> Value
+  ) async -> Answers<Value> {
+    let values = await nodes.concurrentMap { try? await self.ask($0, within: limit, "", body) }
+    return Answers(
+      values: values.compactMap(\.self), unreachable: zip(nodes, values).filter { $1 == nil }.map(\.0).sorted())
+  }
+}

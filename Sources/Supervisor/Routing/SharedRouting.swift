@@ -1,0 +1,177 @@
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// Routes calls about jobs when all nodes share a store. Reads go to the store, and changes to the runner's owner.
+///
+/// If the owner is unreachable, this node writes a new job to the store itself, and the store notifies the owner.
+actor SharedRouting: JobRouting {
+  private let context: RunnerContext
+  private let shared: any SharedJobStore
+  private let local: LocalNode
+  private let view: ClusterView
+  private let placement: PlacementLoop
+  private let router: Router
+  private let jobs: LocalJobs
+  private nonisolated var node: NodeName { context.node }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  init(
+    _ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode, _ view: ClusterView,
+    _ placement: PlacementLoop, _ router: Router, _ jobs: LocalJobs
+  ) {
+    self.context = context
+    self.shared = shared
+    self.local = local
+    self.view = view
+    self.placement = placement
+    self.router = router
+    self.jobs = jobs
+  }
+
+  nonisolated var storeHasAllJobs: Bool { true }
+
+  func create(_ job: Job) async throws(SupervisorError) {
+    do { try await router.askOwner(of: job.runner, waits: false) { try await $0.create(job) } } catch {
+      guard error.isUnreachable else { throw error }
+      try await keep(job, .created)
+    }
+  }
+
+  /// The job survives its owner, and its id makes it safe to submit again.
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+    do { return try await router.askOwner(of: job.runner, within: nil, waits: false) { try await $0.run(job) } } catch {
+      guard error.isUnreachable else { throw error }
+    }
+    try await keep(job, .queued)
+    // Have the next owner adopt this runner first.
+    await placement.want(job.runner)
+    defer { placement.stopWanting(job.runner) }
+    return try await result(job.id, of: JobScope(runners: [job.runner]))
+  }
+
+  func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    do { try await askHolder(of: id, within: .seconds(10), waits: false) { try await $0.start(id, of: scope) } } catch {
+      guard error.isUnreachable else { throw error }
+      try scope.check(try await storing(await shared.record(id)).job)
+      try await enqueue(id)
+    }
+  }
+
+  func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    let runner = try await storing(await shared.place(id)).runner
+    try await router.askOwner(of: runner) { try await $0.retry(id, of: scope) }
+  }
+
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { try await jobs.summary(id) }
+
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
+    let runner = try await storing(await shared.place(id)).runner
+    // Only the owner knows why the job waits. If it does not respond, the store has everything else.
+    do {
+      return try await router.askOwner(of: runner, within: .seconds(2), waits: false) {
+        try await $0.details(id, of: scope)
+      }
+    } catch {
+      return try await jobs.details(id, of: scope)
+    }
+  }
+
+  func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
+    try await jobs.result(id, of: scope)
+  }
+
+  func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: id, within: limit, waits: true, body)
+  }
+
+  func askStore<Value: Sendable>(
+    of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await router.ask(node, "", body)
+  }
+
+  /// A reachable owner has already counted all of its runner's jobs.
+  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
+    let names = statuses.filter { $0.state == .unavailable }.map(\.name)
+    guard router.isClustered, !names.isEmpty else { return [:] }
+    return (try? await shared.endedJobs(of: names))?.filter { [names = Set(names)] in names.contains($0.key) } ?? [:]
+  }
+
+  func forget(_ id: JobID) {}
+
+  /// Calls the node that runs a job, or else its runner's owner. Calls this node if the job has
+  /// ended or the runner has no owner.
+  /// - Parameter waits: whether to wait for the runner's next owner when the present one cannot be reached.
+  private func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, waits: Bool,
+    _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    let deadline = ContinuousClock.now + Router.takeoverTime
+    while true {
+      let place = try await storing(await shared.place(id))
+      let owner = view.claim(of: place.runner).map(\.ownerName)
+      let target = place.status.isFinal ? node : place.node ?? owner ?? node
+      do throws(SupervisorError) {
+        guard view.isPresent(target.member) else {
+          throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")
+        }
+        return try await router.ask(target, within: limit, "job \(id)", body)
+      } catch {
+        switch error {
+        case .nodeNotReached where !waits: throw error
+        case .nodeNotReached, .draining, .joining, .moving, .runnerNotFound:
+          guard router.isClustered, owner != nil || target != node, ContinuousClock.now < deadline,
+            await view.change(within: .milliseconds(100))
+          else { throw error }
+        default: throw error
+        }
+      }
+    }
+  }
+
+  /// Writes a job to the shared store on behalf of its runner's owner.
+  /// - Parameter status: `created` or `queued`.
+  private func keep(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
+    guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
+    try await local.check(job, queue: claim.queueName)
+    try await context.refuseExcess(job)
+    try await context.store.refuseDuplicate(job)
+    let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)
+    let creation: JobCreation
+    do { creation = try await shared.createForOwner(record) } catch .fenced {
+      throw .runnerNotFound(job.runner)
+    } catch { throw .store(error) }
+    guard case .existed(let present) = creation else {
+      return context.logger.info(
+        "the store keeps a job for the owner of its runner, who cannot be reached",
+        metadata: ["job": "\(job.id)", "runner": "\(job.runner)", "owner": "\(claim.owner.rawValue)"])
+    }
+    if status == .queued, present.status == .created { try await enqueue(job.id) }
+  }
+
+  /// Queues a created job for its owner. One that is queued or running stays as it is.
+  private func enqueue(_ id: JobID) async throws(SupervisorError) {
+    do { _ = try await shared.enqueueForOwner(id) } catch {
+      switch error {
+      case .wrongState(_, .queued), .wrongState(_, .running): break
+      case .fenced:
+        throw .runnerNotFound(try await storing(await shared.place(id).runner))
+      default: throw .store(error)
+      }
+    }
+  }
+}
+
+extension SupervisorError {
+  /// Whether the node could not be called, or was lost during the call.
+  fileprivate var isUnreachable: Bool {
+    switch self {
+    case .nodeNotReached, .callLost, .ownerUnreachable: true
+    default: false
+    }
+  }
+}
