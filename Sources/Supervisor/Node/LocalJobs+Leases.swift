@@ -15,36 +15,33 @@ extension LocalJobs {
   }
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
-    if let holder = await context.held.holder(of: lease.job), let state = await holder.renew(lease) { return state }
+    if let state = await work(lease)?.renew(lease) { return state }
     try refuseIfContinued(try await record(lease.job), lease)
     return .lost
   }
 
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
-    if let holder = await context.held.holder(of: lease.job), let isKept = try await holder.keep(piece, of: lease) {
-      return isKept
-    }
+    if let isKept = try await work(lease)?.keep(piece, of: lease) { return isKept }
     try refuseIfContinued(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
   func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    let wasFirst = await close(lease, by: .finished(outcome))
+    let wasFirst = await work(lease)?.close(lease, by: .finished(outcome)) == true
     let record = try await record(lease.job)
     try refuseIfContinued(record, lease)
     guard wasFirst || record.isEnded(by: lease, saying: outcome) else { throw .leaseOver(lease.job) }
   }
 
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
-    if await close(lease, by: .released) { return }
+    if await work(lease)?.close(lease, by: .released) == true { return }
     let record = try await record(lease.job)
     try refuseIfContinued(record, lease)
     throw .leaseOver(lease.job)
   }
 
-  private func close(_ lease: WorkLease, by ending: LeaseHold.Ending) async -> Bool {
-    guard let holder = await context.held.holder(of: lease.job) else { return false }
-    return await holder.close(lease, by: ending)
+  private func work(_ lease: WorkLease) async -> LeasedWork? {
+    await context.held.holder(of: lease.job)?.running[lease.job]?.lease
   }
 
   /// Throws a retryable error if the store has a lease that no local runner holds: the next owner is about to resume

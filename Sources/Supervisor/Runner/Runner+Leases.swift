@@ -4,19 +4,6 @@ import Logging
 // Jobs that remote workers execute (`WorkLease.swift`). Each has a task on the owner that waits until the worker
 // reports an outcome or the lease expires.
 
-/// The owner's state for a job that is leased to a remote worker.
-struct LeasedWork {
-  var hold: LeaseHold
-  let attempt: Int
-  /// Signalled when the lease ends, and again when the job leaves the runner.
-  let signal: ChangeSignal
-  /// Signalled when the worker uploads output.
-  let outputSignal: ChangeSignal
-  /// The size in bytes of each output piece, by piece number.
-  var pieces: [Int: Int] = [:]
-  var outputBytes = 0
-}
-
 /// How the lease of a remote worker ended.
 public enum LeaseOutcome: String, CaseIterable, Sendable { case finished, released, expired }
 
@@ -40,7 +27,7 @@ extension Runner {
     }
     guard !Task.isCancelled else {
       // The worker will never receive the response, so release the jobs.
-      for job in leased { _ = await close(job.lease, by: .released) }
+      for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }
       throw .store(.cancelled)
     }
     return leased
@@ -66,11 +53,10 @@ extension Runner {
   }
 
   private func hold(_ ticket: Backlog.Ticket, _ record: JobRecord, _ lease: JobLease) {
-    running[ticket.id]?.lease = LeasedWork(
-      hold: LeaseHold(lease, at: .now), attempt: record.attempt, signal: ChangeSignal(on: context.loop),
-      outputSignal: ChangeSignal(on: context.loop))
+    let work = LeasedWork(lease, attempt: record.attempt, context)
+    attach(work, to: ticket.id)
     Task(executorPreference: context.loop) {
-      await self.carryOut(ticket) { () async throws(NotExecuted) in await self.awaitEnd(of: record) }
+      await self.carryOut(ticket) { () async throws(NotExecuted) in await self.write(await work.ended(), record) }
     }
   }
 
@@ -86,17 +72,6 @@ extension Runner {
       metadata: [
         "job": "\(ticket.id)", "runner": "\(name)", "worker": "\(lease.worker)", "seconds": "\(lease.seconds)",
       ])
-  }
-
-  private func awaitEnd(of record: JobRecord) async {
-    let id = record.job.id
-    while var work = running[id]?.lease {
-      let seen = work.signal.count
-      work.hold.elapse(at: .now)
-      running[id]?.lease?.hold = work.hold
-      if work.hold.ending != nil { return await write(work.hold, record) }
-      await work.signal.wait(after: seen, atMost: ContinuousClock.now.duration(to: work.hold.end))
-    }
   }
 
   private func write(_ hold: LeaseHold, _ record: JobRecord) async {
@@ -119,7 +94,7 @@ extension Runner {
       let reason = hold.stopReason ?? (hold.ending == .expired ? "its worker was lost" : "at worker \(worker)")
       noteEnd(of: written, exitStatus: exitStatus, reason: written.status == .completed ? nil : reason)
     } else {
-      running[id]?.next = Backlog.Ticket(written)
+      enqueueWhenDropped(written)
       let reason =
         hold.ending == .expired ? "its worker was lost" : hold.ending == .released ? "given back" : "it failed"
       context.logger.info(
@@ -128,56 +103,6 @@ extension Runner {
           "job": "\(id)", "runner": "\(name)", "worker": "\(worker)", "attempt": "\(record.attempt)",
           "reason": "\(reason)",
         ])
-    }
-  }
-
-  // MARK: Worker requests
-
-  /// Extends a lease. Returns `nil` if this runner does not hold the job.
-  func renew(_ lease: WorkLease) -> RenewalState? { running[lease.job]?.lease?.hold.renew(lease.number, at: .now) }
-
-  /// Stores a piece of a leased job's output.
-  /// - Returns: `false` if it would exceed this node's output limit; `nil` if this runner does not hold the lease.
-  func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
-    guard let work = running[lease.job]?.lease, work.hold.lease.number == lease.number, work.hold.ending == nil else {
-      return nil
-    }
-    let size = piece.output.stdout.count + piece.output.stderr.count
-    let bytes = work.outputBytes + size - work.pieces[piece.number, default: 0]
-    guard bytes <= 2 * context.settings.maxOutputBytes, work.pieces.count < Self.maximumPieces else { return false }
-    running[lease.job]?.lease?.pieces[piece.number] = size
-    running[lease.job]?.lease?.outputBytes = bytes
-    try await storing(await context.store.keep([piece], of: lease.job, attempt: work.attempt))
-    work.outputSignal.signal()
-    return true
-  }
-
-  /// Enough for one piece per second for a day.
-  private static var maximumPieces: Int { 86_400 }
-
-  /// Ends a lease and waits until the resulting transition is on disk.
-  /// - Returns: whether it was this call that ended it.
-  func close(_ lease: WorkLease, by ending: LeaseHold.Ending) async -> Bool {
-    guard let signal = running[lease.job]?.lease?.signal,
-      running[lease.job]?.lease?.hold.lease.number == lease.number
-    else { return false }
-    let isFirst = running[lease.job]?.lease?.hold.close(lease.number, by: ending, at: .now) == true
-    if isFirst { signal.signal() }
-    while !Task.isCancelled {
-      let seen = signal.count
-      guard running[lease.job]?.lease?.hold.lease.number == lease.number else { break }
-      await signal.wait(after: seen, atMost: .seconds(60))
-    }
-    return isFirst
-  }
-
-  /// Stops a leased job; the worker finds out at its next renewal. If the node is shutting down, the job continues.
-  func stopLeased(_ id: JobID, reason: String) {
-    if handsBack {
-      running[id]?.lease?.hold.letGo()
-      running[id]?.lease?.signal.signal()
-    } else {
-      running[id]?.lease?.hold.stop(reason)
     }
   }
 }

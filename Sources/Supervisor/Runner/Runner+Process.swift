@@ -20,10 +20,7 @@ extension Runner {
       let made = try await workspace.make(payload: record.job.payload)
       group = made.group
       // No suspension between here and the spawn: a job stopped earlier must never get a process (`isStillNow`).
-      if isLifeOver {
-        running[id]?.handsBack = true
-        running[id]?.stopReason = "the lease of its node is over"
-      }
+      if isLifeOver { handBack(id, "the lease of its node is over") }
       if let reason = running[id]?.stopReason {
         await end(record, .stopped(reason), of: nil)
         return await workspace.remove(group)
@@ -38,9 +35,8 @@ extension Runner {
         job: id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: context.launcher,
         group: group, maxOutputBytes: context.settings.maxOutputBytes, killGrace: context.settings.killGrace,
         on: context.loop, onBeginning: beginning(of: id))
-      running[id]?.process = process
+      attach(process, to: id)
       context.measurements.launching.add(begun.duration(to: .now))
-      processSignal.signal()
       await context.processes.add(process.pid)
       if let reason = running[id]?.stopReason {
         if handsBack { await process.kill(reason) } else { await process.stop(reason) }
@@ -48,13 +44,14 @@ extension Runner {
       let recording = Task(executorPreference: context.loop) { await self.recordLife(of: process, record) }
       let input = executor.configuration.payload == .stdin ? Array(record.job.payload.utf8) : nil
       let seconds = timeoutSeconds(of: record.job)
-      running[id]?.timeoutSeconds = seconds
       let timeout = seconds > 0 ? Duration.milliseconds(Int64((seconds * 1000).rounded(.up))) : nil
       let ending = await process.run(input: input, timeout: timeout)
       recording.cancel()
       await context.processes.clear(after: process, of: id)
       if case .notStarted(let error) = ending { throw error }
-      await ClusterSystem.$origin.withValue(running[id]?.stoppedBy) { await end(record, ending, of: process) }
+      await ClusterSystem.$origin.withValue(running[id]?.stoppedBy) {
+        await end(record, ending, of: process, timeoutSeconds: seconds)
+      }
     } catch {
       await workspace.remove(group)
       return try await cannotRun(record, executor, error)
@@ -106,15 +103,15 @@ extension Runner {
   }
 
   /// Records the end of an attempt: finishes, retries or requeues the job.
-  func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?) async {
+  func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?, timeoutSeconds: Double = 0) async {
     let id = record.job.id
     gone(id)
     let output = await process?.output
     let stderr = await process?.errorEnd ?? ""
     let explanation = stderr.isEmpty ? "" : ": \(stderr)"
     let handsBack = handsBack || running[id]?.handsBack == true
-    if let failure = JobFailure(ending, timeoutSeconds: running[id]?.timeoutSeconds ?? 0) {
-      if await goesOn(record, after: failure, explanation: explanation, process) { return }
+    if let failure = JobFailure(ending, timeoutSeconds: timeoutSeconds) {
+      if await retries(record, after: failure, explanation: explanation, process) { return }
       return await finish(
         id, failure.status, failure.reason, explanation: explanation, exitStatus: failure.exitStatus, output)
     }
@@ -139,7 +136,7 @@ extension Runner {
 
   /// Queues a job for its next attempt, if there is one.
   /// - Returns: `false` when this was the last.
-  private func goesOn(
+  private func retries(
     _ record: JobRecord, after failure: JobFailure, explanation: String, _ process: JobProcess?
   ) async -> Bool {
     let id = record.job.id
@@ -150,7 +147,7 @@ extension Runner {
     try? await process?.keepOutput(keeping(record))
     let step = JobTransition.again(failure.reason + explanation, notBefore: next, at: now)
     guard let queued = try? await context.store.transition(id, step, accepted: ending(id)) else { return true }
-    running[id]?.next = Backlog.Ticket(queued)
+    enqueueWhenDropped(queued)
     context.logger.info(
       "job failed, another attempt follows",
       metadata: [

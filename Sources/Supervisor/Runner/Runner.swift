@@ -6,7 +6,8 @@ import Synchronization
 
 /// Executes the jobs of its queue, `concurrency` at a time.
 ///
-/// Local processes are handled in `Runner+Process.swift`, remote workers in `Runner+Leases.swift`.
+/// This file has the state and all that changes it. Clients' calls are in `Runner+Jobs.swift`, the steps of a local
+/// process in `Runner+Process.swift`, and those of a lease in `Runner+Leases.swift`.
 public actor Runner: QueueConsumer {
   /// The cluster-wide name, which the API also calls `actor_id`.
   public nonisolated let name: RunnerName
@@ -33,8 +34,6 @@ public actor Runner: QueueConsumer {
     var isGone = false
     /// Requeue this job instead of failing it, regardless of `Runner.handsBack`: the lease expired before the spawn.
     var handsBack = false
-    /// The timeout that was in effect when the job started.
-    var timeoutSeconds = 0.0
     /// The ticket for the next attempt, if there is one.
     var next: Backlog.Ticket?
     /// Set while a remote worker has it.
@@ -43,9 +42,9 @@ public actor Runner: QueueConsumer {
 
   /// Whether the runner is taking jobs, stopping or stopped.
   public private(set) var state: RunnerState
-  var running: [JobID: RunningJob] = [:]
+  private(set) var running: [JobID: RunningJob] = [:]
   /// The node is stopping: what is killed now goes back to the queue instead of failing.
-  var handsBack = false
+  private(set) var handsBack = false
   /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.
   private(set) var removal: String?
   /// The number of in-flight calls that are writing a job which may end up in the backlog.
@@ -94,73 +93,9 @@ public actor Runner: QueueConsumer {
 
   // MARK: Jobs
 
-  /// Records a job for this runner without queueing it.
-  public func create(_ job: Job) async throws(SupervisorError) {
-    _ = try check(job)
-    writes += 1
-    defer { wrote() }
-    try await context.refuseExcess(job)
-    _ = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning(
-        await context.store.create(
-          JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
-    }
-    await context.dependencies.made(job.id)
-    await failIfRemoved(job.id)
-  }
-
-  /// Queues a created job. A job that is queued or running already stays as it is, so that a client may repeat the
-  /// call.
-  public func start(_ id: JobID) async throws(SupervisorError) {
-    writes += 1
-    defer { wrote() }
-    do {
-      let generation = await queue.generation
-      await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
-    } catch .wrongState(_, .queued) {
-      // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
-      await enqueue(try await storing(await context.store.record(id)))
-    } catch .wrongState(_, .running) {
-      // Started by a call whose response was lost.
-    } catch .fenced {
-      throw .runnerNotFound(name)
-    } catch {
-      throw .store(error)
-    }
-  }
-
-  /// Enqueues a created job, and skips any remaining retry backoff or `runAt` delay.
-  func startNow(_ id: JobID) async throws(SupervisorError) {
-    writes += 1
-    defer { wrote() }
-    try await start(id)
-    do {
-      _ = try await context.store.transition(id, .hurry(at: .now))
-      await queue.enter(id)
-    } catch .wrongState {
-      // It runs, or has ended.
-    } catch {
-      throw .store(error)
-    }
-  }
-
-  /// Queues an ended job for another attempt.
-  func retry(_ id: JobID) async throws(SupervisorError) {
-    writes += 1
-    defer { wrote() }
-    let generation = await queue.generation
-    let job = try await owning(await context.store.record(id).job)
-    let record = try await unlessDuplicate(job, isThere: true) { () async throws(SupervisorError) in
-      try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
-    }
-    await context.dependencies.made(id)
-    guard removal == nil else { return await failIfRemoved(id) }
-    if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
-  }
-
   /// Runs `body` unless another job holds this job's unique key. Calls for the same key are serialized, so the second
   /// finds the first one's job in the store.
-  private func unlessDuplicate<Value>(
+  func unlessDuplicate<Value>(
     _ job: Job, isThere: Bool = false, _ body: () async throws(SupervisorError) -> Value
   ) async throws(SupervisorError) -> Value {
     guard let key = job.options?.unique?.key else { return try await body() }
@@ -176,66 +111,10 @@ public actor Runner: QueueConsumer {
     return try await body()
   }
 
-  /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
-  private func owning<Value>(
-    _ body: @autoclosure () async throws(JobStoreError) -> Value
-  ) async throws(SupervisorError) -> Value {
-    do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
-  }
+  /// Counts a call that may add a job to the backlog, until `endWrite`.
+  func beginWrite() { writes += 1 }
 
-  /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
-  public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
-    if let record = try await createAndStart(job) { return record }
-    return try await storing(await context.store.finished(job.id))
-  }
-
-  /// Creates and enqueues a job. Idempotent.
-  func submit(_ job: Job) async throws(SupervisorError) { _ = try await createAndStart(job) }
-
-  /// - Returns: the record if the job has ended already.
-  private func createAndStart(_ job: Job) async throws(SupervisorError) -> JobRecord? {
-    writes += 1
-    defer { wrote() }
-    let now = Timestamp.now
-    var first = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
-    first.position = QueuePosition.first(of: await queue.generation)
-    var output: JobOutput?
-    // Fast path: an echo job that can run immediately is stored as completed, with no intermediate states.
-    if case .echo? = try check(job), job.options == nil, await queue.isFree(for: name) {
-      output = JobOutput(stdout: Array(job.payload.utf8))
-      first.status = .completed
-      first.attempt = 1
-      first.startedAt = now
-      first.completedAt = now
-      first.result = .success(job.payload)
-    }
-    if !first.status.isFinal { try await context.refuseExcess(job) }
-    let record = first
-    let written = output
-    let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning(await context.store.create(record, output: written))
-    }
-    switch creation {
-    case .created(let record) where record.status.isFinal:
-      await context.dependencies.made(job.id)
-      ended.add(.completed)
-      context.measurements.started(record)
-      context.logEnd(of: record)
-      return record
-    case .created(let record):
-      await context.dependencies.made(job.id)
-      await enqueue(record)
-    case .existed(let present) where present.status.isFinal:
-      return present
-    case .existed(let present):
-      if present.status == .created { try await start(job.id) }
-      // Queued by a call whose response was lost.
-      if present.status == .queued { await enqueue(present) }
-    }
-    return nil
-  }
-
-  private func wrote() {
+  func endWrite() {
     writes -= 1
     if !isBusy { changes.resumeAll() }
     observer?()
@@ -255,38 +134,8 @@ public actor Runner: QueueConsumer {
     await changes.waitUnlessCancelled(while: { isBusy })
   }
 
-  private func enqueue(_ record: JobRecord) async {
-    guard removal == nil else { return await failIfRemoved(record.job.id) }
-    if let ticket = Backlog.Ticket(record) { await queue.enqueue(ticket) }
-  }
-
-  /// Fails a job that was written after the runner's removal had failed its other jobs.
-  private func failIfRemoved(_ id: JobID) async {
-    if let removal { await context.fail(id, removal) }
-  }
-
   /// Marks the runner as removed. Call this before failing its jobs.
   func remove(_ reason: String) { removal = reason }
-
-  /// Ends an unfinished job as `failed` with the error `stopped`; returns when that is on disk.
-  public func stop(_ id: JobID, reason: String = "stopped") async throws(SupervisorError) {
-    // From here on no runner of the queue can start it.
-    await queue.withdraw(id)
-    if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
-      _ = try await storing(await context.store.finished(id))
-    } else {
-      // Once accepted this step is not lost: while the disk refuses writes, it waits.
-      let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-      let record = try await storing(await context.store.transition(id, step))
-      context.logEnd(of: record, reason: reason)
-    }
-  }
-
-  /// Deletes a job that is not running from the store and the backlog.
-  public func delete(_ id: JobID) async throws(SupervisorError) {
-    try await storing(await context.store.delete(id))
-    await queue.withdraw(id)
-  }
 
   /// The processes of a job that is running here.
   func process(of id: JobID) -> JobProcess? { running[id]?.process }
@@ -298,8 +147,8 @@ public actor Runner: QueueConsumer {
     guard let job = running[id], !job.isEnding else { return false }
     if let lease = job.lease {
       // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
-      guard lease.hold.ending == nil else { return false }
-      stopLeased(id, reason: reason)
+      if await lease.hasEnded { return false }
+      if handsBack { await lease.letGo() } else { await lease.stop(reason) }
       return true
     }
     if job.stopReason == nil {
@@ -349,8 +198,8 @@ public actor Runner: QueueConsumer {
   func killAll(_ reason: String) async {
     handsBack = true
     for (id, job) in running {
-      if job.lease != nil {
-        stopLeased(id, reason: reason)
+      if let lease = job.lease {
+        await lease.letGo()
         continue
       }
       if job.stopReason == nil { running[id]!.stopReason = reason }
@@ -399,6 +248,22 @@ public actor Runner: QueueConsumer {
     context.held.assumeIsolated { $0.add(id, self) }
   }
 
+  func attach(_ lease: LeasedWork, to id: JobID) { running[id]?.lease = lease }
+
+  func attach(_ process: JobProcess, to id: JobID) {
+    running[id]?.process = process
+    processSignal.signal()
+  }
+
+  /// Stops a job that has no process yet, and returns it to the backlog instead of failing it.
+  func handBack(_ id: JobID, _ reason: String) {
+    running[id]?.handsBack = true
+    running[id]?.stopReason = reason
+  }
+
+  /// Enqueues a job's next attempt as soon as this runner is done with the current one.
+  func enqueueWhenDropped(_ record: JobRecord) { running[record.job.id]?.next = Backlog.Ticket(record) }
+
   /// Executes a dequeued job, from its start to its end on disk.
   private func execute(_ ticket: Backlog.Ticket) async {
     // Clear the origin: the execution is not attributed to the caller that freed a slot or enqueued the job.
@@ -439,8 +304,7 @@ public actor Runner: QueueConsumer {
   private func dropped(_ id: JobID) {
     // Wake output readers so that they see the final state, which is on disk by now.
     running[id]?.process?.outputSignal.signal()
-    running[id]?.lease?.signal.signal()
-    running[id]?.lease?.outputSignal.signal()
+    running[id]?.lease?.assumeIsolated { $0.dropped() }
     running[id] = nil
     context.held.assumeIsolated { $0.remove(id, self) }
     observer?()
@@ -529,15 +393,6 @@ public actor Runner: QueueConsumer {
     context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
   }
 
-  /// Validates a submitted job and returns its executor, or `nil` if only a remote worker could run it.
-  func check(_ job: Job) throws(SupervisorError) -> Executor? {
-    if mayLease(job.executor), !mayUse(job.executor) || context.executors[job.executor] == nil { return nil }
-    guard mayUse(job.executor), let executor = context.executors[job.executor] else {
-      throw .executorNotAllowed(job.executor, name, allowed: executors)
-    }
-    if case .process(let process) = executor { try process.check(job, environment(of: job, process)) }
-    return executor
-  }
 }
 
 /// Why a job that left the backlog for a runner was not executed.

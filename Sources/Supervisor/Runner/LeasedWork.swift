@@ -1,0 +1,84 @@
+import EventLoop
+
+/// The owner's side of one attempt that a remote worker executes: adds the clock and the store to `LeaseHold`.
+actor LeasedWork {
+  private let context: RunnerContext
+  private let attempt: Int
+  private var hold: LeaseHold
+  /// The size in bytes of each output piece, by piece number.
+  private var pieces: [Int: Int] = [:]
+  private var outputBytes = 0
+  /// Whether the job has left its runner.
+  private var isDropped = false
+  private let changes: Waiters
+  /// Signalled when the worker uploads output, and when the job leaves its runner.
+  nonisolated let outputSignal: ChangeSignal
+  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  /// Enough for one piece per second for a day.
+  private static let maximumPieces = 86_400
+
+  init(_ lease: JobLease, attempt: Int, _ context: RunnerContext) {
+    self.context = context
+    self.attempt = attempt
+    hold = LeaseHold(lease, at: .now)
+    changes = Waiters(on: context.loop)
+    outputSignal = ChangeSignal(on: context.loop)
+  }
+
+  // MARK: The runner
+
+  /// Waits until the worker reports an outcome or the lease expires.
+  func ended() async -> LeaseHold {
+    while true {
+      hold.elapse(at: .now)
+      if hold.ending != nil { return hold }
+      await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: hold.end - .now)
+    }
+  }
+
+  var hasEnded: Bool { hold.ending != nil }
+
+  /// Stops the job; the worker finds out at its next renewal.
+  func stop(_ reason: String) { hold.stop(reason) }
+
+  /// Leaves the lease to the runner's next owner. The job continues.
+  func letGo() {
+    hold.letGo()
+    changes.resumeAll()
+  }
+
+  /// Notes that the end of the lease is on disk, or will not be written.
+  func dropped() {
+    isDropped = true
+    changes.resumeAll()
+    outputSignal.signal()
+  }
+
+  // MARK: The worker
+
+  func renew(_ lease: WorkLease) -> RenewalState { hold.renew(lease.number, at: .now) }
+
+  /// Stores a piece of the job's output.
+  /// - Returns: `false` if it would exceed this node's output limit; `nil` if the lease is not in force.
+  func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
+    guard hold.lease.number == lease.number, hold.ending == nil else { return nil }
+    let size = piece.output.stdout.count + piece.output.stderr.count
+    let bytes = outputBytes + size - pieces[piece.number, default: 0]
+    guard bytes <= 2 * context.settings.maxOutputBytes, pieces.count < Self.maximumPieces else { return false }
+    (pieces[piece.number], outputBytes) = (size, bytes)
+    try await storing(await context.store.keep([piece], of: lease.job, attempt: attempt))
+    outputSignal.signal()
+    return true
+  }
+
+  /// Ends the lease and waits until the resulting transition is on disk.
+  /// - Returns: whether it was this call that ended it.
+  func close(_ lease: WorkLease, by ending: LeaseHold.Ending) async -> Bool {
+    guard hold.lease.number == lease.number else { return false }
+    let isFirst = hold.close(lease.number, by: ending, at: .now)
+    changes.resumeAll()
+    await changes.waitUnlessCancelled(while: { !isDropped })
+    return isFirst
+  }
+}

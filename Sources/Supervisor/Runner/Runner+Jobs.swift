@@ -1,0 +1,165 @@
+// Calls of clients about a runner's jobs. Each writes to the store first, and to the queue second.
+
+extension Runner {
+  /// Records a job for this runner without queueing it.
+  public func create(_ job: Job) async throws(SupervisorError) {
+    _ = try check(job)
+    beginWrite()
+    defer { endWrite() }
+    try await context.refuseExcess(job)
+    _ = try await unlessDuplicate(job) { () async throws(SupervisorError) in
+      try await owning(
+        await context.store.create(
+          JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
+    }
+    await context.dependencies.made(job.id)
+    await failIfRemoved(job.id)
+  }
+
+  /// Queues a created job. A job that is queued or running already stays as it is, so that a client may repeat the
+  /// call.
+  public func start(_ id: JobID) async throws(SupervisorError) {
+    beginWrite()
+    defer { endWrite() }
+    do {
+      let generation = await queue.generation
+      await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
+    } catch .wrongState(_, .queued) {
+      // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
+      await enqueue(try await storing(await context.store.record(id)))
+    } catch .wrongState(_, .running) {
+      // Started by a call whose response was lost.
+    } catch .fenced {
+      throw .runnerNotFound(name)
+    } catch {
+      throw .store(error)
+    }
+  }
+
+  /// Enqueues a created job, and skips any remaining retry backoff or `runAt` delay.
+  func startNow(_ id: JobID) async throws(SupervisorError) {
+    beginWrite()
+    defer { endWrite() }
+    try await start(id)
+    do {
+      _ = try await context.store.transition(id, .hurry(at: .now))
+      await queue.enter(id)
+    } catch .wrongState {
+      // It runs, or has ended.
+    } catch {
+      throw .store(error)
+    }
+  }
+
+  /// Queues an ended job for another attempt.
+  func retry(_ id: JobID) async throws(SupervisorError) {
+    beginWrite()
+    defer { endWrite() }
+    let generation = await queue.generation
+    let job = try await owning(await context.store.record(id).job)
+    let record = try await unlessDuplicate(job, isThere: true) { () async throws(SupervisorError) in
+      try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
+    }
+    await context.dependencies.made(id)
+    guard removal == nil else { return await failIfRemoved(id) }
+    if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
+  }
+
+  /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
+  public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
+    if let record = try await createAndStart(job) { return record }
+    return try await storing(await context.store.finished(job.id))
+  }
+
+  /// Creates and enqueues a job. Idempotent.
+  func submit(_ job: Job) async throws(SupervisorError) { _ = try await createAndStart(job) }
+
+  /// - Returns: the record if the job has ended already.
+  private func createAndStart(_ job: Job) async throws(SupervisorError) -> JobRecord? {
+    beginWrite()
+    defer { endWrite() }
+    let now = Timestamp.now
+    var first = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
+    first.position = QueuePosition.first(of: await queue.generation)
+    var output: JobOutput?
+    // Fast path: an echo job that can run immediately is stored as completed, with no intermediate states.
+    if case .echo? = try check(job), job.options == nil, await queue.isFree(for: name) {
+      output = JobOutput(stdout: Array(job.payload.utf8))
+      first.status = .completed
+      first.attempt = 1
+      first.startedAt = now
+      first.completedAt = now
+      first.result = .success(job.payload)
+    }
+    if !first.status.isFinal { try await context.refuseExcess(job) }
+    let record = first
+    let written = output
+    let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
+      try await owning(await context.store.create(record, output: written))
+    }
+    switch creation {
+    case .created(let record) where record.status.isFinal:
+      await context.dependencies.made(job.id)
+      context.measurements.started(record)
+      noteEnd(of: record, exitStatus: nil, reason: nil)
+      return record
+    case .created(let record):
+      await context.dependencies.made(job.id)
+      await enqueue(record)
+    case .existed(let present) where present.status.isFinal:
+      return present
+    case .existed(let present):
+      if present.status == .created { try await start(job.id) }
+      // Queued by a call whose response was lost.
+      if present.status == .queued { await enqueue(present) }
+    }
+    return nil
+  }
+
+  /// Ends an unfinished job as `failed` with the error `stopped`; returns when that is on disk.
+  public func stop(_ id: JobID, reason: String = "stopped") async throws(SupervisorError) {
+    // From here on no runner of the queue can start it.
+    await queue.withdraw(id)
+    if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
+      _ = try await storing(await context.store.finished(id))
+    } else {
+      // Once accepted this step is not lost: while the disk refuses writes, it waits.
+      let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+      let record = try await storing(await context.store.transition(id, step))
+      context.logEnd(of: record, reason: reason)
+    }
+  }
+
+  /// Deletes a job that is not running from the store and the backlog.
+  public func delete(_ id: JobID) async throws(SupervisorError) {
+    try await storing(await context.store.delete(id))
+    await queue.withdraw(id)
+  }
+
+  /// Validates a submitted job and returns its executor, or `nil` if only a remote worker could run it.
+  func check(_ job: Job) throws(SupervisorError) -> Executor? {
+    if mayLease(job.executor), !mayUse(job.executor) || context.executors[job.executor] == nil { return nil }
+    guard mayUse(job.executor), let executor = context.executors[job.executor] else {
+      throw .executorNotAllowed(job.executor, name, allowed: executors)
+    }
+    if case .process(let process) = executor { try process.check(job, environment(of: job, process)) }
+    return executor
+  }
+
+  /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
+  private func owning<Value>(
+    _ body: @autoclosure () async throws(JobStoreError) -> Value
+  ) async throws(SupervisorError) -> Value {
+    do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
+  }
+
+  private func enqueue(_ record: JobRecord) async {
+    guard removal == nil else { return await failIfRemoved(record.job.id) }
+    if let ticket = Backlog.Ticket(record) { await queue.enqueue(ticket) }
+  }
+
+  /// Fails a job that was written after the runner's removal had failed its other jobs.
+  private func failIfRemoved(_ id: JobID) async {
+    if let removal { await context.fail(id, removal) }
+  }
+}
