@@ -24,7 +24,7 @@ actor JobDependencies {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
   /// What the ends of its dependencies mean for a job.
-  enum Outcome: Sendable {
+  enum Outcome: Equatable, Sendable {
     case met(JobID)
     case failed(JobID, dependency: JobID)
   }
@@ -46,8 +46,8 @@ actor JobDependencies {
       /// A task asks for the job, and waits for its end if it exists.
       case asking(Task<Void, Never>)
     }
-    /// The runner whose job named it first.
-    let runner: RunnerName
+    /// The runners whose jobs have named it. The first of their pacers to reach it begins the lookup.
+    var runners: Set<RunnerName> = []
     var state: State
     /// Until the next lookup; zero when the job was created during this one.
     var pause = JobDependencies.shortestPause
@@ -87,12 +87,10 @@ actor JobDependencies {
     waiting[ticket.id] = Waiting(
       group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
     for id in timing.after {
-      if watches[id] == nil {
-        let now = ContinuousClock.now
-        watches[id] = Watch(runner: ticket.runner, state: .paused(until: now))
-        pacer(of: ticket.runner).add(id, at: now)
+      watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
+      if watches[id]!.runners.insert(ticket.runner).inserted, case .paused(let time) = watches[id]!.state {
+        pacer(of: ticket.runner).add(id, at: time)
       }
-      watches[id]!.dependents.insert(ticket.id)
     }
   }
 
@@ -147,7 +145,7 @@ actor JobDependencies {
     let next = ContinuousClock.now + pause
     watches[id]!.state = .paused(until: next)
     watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
-    pacer(of: watches[id]!.runner).add(id, at: next)
+    for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
   }
 
   /// - Returns: whether nobody waits for it any more.
