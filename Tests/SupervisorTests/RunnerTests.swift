@@ -1,5 +1,4 @@
 import EventLoop
-import Logging
 import Testing
 
 @testable import Supervisor
@@ -11,17 +10,7 @@ struct RunnerTests {
     concurrency: Int = 1, by launcher: Launcher? = nil,
     _ body: @escaping @Sendable (Runner, ScriptedStore) async throws -> Void
   ) async throws {
-    let loop = try EventLoop()
-    loop.start()
-    let scratch = ScratchDirectory()
-    let result = await Task(executorPreference: loop) {
-      let store = ScriptedStore(on: loop)
-      let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-      let context = RunnerContext(
-        loop: loop, store: store, executors: try Executors(),
-        settings: JobSettings(node: NodeName(trusted: "n"), instance: "i"),
-        processes: ProcessGuard(loop: loop, command: nil, logger: logger), launcher: try launcher ?? Launcher(),
-        workspaces: try Workspaces(at: scratch.path, loop: loop, logger: logger), logger: logger)
+    try await withContext(by: launcher) { context, store in
       let queue = JobQueue(name: QueueName(trusted: "q"), context: context)
       let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: queue.name, concurrency: concurrency)
       let runner = Runner(settings, queue: queue, context: context, isStopped: false)
@@ -29,9 +18,7 @@ struct RunnerTests {
       try await body(runner, store)
       await runner.idle()
       await queue.drain()
-    }.result
-    await loop.stop()
-    try result.get()
+    }
   }
 
   private func job(_ id: String, script: String? = nil) -> Job {

@@ -1,0 +1,71 @@
+import EventLoop
+import Synchronization
+import TestKit
+import Testing
+
+@testable import Supervisor
+
+/// A runner with one slot that only records the positions of the jobs that it is given.
+private final class Consumer: QueueConsumer {
+  let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: QueueName(trusted: "q"), concurrency: 1)
+  let epoch: UInt64 = 1
+  let allowedExecutors: Set<ExecutorName>? = nil
+  let executors = [ExecutorName.echo]
+  private let positions = Mutex<[Int64]>([])
+  var name: RunnerName { settings.name }
+  var started: [Int64] { positions.withLock { $0 } }
+
+  func handle(_ event: QueueEvent) {
+    if case .dequeued(let ticket) = event { positions.withLock { $0.append(ticket.position) } }
+  }
+}
+
+@Suite(.timeLimit(.minutes(5))) struct JobQueueTests {
+  private func ticket(_ position: Int64, notBefore: Timestamp? = nil) -> Backlog.Ticket {
+    Backlog.Ticket(
+      id: JobID(trusted: "j\(position)"), runner: RunnerName(trusted: "r"), executor: .echo, position: position,
+      timing: Rare(JobTiming(nil, notBefore: notBefore)))
+  }
+
+  private func withQueue(_ body: @escaping @Sendable (JobQueue, Consumer) async throws -> Void) async throws {
+    try await withContext { context, _ in
+      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      await queue.add(consumer, isOpen: true)
+      try await body(queue, consumer)
+      await queue.drain()
+    }
+  }
+
+  @Test func `a freed slot goes to the lowest position that was not withdrawn`() async throws {
+    try await withQueue { queue, consumer in
+      for position: Int64 in [1, 4, 3, 2] { await queue.enqueue(ticket(position)) }
+      await queue.withdraw(ticket(2).id)
+      #expect(consumer.started == [1])
+      await queue.release(ticket(1).id)
+      #expect(consumer.started == [1, 3])
+    }
+  }
+
+  @Test func `a delayed job starts by itself, and draining clears the alarm of the next`() async throws {
+    try await withQueue { queue, consumer in
+      let now = Timestamp.now.milliseconds
+      await queue.enqueue(ticket(1, notBefore: Timestamp(milliseconds: now + 3_600_000)))
+      await queue.enqueue(ticket(2, notBefore: Timestamp(milliseconds: now + 20)))
+      #expect(await eventually { consumer.started == [2] })
+    }
+  }
+
+  @Test func `a queue on hold starts one trial, and reports when it is drained`() async throws {
+    try await withQueue { queue, consumer in
+      let isDrained = Mutex(false)
+      #expect(await queue.hold { isDrained.withLock { $0 = true } })
+      for position: Int64 in [1, 2] { await queue.enqueue(ticket(position)) }
+      #expect(await queue.tryOne() == ticket(1).id)
+      await queue.drop(ticket(1).id)
+      await queue.drain()
+      await queue.open()
+      #expect(consumer.started == [1])
+      #expect(isDrained.withLock { $0 })
+    }
+  }
+}

@@ -1,0 +1,34 @@
+import EventLoop
+import Testing
+
+@testable import Supervisor
+
+@Suite(.timeLimit(.minutes(5))) struct LeasedWorkTests {
+  private let granted = JobLease(number: 7, seconds: 3600, worker: WorkerName(trusted: "w"))
+  private func lease(_ number: UInt64) -> WorkLease {
+    WorkLease(job: JobID(trusted: "j"), runner: RunnerName(trusted: "r"), number: number)
+  }
+
+  @Test func `the worker is answered only after the runner has written the end`() async throws {
+    try await withContext { context, _ in
+      let (work, answer) = (LeasedWork(granted, attempt: 1, context), Promise<Bool>(on: context.loop))
+      #expect(await !work.close(lease(8), by: .released))
+      context.tasks.start { answer.resolve(await work.close(lease(7), by: .released)) }
+      #expect(await work.ended().ending == .released)
+      #expect(answer.current == nil)
+      await work.dropped()
+      #expect(await answer.value())
+    }
+  }
+
+  @Test func `a piece of output that is sent again counts once against the limit`() async throws {
+    try await withContext { context, _ in
+      let work = LeasedWork(granted, attempt: 1, context)
+      let output = JobOutput(stdout: [UInt8](repeating: 0, count: 1 << 20))
+      for (number, expected) in [(0, true), (0, true), (1, true), (2, false)] {
+        let isKept = try await work.keep(OutputPiece(number: number, output: output), of: lease(7))
+        #expect(isKept == expected)
+      }
+    }
+  }
+}
