@@ -12,21 +12,23 @@ public final class Waiters: @unchecked Sendable {
 
   private struct Wait {
     let number: UInt64
-    /// Resumed exactly once, because the call that resumes a wait also removes it from `waits`. A checked continuation
-    /// would cost an allocation per wait.
-    let continuation: UnsafeContinuation<Void, Never>
+    /// Resumed exactly once, because the call that resumes a wait also removes it from `waits` or leaves a tombstone,
+    /// in which this is `nil`. A checked continuation would cost an allocation per wait.
+    let continuation: UnsafeContinuation<Void, Never>?
     /// Closed with the resumption, so that a wait that has ended leaves no handle open.
     let timer: Timer?
 
     func resume() {
       timer?.close()
-      continuation.resume()
+      continuation?.resume()
     }
   }
 
   private let loop: EventLoop
-  /// The pending waits, oldest first.
+  /// The pending waits, sorted by number and thus oldest first.
   private var waits: [Wait] = []
+  /// How many entries of `waits` have ended. It is at most half of them, so `waits` is empty when no task waits.
+  private var tombstones = 0
   private var lastNumber: UInt64 = 0
 
   /// Creates an empty set of waiters. The tasks and the state that their conditions read must be on `loop`.
@@ -84,7 +86,8 @@ public final class Waiters: @unchecked Sendable {
             timer.schedule(after: rest) { self.resume(number) }
             return timer
           }
-          waits.append(Wait(number: number, continuation: continuation, timer: timer))
+          // Another wait may have begun since the number was taken.
+          waits.insert(Wait(number: number, continuation: continuation, timer: timer), at: position(of: number))
         }
       } onCancel: {
         loop.execute { self.resume(number) }
@@ -96,15 +99,35 @@ public final class Waiters: @unchecked Sendable {
   /// Wakes all waiting tasks, oldest first, to recheck their conditions. They run after this call returns.
   public func resumeAll() {
     loop.preconditionCurrent()
+    guard !waits.isEmpty else { return }
     // Nothing is added meanwhile: a resumed task runs later.
     for wait in waits { wait.resume() }
     waits.removeAll(keepingCapacity: waits.count <= 16)
+    tombstones = 0
   }
 
   /// Resumes one wait, unless it has ended before.
   private func resume(_ number: UInt64) {
-    guard let index = waits.firstIndex(where: { $0.number == number }) else { return }
-    waits.remove(at: index).resume()
+    let index = position(of: number)
+    guard index < waits.count, waits[index].number == number, waits[index].continuation != nil else { return }
+    waits[index].resume()
+    waits[index] = Wait(number: number, continuation: nil, timer: nil)
+    tombstones += 1
+    // Removing each wait at once would shift all later ones, which is quadratic when many time out.
+    guard 2 * tombstones > waits.count else { return }
+    waits.removeAll { $0.continuation == nil }
+    tombstones = 0
+  }
+
+  /// Returns the index at which a wait is or belongs: in constant time for a new last one, else by binary search.
+  private func position(of number: UInt64) -> Int {
+    guard let last = waits.last?.number, number <= last else { return waits.count }
+    var (low, high) = (0, waits.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if waits[middle].number < number { low = middle + 1 } else { high = middle }
+    }
+    return low
   }
 
   private func takeNumber() -> UInt64 {

@@ -88,6 +88,22 @@ struct WaitersTests {
     }
   }
 
+  @Test("waits can be cancelled in any order, and the others go on", arguments: [4, 12, 20])
+  func manyCancellations(_ count: Int) async throws {
+    try await withGate { gate in
+      let passes = (0..<20).map { _ in Starter.withPreference.start(on: gate) { await $0.passUnlessCancelled() } }
+      try await gate.untilWaiting(20)
+      let shuffled = (0..<20).map { passes[$0 * 7 % 20] }
+      for pass in shuffled.prefix(count) {
+        pass.cancel()
+        await pass.expect(false)
+      }
+      #expect(await gate.isEmpty == (count == 20))
+      await gate.open()
+      for pass in shuffled.dropFirst(count) { await pass.expect(true) }
+    }
+  }
+
   @Test("a cancellation that comes with the wake-up, or later, changes nothing", arguments: Starter.allCases)
   func lateCancellation(_ starter: Starter) async throws {
     try await withGate { gate in
