@@ -117,10 +117,7 @@ public actor HTTPServer {
 
   private func setup(_ hosts: HostPolicy) -> ConnectionSetup {
     ConnectionSetup(
-      loop: loop, configuration: configuration, timeouts: timeouts, hosts: hosts,
-      crossOrigin: CrossOrigin(origins: configuration.corsOrigins),
-      trustedProxies: TrustedProxies(configuration.trustedProxies),
-      hasStrangers: configuration.keyJudge != nil, requestBudget: requestBudget,
+      loop: loop, configuration: configuration, hosts: hosts, requestBudget: requestBudget,
       answerBudget: answerBudget, logger: logger, handler: handler)
   }
 

@@ -1,3 +1,5 @@
+import ExactText
+
 /// Why a WebSocket connection ends (RFC 6455, section 7.4, and IANA's registry of close codes).
 public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
   public let rawValue: UInt16
@@ -22,6 +24,11 @@ public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
   public static let internalError = Self(rawValue: 1011)
   /// The server is temporarily overloaded.
   public static let tryAgainLater = Self(rawValue: 1013)
+
+  /// Encodes the payload of a close frame (RFC 6455, section 5.5.1).
+  func payload(reason: String) -> [UInt8] {
+    [UInt8(rawValue >> 8), UInt8(rawValue & 0xFF)] + reason.shortened(toBytes: 123).utf8
+  }
 
   /// Whether the code is valid in a close frame. 1004 to 1006 and 1015 are reserved, and codes below 3000 must be
   /// registered.

@@ -18,29 +18,21 @@ public actor WebSocketConnection {
   /// The limit on pong bytes queued for a peer that pings but does not read.
   private static let maxUnreadPongBytes = 16 * 1024
 
-  private enum State {
-    case open
-    /// The close frame has been written; nothing may follow it.
-    case closing
-    case closed
-  }
+  private enum Input { case reading, paused, ended }
 
   private let setup: ConnectionSetup
   public nonisolated var unownedExecutor: UnownedSerialExecutor { setup.loop.asUnownedSerialExecutor() }
-  private let stream: any DuplexStream
+  private let transport: Transport
   private let server: HTTPServer
   nonisolated let peer: HTTPPeer
   private var task: Task<Void, Never>?
-  private var state = State.open
+  private var state = WebSocketState.open
   private var isDraining = false
-  /// The close payload to send once the earlier messages are handled. It is set when receiving ends.
-  private var farewell: [UInt8]?
-  private var peerEnded = false
 
   private let codec = FrameCodec()
   private var assembler: MessageAssembler
   private var messages = MessageQueue()
-  private var isReading = false
+  private var input = Input.paused
   private let requestShare: BudgetShare
   /// The reservation for queued output that is not counted elsewhere.
   private let unreadShare: BudgetShare
@@ -50,13 +42,12 @@ public actor WebSocketConnection {
   private var isSending = false
   private var unreadPongBytes = 0
 
-  private var deadlines = ConnectionDeadlines()
-  private var lastHeard: UInt64
-  private var isPinged = false
-  private(set) var counters = ConnectionCounters()
+  private var heartbeat: Heartbeat
+
+  var counters: ConnectionCounters { transport.counters }
 
   init(_ stream: any DuplexStream, from peer: HTTPPeer, server: HTTPServer, setup: ConnectionSetup, showsKey: Bool) {
-    self.stream = stream
+    transport = Transport(stream, setup: setup)
     self.peer = peer
     self.server = server
     self.setup = setup
@@ -64,10 +55,10 @@ public actor WebSocketConnection {
     requestShare = BudgetShare(of: setup.requestBudget)
     unreadShare = BudgetShare(of: setup.answerBudget, with: requestShare)
     // Nothing is reserved yet, so this cannot exceed the budget.
-    if showsKey || !setup.hasStrangers { unreadShare.showKey() }
+    if showsKey || setup.trustsAllClients { unreadShare.showKey() }
     receivers = Waiters(on: setup.loop)
     senders = Waiters(on: setup.loop)
-    lastHeard = setup.loop.nowMilliseconds
+    heartbeat = Heartbeat(interval: setup.timeouts.ping, now: setup.loop.nowMilliseconds)
   }
 
   /// Starts reading and runs the session.
@@ -87,8 +78,8 @@ public actor WebSocketConnection {
   ///
   /// Its bytes are counted until `finish` is called with it.
   public func next() async -> WebSocketMessage? {
-    await receivers.wait(while: { state == .open && (messages.isEmpty || isDraining) })
-    guard state == .open, let (bytes, isText) = messages.take() else { return nil }
+    await receivers.wait(while: { state.canSend && (messages.isEmpty || isDraining) })
+    guard state.canSend, let (bytes, isText) = messages.take() else { return nil }
     _ = countRequests()
     resumeReading()
     let room = BudgetShare(of: setup.answerBudget, with: requestShare)
@@ -99,7 +90,7 @@ public actor WebSocketConnection {
   /// Marks a message as handled and releases its bytes from the budget. Call it once for each message from `next`.
   public func finish(_ message: WebSocketMessage) {
     messages.finish(bytes: message.bytes.count)
-    guard state == .open else { return }
+    guard state.canSend else { return }
     _ = countRequests()
     closeIfIdle()
   }
@@ -112,34 +103,30 @@ public actor WebSocketConnection {
   private func onRead(_ event: ByteStream.ReadEvent) {
     switch event {
     case .bytes(let bytes):
-      counters.bytesIn &+= UInt64(bytes.count)
-      noteLife()
+      transport.counters.bytesIn &+= UInt64(bytes.count)
+      heartbeat.reset(now: setup.loop.nowMilliseconds)
       // While closing, keep reading only to detect the end of the stream and to let the peer reach our close frame.
-      if state == .open, farewell == nil { read(bytes) }
+      if state.canReceive { read(bytes) }
     case .end:
-      peerEnded = true
-      guard state == .open else { return end() }
-      if farewell == nil { endReceiving(Self.payload(.protocolError, "the connection ended without a close frame")) }
+      input = .ended
+      guard state.canSend else { return end() }
+      guard state.canReceive else { return }
+      endReceiving(WebSocketCloseCode.protocolError.payload(reason: "the connection ended without a close frame"))
     case .failed: end()
     }
-  }
-
-  private func noteLife() {
-    lastHeard = setup.loop.nowMilliseconds
-    isPinged = false
   }
 
   private func read(_ bytes: UnsafeRawBufferPointer) {
     do throws(WebSocketFailure) {
       try codec.read(bytes) { part throws(WebSocketFailure) in
         if let event = try assembler.take(part) { handle(event) }
-        return state == .open && farewell == nil
+        return state.canReceive
       }
     } catch {
       note(error)
-      return endReceiving(Self.payload(error.code, error.reason))
+      return endReceiving(error.code.payload(reason: error.reason))
     }
-    guard state == .open, farewell == nil else { return }
+    guard state.canReceive else { return }
     guard countRequests() else { return fail(wantOfRoom) }
     armReadDeadline()
     if messages.isFull { pauseReading() }
@@ -148,57 +135,59 @@ public actor WebSocketConnection {
   private func handle(_ event: MessageAssembler.Event) {
     switch event {
     case .message(let bytes, let isText):
-      counters.requests &+= 1
+      transport.counters.requests &+= 1
       // The next message has a time of its own, also when it begins within the same read.
-      deadlines.stopReading()
+      transport.clearReadTimeout()
       messages.append((bytes, isText))
       receivers.resumeAll()
     case .ping(let payload): answerPing(payload)
     case .pong: break
     case .close(let code):
-      endReceiving(code.map { Self.payload($0, "") } ?? [])
+      endReceiving(code?.payload(reason: "") ?? [])
     }
   }
 
   /// Stops accepting messages. Those already received get up to `halfCloseGrace` to be handled; then the connection
   /// closes with this payload.
-  private func endReceiving(_ farewell: [UInt8]) {
-    self.farewell = farewell
+  private func endReceiving(_ payload: [UInt8]) {
+    guard state.canSend else { return }
+    state = .finishing(closePayload: payload)
     assembler = MessageAssembler(limit: 0)
-    deadlines.stopReading()
-    deadlines.halfClosed(until: setup.loop.nowMilliseconds + setup.timeouts.halfCloseGrace)
+    transport.clearReadTimeout()
+    transport.armHalfCloseTimeout()
     closeIfIdle()
   }
 
   private func pauseReading() {
-    deadlines.stopReading()
-    isReading = false
-    stream.stopReading()
+    transport.clearReadTimeout()
+    input = .paused
+    transport.stream.stopReading()
   }
 
   private func resumeReading() {
-    guard !isReading, state == .open, !peerEnded, messages.hasRoom else { return }
-    isReading = true
+    guard input == .paused, state.canSend, messages.hasRoom else { return }
     // Time spent with reading paused does not count as silence.
-    noteLife()
+    heartbeat.reset(now: setup.loop.nowMilliseconds)
     armReadDeadline()
-    stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
+    startReading()
+  }
+
+  private func startReading() {
+    input = .reading
+    transport.stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
   }
 
   /// Applies the request body timeout to a partly received message.
   private func armReadDeadline() {
-    guard let bytes = assembler.bytesOfMessage else { return deadlines.stopReading() }
-    let isStrangers = bytes > setup.configuration.strangerRequestBytes && !requestShare.isKnown
-    deadlines.readingBody(
-      now: setup.loop.nowMilliseconds, bytes: bytes, timeout: setup.timeouts.body,
-      rate: isStrangers ? setup.timeouts.strangerBytesPerSecond : setup.timeouts.bytesPerSecond)
+    guard let bytes = assembler.bytesOfMessage else { return transport.clearReadTimeout() }
+    transport.armBodyTimeout(received: bytes, isAuthenticated: requestShare.isKnown)
   }
 
   // MARK: Budget
 
   /// Updates the reservation for buffered messages and returns whether they fit the budget.
   private func countRequests() -> Bool {
-    let held = (assembler.bytesOfMessage ?? 0) + messages.heldBytes + stream.undeliveredBytes
+    let held = (assembler.bytesOfMessage ?? 0) + messages.heldBytes + transport.stream.undeliveredBytes
     return requestShare.hold(held > setup.configuration.uncountedBytes ? held : 0)
   }
 
@@ -223,15 +212,15 @@ public actor WebSocketConnection {
   public func send(
     _ message: [UInt8], isText: Bool = true, rest: HTTPResponse.Rest? = nil, room: BudgetShare? = nil
   ) async -> Bool {
-    await senders.wait(while: { isSending && state == .open })
-    guard state == .open else { return false }
+    await senders.wait(while: { isSending && state.canSend })
+    guard state.canSend else { return false }
     isSending = true
     defer {
       isSending = false
       senders.resumeAll()
       closeIfIdle()
     }
-    write(codec.frame(isText ? .text : .binary, message, isFinal: rest == nil))
+    transport.write(codec.frame(isText ? .text : .binary, message, isFinal: rest == nil))
     guard await awaitPeer(room) else { return false }
     if let rest { return await send(rest, behind: message.count, room) }
     return true
@@ -242,21 +231,21 @@ public actor WebSocketConnection {
     var counted = min(first, room?.bytes ?? 0)
     do {
       while let piece = try await rest.next() {
-        guard state == .open else { return false }
+        guard state.canSend else { return false }
         if let room, piece.count > counted {
           guard room.take(piece.count - counted) else {
             throw WebSocketFailure(.tryAgainLater, "there is no more room")
           }
           counted = piece.count
         }
-        write(codec.frame(.continuation, piece, isFinal: false))
+        transport.write(codec.frame(.continuation, piece, isFinal: false))
         guard await awaitPeer(room) else { return false }
       }
-      guard state == .open else { return false }
-      write(codec.frame(.continuation, rest.end))
+      guard state.canSend else { return false }
+      transport.write(codec.frame(.continuation, rest.end))
       return await awaitPeer(room)
     } catch {
-      counters.cutOff &+= 1
+      transport.counters.cutOff &+= 1
       fail(error as? WebSocketFailure ?? WebSocketFailure(.internalError, "the rest of a message could not be made"))
       return false
     }
@@ -264,61 +253,52 @@ public actor WebSocketConnection {
 
   /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
   private func awaitPeer(_ room: BudgetShare?) async -> Bool {
-    let queued = stream.queuedBytes
-    if queued == 0 { return state == .open }
+    let queued = transport.stream.queuedBytes
+    if queued == 0 { return state.canSend }
     if queued > max(room?.bytes ?? 0, setup.configuration.uncountedBytes), !unreadShare.hold(queued) {
       cutOff("the client reads too slowly, and the server holds as many bytes as it may")
       return false
     }
-    deadlines.writing(
-      now: setup.loop.nowMilliseconds, unwritten: queued, timeout: setup.timeouts.unread,
-      rate: setup.timeouts.bytesPerSecond)
-    do { try await stream.drained(to: 0) } catch { end() }
+    transport.armWriteTimeout(setup.timeouts.unread)
+    do { try await transport.stream.drained(to: 0) } catch { end() }
     _ = unreadShare.hold(0)
-    guard state == .open else { return false }
-    deadlines.written()
+    guard state.canSend else { return false }
+    transport.clearWriteTimeout()
     return true
   }
 
-  private func write(_ bytes: [UInt8]) {
-    counters.bytesOut &+= UInt64(bytes.count)
-    stream.write(bytes)
-  }
-
   private func answerPing(_ payload: [UInt8]) {
-    if stream.queuedBytes == 0 { unreadPongBytes = 0 }
+    if transport.stream.queuedBytes == 0 { unreadPongBytes = 0 }
     unreadPongBytes += payload.count + 2
     guard unreadPongBytes <= Self.maxUnreadPongBytes else { return cutOff("the client pings, and does not read") }
-    write(codec.frame(.pong, payload))
+    transport.write(codec.frame(.pong, payload))
   }
 
   // MARK: Time
 
   /// Handles expired timeouts and pings a silent client.
   func sweep(now: UInt64) {
-    switch deadlines.expired(now: now, unwritten: stream.queuedBytes) {
-    case .stalledWrite: if state == .open { return cutOff("the client does not read") } else { return abort() }
+    switch transport.expiredTimeout(now: now) {
+    case .stalledWrite: if state.canSend { return cutOff("the client does not read") } else { return abort() }
     case .body: return fail(WebSocketFailure(.policyViolation, "the message did not come in time"))
     case .lingering: return end()
     case .halfClosed:
-      counters.abandoned &+= UInt64(messages.countInHand)
-      return beginClosing(farewell ?? [])
+      transport.counters.abandoned &+= UInt64(messages.countInHand)
+      return beginClosing(state.closePayload ?? [])
     case nil, .idle, .head: break
     }
-    guard state == .open, farewell == nil else { return }
+    guard state.canReceive else { return }
     // Silence means nothing while reading is paused; only a disconnect can be detected.
-    guard isReading else {
-      if stream.peerHasEnded { end() }
+    guard input == .reading else {
+      if transport.stream.peerHasEnded { end() }
       return
     }
     // The peer may be busy reading queued output, which has its own deadline.
-    if stream.queuedBytes > 0 { return noteLife() }
-    let silence = now - min(now, lastHeard)
-    if silence >= 2 * setup.timeouts.ping {
-      abort()
-    } else if silence >= setup.timeouts.ping, !isPinged {
-      isPinged = true
-      write(codec.frame(.ping, []))
+    if transport.stream.queuedBytes > 0 { return heartbeat.reset(now: setup.loop.nowMilliseconds) }
+    switch heartbeat.check(now: now) {
+    case .ping: transport.write(codec.frame(.ping, []))
+    case .disconnect: abort()
+    case nil: break
     }
   }
 
@@ -332,8 +312,8 @@ public actor WebSocketConnection {
 
   private func closeIfIdle() {
     guard messages.countInHand == 0, !isSending else { return }
-    if let farewell, messages.isEmpty {
-      beginClosing(farewell)
+    if let payload = state.closePayload, messages.isEmpty {
+      beginClosing(payload)
     } else if isDraining {
       close(.goingAway, "the server stops")
     }
@@ -342,23 +322,18 @@ public actor WebSocketConnection {
   /// Resets the connection.
   func abort() {
     guard state != .closed else { return }
-    stream.reset()
+    transport.stream.reset()
     end()
   }
 
   /// Sends a close frame after any queued output, then closes the connection. Idempotent.
   /// - Parameter reason: at most 123 bytes of it are sent.
   public func close(_ code: WebSocketCloseCode, _ reason: String = "") {
-    beginClosing(Self.payload(code, reason))
-  }
-
-  /// Encodes the payload of a close frame (RFC 6455, section 5.5.1).
-  private static func payload(_ code: WebSocketCloseCode, _ reason: String) -> [UInt8] {
-    [UInt8(code.rawValue >> 8), UInt8(code.rawValue & 0xFF)] + reason.shortened(toBytes: 123).utf8
+    beginClosing(code.payload(reason: reason))
   }
 
   private func fail(_ failure: WebSocketFailure) {
-    guard state == .open else { return }
+    guard state.canSend else { return }
     note(failure)
     close(failure.code, failure.reason)
   }
@@ -371,15 +346,15 @@ public actor WebSocketConnection {
 
   /// Disconnects a client that does not read. It has `idleTimeout` to resume reading and receive the reason.
   private func cutOff(_ reason: String) {
-    guard state == .open else { return }
-    counters.unread &+= 1
+    guard state.canSend else { return }
+    transport.counters.unread &+= 1
     fail(WebSocketFailure(.policyViolation, reason))
   }
 
   private func beginClosing(_ payload: [UInt8]) {
-    guard state == .open else { return }
+    guard state.canSend else { return }
     state = .closing
-    write(codec.frame(.close, payload))
+    transport.write(codec.frame(.close, payload))
     forget()
     Task(executorPreference: setup.loop) { [self] in await finishClosing() }
   }
@@ -388,8 +363,8 @@ public actor WebSocketConnection {
   private func forget() {
     messages.forgetWaiting()
     assembler = MessageAssembler(limit: 0)
-    deadlines.stopReading()
-    deadlines.halfClosed(until: .max)
+    transport.clearReadTimeout()
+    transport.clearHalfCloseTimeout()
     _ = requestShare.hold(0)
     task?.cancel()
     receivers.resumeAll()
@@ -398,24 +373,19 @@ public actor WebSocketConnection {
 
   /// The server closes first (RFC 6455, section 7.1.1), and reads on so that no reset overtakes the close frame.
   private func finishClosing() async {
-    if !isReading, !peerEnded {
-      isReading = true
-      stream.startReading { [self] event in assumeIsolated { $0.onRead(event) } }
-    }
-    deadlines.writing(
-      now: setup.loop.nowMilliseconds, unwritten: stream.queuedBytes, timeout: setup.timeouts.idle,
-      rate: setup.timeouts.bytesPerSecond)
-    do { try await stream.shutdownWrite() } catch { return end() }
-    if peerEnded { return end() }
-    deadlines.written()
-    deadlines.lingering(until: setup.loop.nowMilliseconds + setup.timeouts.linger)
+    if input == .paused { startReading() }
+    transport.armWriteTimeout(setup.timeouts.idle)
+    do { try await transport.stream.shutdownWrite() } catch { return end() }
+    if input == .ended { return end() }
+    transport.clearWriteTimeout()
+    transport.armLingerTimeout()
   }
 
   private func end() {
     guard state != .closed else { return }
-    if state == .open { counters.abandoned &+= UInt64(messages.countInHand) }
+    if state.canSend { transport.counters.abandoned &+= UInt64(messages.countInHand) }
     state = .closed
-    stream.close()
+    transport.stream.close()
     forget()
     server.assumeIsolated { [counters] in $0.remove(.webSocket(self), counters) }
   }

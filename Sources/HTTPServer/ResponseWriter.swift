@@ -1,0 +1,104 @@
+/// The sending half of an `HTTPConnection`: it serializes responses, coalesces small ones, and reserves their memory.
+final class ResponseWriter {
+  /// What the current response waits for.
+  enum Phase {
+    case idle
+    /// The handler is running, and retains a request of this size.
+    case handling(requestBytes: Int)
+    /// The head is written, and the body follows in chunks.
+    case streaming
+  }
+
+  /// The size up to which responses are coalesced into one write. A larger body is written separately, without a copy.
+  private static let joinedBytes = 16 * 1024
+
+  /// The reservation for the current response, which the handler also uses.
+  let share: BudgetShare
+  private(set) var phase = Phase.idle
+  private let transport: Transport
+  private let setup: ConnectionSetup
+  private var output: [UInt8] = []
+
+  init(_ transport: Transport, share: BudgetShare, setup: ConnectionSetup) {
+    self.transport = transport
+    self.share = share
+    self.setup = setup
+  }
+
+  var isIdle: Bool { if case .idle = phase { true } else { false } }
+  var isHandling: Bool { if case .handling = phase { true } else { false } }
+  var isFlushed: Bool { output.isEmpty }
+  /// Whether the buffer is too large to wait for further responses.
+  var isFull: Bool { output.count >= Self.joinedBytes }
+
+  func beginHandling(requestBytes: Int, showsKey: Bool) {
+    phase = .handling(requestBytes: requestBytes)
+    // Reserving zero bytes cannot fail.
+    _ = share.hold(0, isKnown: showsKey || setup.trustsAllClients)
+  }
+
+  func beginStreaming() { phase = .streaming }
+
+  func endPhase() { phase = .idle }
+
+  /// Replaces the handler's reservation with one for the finished response.
+  /// - Returns: whether it fits the budget.
+  func reserve(_ bytes: Int, for request: HTTPRequest) -> Bool {
+    let counted = bytes > setup.configuration.uncountedBytes ? bytes : 0
+    if share.hold(counted) { return true }
+    // The request may carry a valid key even though its path requires none.
+    guard setup.configuration.keyJudge?.showsKey(request.headers) == true else { return false }
+    return share.hold(counted, isKnown: true)
+  }
+
+  /// Reserves the output that the peer has not read, since small pipelined responses add up when coalesced.
+  /// - Returns: whether it fits the budget.
+  func reserveQueuedBytes() -> Bool {
+    let queued = transport.stream.queuedBytes
+    return queued <= max(share.bytes, setup.configuration.uncountedBytes) || share.hold(queued)
+  }
+
+  func append(_ response: HTTPResponse, _ framing: ResponseFraming) {
+    output.append(headOf: response, framing)
+    guard framing.sendsBody(of: response) else { return }
+    if response.rest != nil { return append(chunk: response.body, framing) }
+    if response.body.count <= Self.joinedBytes {
+      output.append(contentsOf: response.body)
+    } else {
+      flush()
+      transport.write(response.body)
+    }
+  }
+
+  func append(chunk: [UInt8], _ framing: ResponseFraming) {
+    // An empty chunk would terminate the body.
+    guard !chunk.isEmpty else { return }
+    if !framing.isHTTP10 { output.appendChunkSize(chunk.count) }
+    flush()
+    transport.write(chunk)
+    if !framing.isHTTP10 { output.append("\r\n") }
+  }
+
+  func append(lastChunk chunk: [UInt8], _ framing: ResponseFraming) {
+    append(chunk: chunk, framing)
+    if !framing.isHTTP10 { output.append("0\r\n\r\n") }
+  }
+
+  func flush() {
+    guard !output.isEmpty else { return }
+    transport.write(output)
+    // Reuse the buffer, unless that would keep a large allocation for the life of the connection.
+    if output.capacity > setup.configuration.uncountedBytes {
+      output = []
+    } else {
+      output.removeAll(keepingCapacity: true)
+    }
+  }
+
+  func writeContinue() {
+    transport.write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
+  }
+
+  /// Drops what was not flushed.
+  func discard() { output = [] }
+}
