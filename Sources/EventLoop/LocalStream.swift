@@ -20,7 +20,9 @@ public final class LocalStream: ByteStream, @unchecked Sendable {
   static func adopt(_ descriptor: Int32, on loop: EventLoop) throws(UVError) -> LocalStream {
     var peer = hero_credentials()
     do throws(UVError) {
-      if hero_peer_credentials(descriptor, &peer) != 0 { throw UVError(errno: errno, operation: "look who connected") }
+      if hero_peer_credentials(descriptor, &peer) != 0 {
+        throw UVError(errno: errno, operation: "read the peer's credentials")
+      }
       let stream = try LocalStream(peerUID: peer.uid, on: loop)
       let code = uv_pipe_open(stream.pointer(), descriptor)
       if code == 0 { return stream }

@@ -15,8 +15,8 @@ actor NameLookups {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let lookUp: @Sendable (String) -> Answer
   /// The running and queued lookups, keyed by the name's UTF-8 bytes.
-  private var underWay: [[UInt8]: Promise<Answer>] = [:]
-  private var line: [String] = []
+  private var pending: [[UInt8]: Promise<Answer>] = [:]
+  private var backlog: [String] = []
   private var threads = 0
 
   /// - Parameters:
@@ -31,12 +31,12 @@ actor NameLookups {
   /// - Throws: `UVError.cancelled` when the task is cancelled; the look-up goes on for others.
   func addresses(of name: String) async throws(UVError) -> [SocketAddress] {
     let answer: Promise<Answer>
-    if let known = underWay[Array(name.utf8)] {
+    if let known = pending[Array(name.utf8)] {
       answer = known
     } else {
       answer = Promise(on: loop)
-      underWay[Array(name.utf8)] = answer
-      line.append(name)
+      pending[Array(name.utf8)] = answer
+      backlog.append(name)
       startNext()
     }
     guard let answer = await answer.valueUnlessCancelled() else {
@@ -47,9 +47,9 @@ actor NameLookups {
 
   /// Starts the next queued lookup if the thread limit allows it.
   private func startNext() {
-    guard threads < Self.maximum, !line.isEmpty else { return }
+    guard threads < Self.maximum, !backlog.isEmpty else { return }
     threads += 1
-    let name = line.removeFirst()
+    let name = backlog.removeFirst()
     let error = OwnThread.start("hero-dns") { [loop, lookUp] in
       let answer = lookUp(name)
       // Dropped when the loop has ended meanwhile.
@@ -60,7 +60,7 @@ actor NameLookups {
 
   private func finished(_ name: String, _ answer: Answer) {
     threads -= 1
-    underWay.removeValue(forKey: Array(name.utf8))?.resolve(answer)
+    pending.removeValue(forKey: Array(name.utf8))?.resolve(answer)
     startNext()
   }
 

@@ -56,43 +56,43 @@ extension EventLoop {
   public func onOwnThread<Value: Sendable>(
     named name: StaticString, _ body: @escaping @Sendable () -> Value, late: @escaping @Sendable (Value) -> Void
   ) async throws(UVError) -> Value {
-    let answer = FirstAnswer<Result<Value, UVError>>()
+    let answer = FirstResult<Result<Value, UVError>>()
     let result = await withTaskCancellationHandler {
       let error = OwnThread.start(name) {
         let value = body()
-        if !answer.give(.success(value)) { late(value) }
+        if !answer.resolve(.success(value)) { late(value) }
       }
-      if error != 0 { answer.give(.failure(UVError(errno: error, operation: "start a thread"))) }
+      if error != 0 { answer.resolve(.failure(UVError(errno: error, operation: "start a thread"))) }
       return await answer.wait()
     } onCancel: {
-      answer.give(.failure(UVError(code: UVError.cancelled, operation: "wait for a thread")))
+      answer.resolve(.failure(UVError(code: UVError.cancelled, operation: "wait for a thread")))
     }
     return try result.get()
   }
 }
 
 /// A thread-safe, one-shot result for a single waiting task. The first value wins.
-private final class FirstAnswer<Value: Sendable>: Sendable {
+private final class FirstResult<Value: Sendable>: Sendable {
   private enum State {
     case open
     case awaited(CheckedContinuation<Value, Never>)
-    case given(Value)
+    case resolved(Value)
     case taken
   }
   private let state = Mutex(State.open)
 
   /// - Returns: whether it is the first.
   @discardableResult
-  func give(_ value: Value) -> Bool {
+  func resolve(_ value: Value) -> Bool {
     let (isFirst, waiter) = state.withLock { state -> (Bool, CheckedContinuation<Value, Never>?) in
       switch state {
       case .open:
-        state = .given(value)
+        state = .resolved(value)
         return (true, nil)
       case .awaited(let waiter):
         state = .taken
         return (true, waiter)
-      case .given, .taken: return (false, nil)
+      case .resolved, .taken: return (false, nil)
       }
     }
     waiter?.resume(returning: value)
@@ -102,7 +102,7 @@ private final class FirstAnswer<Value: Sendable>: Sendable {
   func wait() async -> Value {
     await withCheckedContinuation { waiter in
       let value = state.withLock { state -> Value? in
-        guard case .given(let value) = state else {
+        guard case .resolved(let value) = state else {
           state = .awaited(waiter)
           return nil
         }

@@ -7,13 +7,13 @@ public final class SerialWork: @unchecked Sendable {
   // @unchecked: touched on the loop's thread only.
 
   /// A work item. It returns a completion to run on the loop.
-  private typealias Piece = @Sendable () -> @Sendable () -> Void
+  private typealias Item = @Sendable () -> @Sendable () -> Void
 
   private let loop: EventLoop
-  private var waiting: [Piece] = []
-  private var isAtWork = false
+  private var waiting: [Item] = []
+  private var isRunning = false
   /// The batch size limit. No item completes until its whole batch has run.
-  private static let maximumAtOnce = 16
+  private static let maxBatchSize = 16
 
   /// Creates an empty queue whose completions run on `loop`.
   public init(on loop: EventLoop) { self.loop = loop }
@@ -25,30 +25,30 @@ public final class SerialWork: @unchecked Sendable {
     _ body: @escaping @Sendable () throws(Failure) -> Value
   ) async throws(Failure) -> Value {
     let result = await withCheckedContinuation { (continuation: CheckedContinuation<Result<Value, Failure>, Never>) in
-      let piece: Piece = {
+      let item: Item = {
         let result = Result(catching: body)
         return { continuation.resume(returning: result) }
       }
-      if loop.isCurrent { add(piece) } else { loop.execute { self.add(piece) } }
+      if loop.isCurrent { add(item) } else { loop.execute { self.add(item) } }
     }
     return try result.get()
   }
 
-  private func add(_ piece: @escaping Piece) {
-    waiting.append(piece)
-    if !isAtWork { handOver() }
+  private func add(_ item: @escaping Item) {
+    waiting.append(item)
+    if !isRunning { submitBatch() }
   }
 
-  private func handOver() {
-    isAtWork = !waiting.isEmpty
-    guard isAtWork else { return }
-    let pieces = Array(waiting.prefix(Self.maximumAtOnce))
-    waiting.removeFirst(pieces.count)
+  private func submitBatch() {
+    isRunning = !waiting.isEmpty
+    guard isRunning else { return }
+    let batch = Array(waiting.prefix(Self.maxBatchSize))
+    waiting.removeFirst(batch.count)
     loop.submit {
-      let ends = pieces.map { $0() }
+      let ends = batch.map { $0() }
       return {
         for end in ends { end() }
-        self.handOver()
+        self.submitBatch()
       }
     }
   }

@@ -22,7 +22,7 @@ struct Admission: Sendable {
       return error
     }
     if case .other = head.method { return .methodNotAllowed }
-    if head.expectation == .unknown { return Refusal(417, "the only expectation met here is 100-continue") }
+    if head.expectation == .unknown { return Refusal(417, "the only supported expectation is 100-continue") }
     return nil
   }
 

@@ -54,8 +54,8 @@ public struct ByteBudget: Sendable {
   public mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(new.bytes >= 0 && old.bytes <= (old.isKnown ? known : strangers), "bytes that were never reserved")
     add(old, -1)
-    let room = min(limit - known - strangers, new.isKnown ? limit : strangerLimit - strangers)
-    guard new.bytes <= room else {
+    let capacity = min(limit - known - strangers, new.isKnown ? limit : strangerLimit - strangers)
+    guard new.bytes <= capacity else {
       add(old, 1)
       if new.isKnown { refusedKnown += 1 } else { refusedStrangers += 1 }
       return false

@@ -8,7 +8,7 @@ struct TimeoutsInMilliseconds: Sendable {
   let ping: UInt64
   let unread: UInt64
   let bytesPerSecond: UInt64
-  let strangerBytesPerSecond: UInt64
+  let unauthenticatedBytesPerSecond: UInt64
 
   init(_ configuration: HTTPServerConfiguration) {
     idle = configuration.idleTimeout.milliseconds
@@ -19,7 +19,7 @@ struct TimeoutsInMilliseconds: Sendable {
     ping = configuration.pingInterval.milliseconds
     unread = configuration.unreadTimeout.milliseconds
     bytesPerSecond = UInt64(max(1, configuration.minimumBodyBytesPerSecond))
-    strangerBytesPerSecond = UInt64(max(1, configuration.minimumStrangerBytesPerSecond))
+    unauthenticatedBytesPerSecond = UInt64(max(1, configuration.minimumStrangerBytesPerSecond))
   }
 
   /// The time between sweeps: a quarter of the shortest HTTP timeout, clamped to between 10 ms and 1 s.

@@ -46,7 +46,7 @@ actor HTTPConnection {
     let writer = ResponseWriter(transport, share: BudgetShare(of: setup.answerBudget, with: requestShare), setup: setup)
     reader = RequestReader(
       transport, from: peer, writer: writer, share: requestShare, setup: setup, consumer: idleServer,
-      onRefusal: { status in server.assumeIsolated { $0.noteRefusal(status) } })
+      onRefusal: { status in server.assumeIsolated { $0.countRefusal(status) } })
     self.transport = transport
     self.writer = writer
   }
@@ -84,8 +84,8 @@ actor HTTPConnection {
     switch transport.expiredTimeout(now: now) {
     case nil: break
     case .idle, .lingering: close()
-    case .head: reader.refuse(Refusal(408, "the head of the request did not come in time"))
-    case .body: reader.refuse(Refusal(408, "the body of the request did not come in time"))
+    case .head: reader.refuse(Refusal(408, "timed out reading the request head"))
+    case .body: reader.refuse(Refusal(408, "timed out reading the request body"))
     case .halfClosed:
       transport.counters.abandoned &+= 1
       abort()
@@ -142,7 +142,7 @@ actor HTTPConnection {
       }
       if framing.closes { return await finish() }
       if reader.hasWork { scheduleFlush() } else { writer.flush() }
-      if transport.stream.queuedBytes > 0 { await awaitPeer() }
+      if transport.stream.queuedBytes > 0 { await awaitDrain() }
       _ = writer.share.hold(0)
       if reader.resume() { startReading() }
       if !reader.hasWork { awaitNextRequest() }
@@ -157,7 +157,7 @@ actor HTTPConnection {
       if pause > .zero { try? await setup.loop.sleep(for: pause) }
       return (response, framing)
     case .upgrade(let handshake):
-      leave(to: handshake)
+      upgrade(with: handshake)
       return (.empty(101), ResponseFraming(closes: true))
     case .request(let request, let framing, let showsKey):
       transport.counters.requests &+= 1
@@ -170,7 +170,7 @@ actor HTTPConnection {
       // A streamed response keeps its handler's reservation.
       let fits =
         response.rest != nil || writer.reserve(framing.sendsBody(of: response) ? response.body.count : 0, for: request)
-      return (fits ? response : answerForWantOfRoom(), framing)
+      return (fits ? response : budgetExhaustedResponse(), framing)
     }
   }
 
@@ -191,9 +191,9 @@ actor HTTPConnection {
     if reader.isBetweenRequests { transport.armIdleTimeout() }
   }
 
-  private func answerForWantOfRoom() -> HTTPResponse {
-    server.assumeIsolated { $0.noteRefusal(Refusal.noRoom.status) }
-    return Refusal.noRoom.response(setup.configuration)
+  private func budgetExhaustedResponse() -> HTTPResponse {
+    server.assumeIsolated { $0.countRefusal(Refusal.budgetExhausted.status) }
+    return Refusal.budgetExhausted.response(setup.configuration)
   }
 
   // MARK: writing
@@ -208,12 +208,12 @@ actor HTTPConnection {
     var counted = min(first, writer.share.bytes)
     do {
       while true {
-        await awaitPeer()
+        await awaitDrain()
         guard state != .closed else { return }
         guard let chunk = try await rest.next() else { break }
         guard state != .closed else { return }
         if chunk.count > counted {
-          guard writer.share.take(chunk.count - counted) else { throw Refusal.noRoom }
+          guard writer.share.take(chunk.count - counted) else { throw Refusal.budgetExhausted }
           counted = chunk.count
         }
         writer.append(chunk: chunk, framing)
@@ -226,7 +226,7 @@ actor HTTPConnection {
       // Budget exhaustion is logged at debug level, because `warnOfRefusals` reports it in aggregate.
       let refusal = error as? Refusal
       setup.logger.log(
-        level: refusal == nil ? .warning : .debug, "an answer was cut off after its beginning",
+        level: refusal == nil ? .warning : .debug, "a streamed response was aborted",
         metadata: ["peer": "\(peer)", "reason": "\(refusal?.reason ?? "\(error)")"])
       abort()
     }
@@ -246,7 +246,7 @@ actor HTTPConnection {
   }
 
   /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
-  private func awaitPeer() async {
+  private func awaitDrain() async {
     guard writer.reserveQueuedBytes() else { return abort() }
     transport.armWriteTimeout(setup.timeouts.idle)
     do { try await transport.stream.drained(to: 0) } catch { close() }
@@ -256,7 +256,7 @@ actor HTTPConnection {
   // MARK: closing
 
   /// Transfers the stream to a WebSocket, along with any bytes read after the upgrade request.
-  private func leave(to handshake: WebSocketHandshake) {
+  private func upgrade(with handshake: WebSocketHandshake) {
     guard state != .closed else { return }
     guard !peerEnded else { return close() }
     writer.flush()

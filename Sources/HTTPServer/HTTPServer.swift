@@ -37,7 +37,7 @@ public actor HTTPServer {
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
   /// When a refused user may be logged again.
-  private var nextForeignNote: UInt64 = 0
+  private var nextRejectedUserLog: UInt64 = 0
   private let awaitingLastClose: Waiters
   private var totals = HTTPServerStatistics()
   private let requestBudget: SharedBudget
@@ -150,14 +150,14 @@ public actor HTTPServer {
   private func accept(_ stream: LocalStream, servedUsers: Set<UInt32>, _ setup: ConnectionSetup) {
     let uid = stream.peerUID
     if uid == 0 || servedUsers.contains(uid) { return accept(stream, from: .user(uid: uid), setup) }
-    noteForeign(uid)
+    logRejectedUser(uid)
     accept(stream, from: .user(uid: uid), setup, refusing: .userNotServed)
   }
 
   /// Logs a rejected user at most once a second, so that retries cannot flood the log.
-  private func noteForeign(_ uid: UInt32) {
-    guard loop.nowMilliseconds >= nextForeignNote else { return }
-    nextForeignNote = loop.nowMilliseconds + 1000
+  private func logRejectedUser(_ uid: UInt32) {
+    guard loop.nowMilliseconds >= nextRejectedUserLog else { return }
+    nextRejectedUserLog = loop.nowMilliseconds + 1000
     logger.warning("a connection to the unix socket was refused, its user is not served", metadata: ["uid": "\(uid)"])
   }
 
@@ -165,7 +165,7 @@ public actor HTTPServer {
     let limit = configuration.maxConnections + configuration.maxRejections
     let held = connections.count + rejections.count + handshakes.count
     guard let tls, !isShutDown, held < limit else {
-      handshakes.noteNoRoom()
+      handshakes.countOverload()
       return stream.reset()
     }
     let peer = stream.peerAddress
@@ -220,7 +220,7 @@ public actor HTTPServer {
     awaitingLastClose.resumeAll()
   }
 
-  func noteRefusal(_ status: Int) {
+  func countRefusal(_ status: Int) {
     totals.refused[status, default: 0] += 1
   }
 
@@ -248,7 +248,7 @@ public actor HTTPServer {
     let refusals = requests.refusals + answers.refusals
     guard refusals != warned.refusals, now >= warned.next else { return }
     logger.warning(
-      "refused, since too many bytes of requests or answers are under way",
+      "requests refused: the request or response buffer budget is exhausted",
       metadata: [
         "refused": "\(refusals - warned.refusals)", "limit": "\(requests.limit)",
         "requests": "\(requests.known + requests.strangers)", "requests_without_key": "\(requests.strangers)",

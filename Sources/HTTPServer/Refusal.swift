@@ -14,19 +14,19 @@ struct Refusal: Error, Equatable {
   }
 
   static let methodNotAllowed: Refusal = {
-    var refusal = Refusal(405, "this method is not served here")
+    var refusal = Refusal(405, "this method is not allowed")
     refusal.allow = servedMethods
     return refusal
   }()
 
-  static let versionNotSpoken = Refusal(505, "only HTTP/1.1 and HTTP/1.0 are spoken here")
+  static let versionNotSupported = Refusal(505, "only HTTP/1.1 and HTTP/1.0 are supported")
   static let hostNotServed = Refusal(403, "this server does not serve that host name (see api.allowed_hosts)")
   static let userNotServed = Refusal(403, "this socket serves the node's own user and root only")
   static let tooManyConnections = Refusal(503, "too many connections, try again later", retryAfter: 1)
-  static let noRoom = Refusal(
-    503, "the server holds as many bytes as it may (see api.max_buffered_bytes), try again later", retryAfter: 1)
+  static let budgetExhausted = Refusal(
+    503, "the server's buffer budget is exhausted (see api.max_buffered_bytes), try again later", retryAfter: 1)
   /// - Parameter bytes: the limit for unauthenticated clients.
-  static func tooLargeForStranger(_ bytes: Int) -> Refusal {
+  static func tooLargeWithoutKey(_ bytes: Int) -> Refusal {
     Refusal(401, "a body of more than \(bytes) bytes needs the header Authorization: Bearer")
   }
   static let servedMethods = "GET, HEAD, POST, OPTIONS"

@@ -38,14 +38,14 @@ final class RequestHead {
     lines.skipEmptyLines()
     guard let requestLine = try lines.next() else { throw Refusal(400, "the request line is missing") }
     target = try Self.target(bytes, requestLine, maxBytes: maxTargetBytes)
-    guard version == 11 || version == 10 else { throw .versionNotSpoken }
+    guard version == 11 || version == 10 else { throw .versionNotSupported }
 
     let fieldsStart = lines.offset
     var fields = SpecialFields()
     while let line = try lines.next() {
       try fields.note(line, in: bytes, wantsOrigin: wantsOrigin)
     }
-    guard lines.isAtEnd else { throw Refusal(400, "the head ends in a wrong place") }
+    guard lines.isAtEnd else { throw Refusal(400, "the end of the head is malformed") }
 
     isHTTP10 = version == 10
     framing = try fields.framing(isHTTP10: isHTTP10)
@@ -65,7 +65,7 @@ extension RequestHead {
   static func checkTrailers(_ bytes: UnsafeRawBufferPointer) throws(Refusal) {
     var lines = HeadLines(bytes)
     while let line = try lines.next() { _ = try HeadLines.name(of: line, in: bytes) }
-    guard lines.isAtEnd else { throw Refusal(400, "the trailers end in a wrong place") }
+    guard lines.isAtEnd else { throw Refusal(400, "the end of the trailers is malformed") }
   }
 
   /// Extracts the target, which single spaces must separate from the method and the version.
@@ -134,7 +134,7 @@ private struct SpecialFields {
   func framing(isHTTP10: Bool) throws(Refusal) -> RequestHead.Framing {
     guard isChunked else { return .length(length ?? 0) }
     guard length == nil else { throw Refusal(400, "Content-Length and Transfer-Encoding must not appear together") }
-    guard !isHTTP10 else { throw Refusal(400, "HTTP/1.0 knows no Transfer-Encoding") }
+    guard !isHTTP10 else { throw Refusal(400, "HTTP/1.0 does not support Transfer-Encoding") }
     return .chunked
   }
 

@@ -43,10 +43,10 @@ final class RequestParser {
   private var chunks = 0
   /// A cached, validated head, since clients tend to repeat the same one. `nil` after a head that affects how later
   /// bytes are parsed.
-  private var known: RequestHead?
-  private var knownBytes: [UInt8] = []
+  private var cachedHead: RequestHead?
+  private var cachedBytes: [UInt8] = []
   /// The body length of a fully received message that matched the cached head.
-  private var knownLength: Int?
+  private var cachedLength: Int?
 
   init(limits: HTTPServerConfiguration, wantsOrigin: Bool) {
     self.limits = limits
@@ -70,21 +70,21 @@ final class RequestParser {
   func discard() {
     body = []
     partialLines = []
-    knownLength = nil
+    cachedLength = nil
   }
 
   func parse(_ bytes: UnsafeRawBufferPointer) -> (consumed: Int, step: Step) {
-    if let length = knownLength {
-      knownLength = nil
+    if let length = cachedLength {
+      cachedLength = nil
       body = Array(bytes.prefix(length))
       phase = .boundary
       return (length, .message)
     }
     if phase == .boundary {
       guard !bytes.isEmpty else { return (0, .needsMore) }
-      if let known, beginsAsKnown(bytes, known) {
+      if let cachedHead, matchesCache(bytes, cachedHead) {
         phase = .body
-        return (knownBytes.count, .head(known))
+        return (cachedBytes.count, .head(cachedHead))
       }
       phase = .head
     }
@@ -104,22 +104,22 @@ final class RequestParser {
 
   /// Returns whether `bytes` starts with a complete message whose head equals the cached one, byte for byte. Such a
   /// message can bypass llhttp, which keeps no state between messages.
-  private func beginsAsKnown(_ bytes: UnsafeRawBufferPointer, _ head: RequestHead) -> Bool {
-    guard case .length(let length) = head.framing, bytes.count >= knownBytes.count + Int(length),
-      knownBytes.withUnsafeBytes({ memcmp($0.baseAddress!, bytes.baseAddress!, $0.count) }) == 0
+  private func matchesCache(_ bytes: UnsafeRawBufferPointer, _ head: RequestHead) -> Bool {
+    guard case .length(let length) = head.framing, bytes.count >= cachedBytes.count + Int(length),
+      cachedBytes.withUnsafeBytes({ memcmp($0.baseAddress!, bytes.baseAddress!, $0.count) }) == 0
     else { return false }
-    knownLength = Int(length)
+    cachedLength = Int(length)
     return true
   }
 
   private func remember(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer) {
-    known = nil
+    cachedHead = nil
     guard keepsAlive, !offersUpgrade, case .length = head.framing, head.expectation == .none else { return }
     // No budget counts the cache, which holds the head twice.
     guard 2 * bytes.count <= limits.uncountedBytes else { return }
-    knownBytes.removeAll(keepingCapacity: true)
-    knownBytes.append(contentsOf: bytes)
-    known = head
+    cachedBytes.removeAll(keepingCapacity: true)
+    cachedBytes.append(contentsOf: bytes)
+    cachedHead = head
   }
 
   /// Records part of an incomplete message and enforces the size limits.
@@ -227,7 +227,7 @@ final class RequestParser {
   private func refusal(_ code: llhttp_errno_t, _ bytes: UnsafeRawBufferPointer) -> Refusal {
     switch code {
     case HPE_USER, HPE_CB_CHUNK_HEADER: return tooLargeBody
-    case HPE_PAUSED_H2_UPGRADE: return .versionNotSpoken
+    case HPE_PAUSED_H2_UPGRADE: return .versionNotSupported
     case HPE_INVALID_METHOD:
       // Distinguish an unknown method from input that is not HTTP, such as a TLS handshake.
       let offset = raw.pointee.error_pos.map { UnsafeRawPointer($0) - bytes.baseAddress! } ?? 0
@@ -236,7 +236,7 @@ final class RequestParser {
     default:
       let reason = raw.pointee.reason.map { String(cString: $0) } ?? "malformed request"
       // The same code stands for a version that does not exist and for a malformed end of the line.
-      if code == HPE_INVALID_VERSION, reason == "Invalid HTTP version" { return .versionNotSpoken }
+      if code == HPE_INVALID_VERSION, reason == "Invalid HTTP version" { return .versionNotSupported }
       return Refusal(400, reason)
     }
   }

@@ -30,7 +30,7 @@ struct RequestQueue: Sendable {
   var isFull: Bool { entries.count >= Self.maxCount || bytes >= Self.maxBytes }
   /// Whether reading may resume. The count must fall well below its limit, so that reading does not pause again at
   /// once.
-  var hasRoom: Bool { entries.count <= Self.maxCount / 2 && bytes < Self.maxBytes }
+  var hasCapacity: Bool { entries.count <= Self.maxCount / 2 && bytes < Self.maxBytes }
 
   mutating func append(_ work: Work, bytes: Int) {
     self.bytes += bytes

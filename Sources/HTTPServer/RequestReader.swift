@@ -36,9 +36,9 @@ final class RequestReader {
 
   /// Whether the current or most recent request has a valid key; `nil` until first needed.
   private var showsKey: Bool?
-  /// The reservation for buffered requests. `countsRequests` tells whether it is in use.
+  /// The reservation for buffered requests. `hasReservation` tells whether it is in use.
   private let requestShare: BudgetShare
-  private var countsRequests = false
+  private var hasReservation = false
 
   /// - Parameters:
   ///   - consumer: resumed whenever work is queued.
@@ -115,10 +115,10 @@ final class RequestReader {
         }
         current = (head, head.heldBytes)
         showsKey = nil
-        if case .length(let length) = head.framing, isTooLargeForStranger(Int(length)) {
-          return refuse(forWantOf: Int(length))
+        if case .length(let length) = head.framing, exceedsUnauthenticatedBudget(Int(length)) {
+          return refuse(overBudget: Int(length))
         }
-        if head.expectation == .continue, rest.isEmpty { promiseToContinue() }
+        if head.expectation == .continue, rest.isEmpty { sendOrDeferContinue() }
       case .message:
         guard reserveOrRefuse() else { return }
         enqueueRequest()
@@ -139,7 +139,7 @@ final class RequestReader {
     transport.clearReadTimeout()
     let body = parser.takeBody()
     let bytes = headBytes + body.count
-    var framing = ResponseFraming(closes: !parser.keepsAlive, leavesBodyOut: head.method == .head)
+    var framing = ResponseFraming(closes: !parser.keepsAlive, omitsBody: head.method == .head)
     framing.isHTTP10 = head.isHTTP10
     if !setup.crossOrigin.isOff { framing.extraFields = setup.crossOrigin.fields(for: head.origin) }
     if head.method == .options {
@@ -162,14 +162,14 @@ final class RequestReader {
   /// Enqueues a request. A large one with no key in its headers first goes to the key judge, which may reject it.
   private func enqueueJudged(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
     guard request.body.count > setup.configuration.strangerRequestBytes, let judge = setup.configuration.keyJudge,
-      !senderShowsKey()
+      !isAuthenticated()
     else { return enqueue(.request(request, framing, showsKey: showsKey ?? false), bytes) }
     switch judge.judge(request) {
     case .needsNoKey: enqueue(.request(request, framing, showsKey: false), bytes)
     case .refused(let response, let pause): enqueue(.answer(response, framing, after: pause))
     case .showsKey:
       showsKey = true
-      guard countRequests(besides: bytes) else { return refuse(.noRoom) }
+      guard updateReservation(besides: bytes) else { return refuse(.budgetExhausted) }
       enqueue(.request(request, framing, showsKey: true), bytes)
     }
   }
@@ -224,7 +224,7 @@ final class RequestReader {
     current = nil
     wantsContinue = false
     parser.discard()
-    _ = countRequests()
+    _ = updateReservation()
     transport.clearReadTimeout()
   }
 
@@ -244,7 +244,7 @@ final class RequestReader {
   /// Parses the input that was left over when the queue filled up, if the queue has capacity again.
   /// - Returns: whether the pause has ended, in which case the caller must restart the stream.
   func resume() -> Bool {
-    guard case .paused(let bytes) = state, queue.hasRoom else { return false }
+    guard case .paused(let bytes) = state, queue.hasCapacity else { return false }
     state = .parsing
     bytes.withUnsafeBytes { parse($0) }
     return unparsed == nil
@@ -254,29 +254,29 @@ final class RequestReader {
 
   /// Reserves the memory of all buffered requests, or queues a rejection and returns `false` if they do not fit.
   func reserveOrRefuse() -> Bool {
-    if countRequests() { return true }
-    refuse(forWantOf: heldBytes)
+    if updateReservation() { return true }
+    refuse(overBudget: heldBytes)
     return false
   }
 
   /// Shrinks the reservation after a request has left memory.
   func releaseFreedBytes() {
-    if countsRequests { _ = countRequests() }
+    if hasReservation { _ = updateReservation() }
   }
 
   /// Updates the budget reservation for buffered requests.
   /// - Parameter more: bytes of a request that is neither in the parser nor in the queue.
   /// - Returns: whether they fit; if not, the previous reservation remains.
-  private func countRequests(besides more: Int = 0) -> Bool {
+  private func updateReservation(besides more: Int = 0) -> Bool {
     let held = heldBytes + more
     guard held > setup.configuration.uncountedBytes else {
-      guard countsRequests else { return true }
-      countsRequests = false
+      guard hasReservation else { return true }
+      hasReservation = false
       return requestShare.hold(0)
     }
-    countsRequests = true
+    hasReservation = true
     // A handler may have found a key that the server does not know of.
-    return requestShare.hold(held, isKnown: senderShowsKey() || writer.isHandling && writer.share.isKnown)
+    return requestShare.hold(held, isKnown: isAuthenticated() || writer.isHandling && writer.share.isKnown)
   }
 
   private var heldBytes: Int {
@@ -285,7 +285,7 @@ final class RequestReader {
     return transport.stream.undeliveredBytes + incomplete + queue.bytes + inHandler
   }
 
-  private func senderShowsKey() -> Bool {
+  private func isAuthenticated() -> Bool {
     guard let judge = setup.configuration.keyJudge else { return true }
     if let showsKey { return showsKey }
     guard let head = current?.head else { return false }
@@ -295,18 +295,20 @@ final class RequestReader {
   }
 
   /// Whether the sender is unauthenticated and `bytes` exceeds the entire budget for such clients.
-  private func isTooLargeForStranger(_ bytes: Int) -> Bool {
-    bytes > setup.configuration.maxStrangerBytes && !senderShowsKey()
+  private func exceedsUnauthenticatedBudget(_ bytes: Int) -> Bool {
+    bytes > setup.configuration.maxStrangerBytes && !isAuthenticated()
   }
 
-  private func refuse(forWantOf bytes: Int) {
-    refuse(isTooLargeForStranger(bytes) ? .tooLargeForStranger(setup.configuration.maxStrangerBytes) : .noRoom)
+  private func refuse(overBudget bytes: Int) {
+    refuse(
+      exceedsUnauthenticatedBudget(bytes) ? .tooLargeWithoutKey(setup.configuration.maxStrangerBytes) : .budgetExhausted
+    )
   }
 
   // MARK: Waiting for the client
 
   /// Sends 100 (Continue) now, or after the pending responses.
-  private func promiseToContinue() {
+  private func sendOrDeferContinue() {
     if queue.isEmpty, writer.isIdle, writer.isFlushed { writer.writeContinue() } else { wantsContinue = true }
   }
 
@@ -329,7 +331,7 @@ final class RequestReader {
         if parser.bodyCount == 0 { return transport.clearReadTimeout() }
         wantsContinue = false
       }
-      transport.armBodyTimeout(received: parser.bodyCount, isAuthenticated: senderShowsKey())
+      transport.armBodyTimeout(received: parser.bodyCount, isAuthenticated: isAuthenticated())
     }
   }
 }

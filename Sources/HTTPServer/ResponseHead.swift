@@ -5,7 +5,7 @@ struct ResponseFraming: Sendable {
   /// Whether the connection closes after this response.
   var closes: Bool
   /// True for HEAD, whose response states the body's length but omits the body.
-  var leavesBodyOut = false
+  var omitsBody = false
   /// An HTTP/1.0 client keeps the connection only if it is told so.
   var isHTTP10 = false
   /// The CORS headers.
@@ -16,7 +16,7 @@ struct ResponseFraming: Sendable {
 
   /// Whether the bytes of the body follow the head; 204 and 304 have none by definition (RFC 9110 §6.4.1).
   func sendsBody(of response: HTTPResponse) -> Bool {
-    !leavesBodyOut && response.status != 204 && response.status != 304
+    !omitsBody && response.status != 204 && response.status != 304
   }
 }
 
@@ -36,10 +36,10 @@ extension [UInt8] {
       appendField(
         "Content-Security-Policy", response.contentSecurityPolicy ?? "default-src 'none'; frame-ancestors 'none'")
     } else if let policy = response.contentSecurityPolicy {
-      append(cautionFields)
+      append(securityFields)
       appendField("Content-Security-Policy", policy)
     } else {
-      append(cautionFieldsOfData)
+      append(dataSecurityFields)
     }
     if !framing.extraFields.isEmpty {
       for (name, value) in framing.extraFields { appendField(name, value) }
@@ -139,16 +139,16 @@ private let revalidationFields: StaticString = """
   """
 
 /// Headers for all other responses: no caching (they may contain keys and jobs), no MIME sniffing and no referrer.
-private let cautionFields: StaticString = """
+private let securityFields: StaticString = """
   Cache-Control: no-store\r
   X-Content-Type-Options: nosniff\r
   Referrer-Policy: no-referrer\r
 
   """
 
-/// `cautionFields` plus a policy that stops a browser from loading or running anything, for responses that are not
+/// `securityFields` plus a policy that stops a browser from loading or running anything, for responses that are not
 /// pages. It is one literal, so that appending it takes one copy.
-private let cautionFieldsOfData: StaticString = """
+private let dataSecurityFields: StaticString = """
   Cache-Control: no-store\r
   X-Content-Type-Options: nosniff\r
   Referrer-Policy: no-referrer\r

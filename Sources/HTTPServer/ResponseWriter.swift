@@ -10,7 +10,7 @@ final class ResponseWriter {
   }
 
   /// The size up to which responses are coalesced into one write. A larger body is written separately, without a copy.
-  private static let joinedBytes = 16 * 1024
+  private static let coalescingBytes = 16 * 1024
 
   /// The reservation for the current response, which the handler also uses.
   let share: BudgetShare
@@ -29,7 +29,7 @@ final class ResponseWriter {
   var isHandling: Bool { if case .handling = phase { true } else { false } }
   var isFlushed: Bool { output.isEmpty }
   /// Whether the buffer is too large to wait for further responses.
-  var isFull: Bool { output.count >= Self.joinedBytes }
+  var isFull: Bool { output.count >= Self.coalescingBytes }
 
   func beginHandling(requestBytes: Int, showsKey: Bool) {
     phase = .handling(requestBytes: requestBytes)
@@ -62,7 +62,7 @@ final class ResponseWriter {
     output.append(headOf: response, framing)
     guard framing.sendsBody(of: response) else { return }
     if response.rest != nil { return append(chunk: response.body, framing) }
-    if response.body.count <= Self.joinedBytes {
+    if response.body.count <= Self.coalescingBytes {
       output.append(contentsOf: response.body)
     } else {
       flush()

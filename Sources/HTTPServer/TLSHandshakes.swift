@@ -55,7 +55,7 @@ final class TLSHandshakes {
   ) {
     let stream = TLSStream(accepting: tcp, context)
     let share = BudgetShare(of: budget)
-    while !share.take(TLSStream.handshakeBytes), endOldest() {}
+    while !share.take(TLSStream.handshakeBytes), evictOldest() {}
     lastNumber += 1
     let id = lastNumber
     entries[id] = Entry(
@@ -78,17 +78,17 @@ final class TLSHandshakes {
 
   /// Evicts the oldest handshake.
   /// - Returns: `false` if there was none.
-  private func endOldest() -> Bool {
+  private func evictOldest() -> Bool {
     guard !entries.isEmpty else { return false }
     while entries[firstNumber] == nil { firstNumber += 1 }
     let oldest = entries.removeValue(forKey: firstNumber)!
-    if !oldest.isLingering { noteNoRoom() }
+    if !oldest.isLingering { countOverload() }
     oldest.stream.reset()
     return true
   }
 
   /// Counts a connection that was reset because of the connection limit or the handshake budget.
-  func noteNoRoom() { counters.failed["no_room", default: 0] += 1 }
+  func countOverload() { counters.failed["no_room", default: 0] += 1 }
 
   /// Resets all connections that have not completed their handshake.
   func closeAll() {

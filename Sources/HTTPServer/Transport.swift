@@ -30,7 +30,7 @@ final class Transport {
   /// - Parameter isAuthenticated: evaluated only for a large body, which an unauthenticated client must send faster.
   func armBodyTimeout(received bytes: Int, isAuthenticated: @autoclosure () -> Bool) {
     let isRestricted = bytes > setup.configuration.strangerRequestBytes && !isAuthenticated()
-    let rate = isRestricted ? setup.timeouts.strangerBytesPerSecond : setup.timeouts.bytesPerSecond
+    let rate = isRestricted ? setup.timeouts.unauthenticatedBytesPerSecond : setup.timeouts.bytesPerSecond
     deadlines.readingBody(now: now, bytes: bytes, timeout: setup.timeouts.body, rate: rate)
   }
 

@@ -10,7 +10,7 @@ final class Owned: @unchecked Sendable {
 
   /// - Precondition: `raw` is not `nil`, which would mean that OpenSSL ran out of memory.
   init(_ raw: OpaquePointer?, _ free: @escaping @Sendable (OpaquePointer?) -> Void) {
-    guard let raw else { preconditionFailure("OpenSSL has no memory") }
+    guard let raw else { preconditionFailure("OpenSSL is out of memory") }
     self.raw = raw
     self.free = free
   }

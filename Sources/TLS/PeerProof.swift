@@ -24,7 +24,7 @@ final class PeerProof {
 
   /// The SSL_CTX_set_verify(3) callback. It records failures and keeps OpenSSL's verdict, except on CRL dates.
   static let callback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { verdict, context in
-    let verdict = RevocationLists.overlookDates(verdict, context)
+    let verdict = RevocationLists.ignoreDates(verdict, context)
     guard verdict == 0, let ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx())
     else { return verdict }
     PeerProof.of(OpaquePointer(ssl))?.refused(context)

@@ -50,14 +50,14 @@ public final class RevocationLists: Sendable {
   /// Returns a warning if a list is stale or not yet valid at `now`, in seconds since 1970; otherwise `nil`.
   public func outOfForce(at now: Int64) -> String? {
     if lists.contains(where: { seconds(X509_CRL_get0_lastUpdate($0.raw)) > now + Self.clockSkew }) {
-      return "the revocation list begins later than now; compare the clocks of this machine and the authority's"
+      return "the revocation list is not valid yet; compare the clocks of this machine and the authority's"
     }
     guard let notAfter, notAfter < now else { return nil }
-    return "the revocation list is out of date since \(dateText(notAfter)); get the authority's present one"
+    return "the revocation list is out of date since \(dateText(notAfter)); get the authority's current one"
   }
 
   /// A verification callback (X509_STORE_CTX_set_verify_cb(3)) that ignores errors about a list's dates.
-  static func overlookDates(_ verdict: Int32, _ context: OpaquePointer?) -> Int32 {
+  static func ignoreDates(_ verdict: Int32, _ context: OpaquePointer?) -> Int32 {
     let dates = [X509_V_ERR_CRL_HAS_EXPIRED, X509_V_ERR_CRL_NOT_YET_VALID]
     guard verdict == 0, dates.contains(X509_STORE_CTX_get_error(context)) else { return verdict }
     X509_STORE_CTX_set_error(context, X509_V_OK)

@@ -21,7 +21,7 @@ final class SealedBytes {
 
   /// Makes the BIO of one connection, which must not outlive this object.
   func makeBIO() -> OpaquePointer {
-    guard let bio = BIO_new(Self.method) else { preconditionFailure("OpenSSL has no memory") }
+    guard let bio = BIO_new(Self.method) else { preconditionFailure("OpenSSL is out of memory") }
     BIO_set_data(bio, Unmanaged.passUnretained(self).toOpaque())
     BIO_set_init(bio, 1)
     return bio
@@ -60,7 +60,7 @@ final class SealedBytes {
   // Safe to share: the method table is filled once and never written again.
   nonisolated(unsafe) private static let method: OpaquePointer = {
     guard let method = BIO_meth_new(BIO_get_new_index() | Int32(BIO_TYPE_SOURCE_SINK), "sealed bytes") else {
-      preconditionFailure("OpenSSL has no memory")
+      preconditionFailure("OpenSSL is out of memory")
     }
     BIO_meth_set_read_ex(method) { bio, target, room, count in
       count!.pointee = SealedBytes.of(bio).read(into: UnsafeMutableRawBufferPointer(start: target, count: room))

@@ -119,7 +119,7 @@ public final class TLSContext: @unchecked Sendable {
 
   private init(isServer: Bool, _ protocols: [String], keys: [PreSharedKey] = [], isForPeers: Bool = false) {
     guard let raw = SSL_CTX_new(isServer ? TLS_server_method() : TLS_client_method()) else {
-      preconditionFailure("OpenSSL has no memory")
+      preconditionFailure("OpenSSL is out of memory")
     }
     self.raw = raw
     self.isServer = isServer
@@ -138,7 +138,7 @@ public final class TLSContext: @unchecked Sendable {
       hero_ssl_set_versions(raw, lowest, TLS1_3_VERSION) == 1
       && SSL_CTX_set_cipher_list(raw, Self.suitesOf12) == 1 && SSL_CTX_set_ciphersuites(raw, suites) == 1
       && hero_ssl_set_groups(raw, "X25519:P-256:P-384") == 1
-    precondition(isReady, "OpenSSL has not what TLS needs: \(OpenSSLErrors.take().text)")
+    precondition(isReady, "OpenSSL lacks a required TLS feature: \(OpenSSLErrors.take().text)")
     SSL_CTX_set_security_level(raw, 2)
     hero_ssl_harden(raw)
     // Peer links are few and busy, so they keep their buffers.
@@ -167,7 +167,7 @@ public final class TLSContext: @unchecked Sendable {
     OpenSSLErrors.clear()
     guard SSL_CTX_use_cert_and_key(raw, identity.certificate.raw, identity.key.raw, chain, 1) == 1 else {
       // Such as an RSA key of 1024 bits.
-      throw InvalidPEM(part: .certificate, reason: "it is too weak or of no use for TLS: \(OpenSSLErrors.take().text)")
+      throw InvalidPEM(part: .certificate, reason: "it is too weak or unsuitable for TLS: \(OpenSSLErrors.take().text)")
     }
   }
 

@@ -56,9 +56,9 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
     case .refused(let alert): "it refused the connection (TLS alert: \(Self.name(of: alert)))"
     case .plainHTTP: "it speaks HTTP without TLS"
     case .notTLS: "it does not speak TLS"
-    case .incompatible(let reason): "the two ends have no TLS in common: \(reason)"
+    case .incompatible(let reason): "the two ends have no TLS version or parameters in common: \(reason)"
     case .violation(let reason): "it broke the TLS protocol: \(reason)"
-    case .truncated: "it ended the connection without saying so by TLS"
+    case .truncated: "it closed the connection without a TLS close_notify"
     case .timedOut: "no TLS handshake in time"
     case .transport(let error): error.message
     case .closed: "it was closed"

@@ -51,7 +51,7 @@ public final class TLSIdentity: Sendable {
     let errors = OpenSSLErrors.take()
     if errors.contains(ERR_LIB_PEM, PEM_R_BAD_PASSWORD_READ) || errors.contains(ERR_LIB_PEM, PEM_R_BAD_DECRYPT) {
       throw InvalidPEM(
-        part: .key, reason: "the key has a passphrase, for which nobody can be asked; store it without one")
+        part: .key, reason: "the key has a passphrase, which is not supported; store it without one")
     }
     // OpenSSL reports a missing key only as an unsupported format.
     if !pem.contains(Array("PRIVATE KEY-----".utf8)) {

@@ -29,12 +29,12 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// The error that ended the connection, if any.
   public private(set) var failure: TLSError?
   /// Whether OpenSSL may be holding an incomplete record.
-  private var holdsPart = false
+  private var holdsPartialRecord = false
   /// The bytes of protocol replies, such as key updates, sent since the write queue was last empty.
-  private var provokedBytes = 0
+  private var unreadReplyBytes = 0
 
   /// A peer that triggers more replies than this without reading is disconnected, to bound the write queue.
-  private static let maxProvokedBytes = 65_536
+  private static let maxUnreadReplyBytes = 65_536
 
   /// The most that one record holds (RFC 8446, section 5.1).
   private static let recordBytes = 16_384
@@ -74,7 +74,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   }
 
   private init(_ tcp: TCPStream, _ context: TLSContext, wanted: String) {
-    guard let ssl = SSL_new(context.raw) else { preconditionFailure("OpenSSL has no memory") }
+    guard let ssl = SSL_new(context.raw) else { preconditionFailure("OpenSSL is out of memory") }
     self.tcp = tcp
     self.context = context
     self.ssl = ssl
@@ -175,19 +175,19 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
         handler?(.bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count])))
         // Skip a read that would find nothing: OpenSSL consumes exactly one whole record at a time.
         if sealed.isEmpty && SSL_pending(ssl) == 0 {
-          holdsPart = false
-          return answerPeer()
+          holdsPartialRecord = false
+          return flushReplies()
         }
         continue
       }
       switch SSL_get_error(ssl, result) {
       case SSL_ERROR_WANT_READ:
-        holdsPart = true
-        return answerPeer()
+        holdsPartialRecord = true
+        return flushReplies()
       case SSL_ERROR_ZERO_RETURN:
         peerEnded = true
         stopReading()
-        answerPeer()
+        flushReplies()
         handler?(.end)
       default: fail(TLSError(.take(), proof))
       }
@@ -195,15 +195,17 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   }
 
   /// Sends the protocol replies that OpenSSL generated while reading.
-  private func answerPeer() {
+  private func flushReplies() {
     guard !isClosed else { return }
-    if queuedBytes == 0 { provokedBytes = 0 }
-    provokedBytes += flush()
-    if provokedBytes > Self.maxProvokedBytes { fail(.violation(reason: "it asks and does not read the answers")) }
+    if queuedBytes == 0 { unreadReplyBytes = 0 }
+    unreadReplyBytes += flush()
+    if unreadReplyBytes > Self.maxUnreadReplyBytes {
+      fail(.violation(reason: "it sends TLS requests without reading the replies"))
+    }
   }
 
   /// The memory held for unread input. A partial record counts in full, as OpenSSL allocates a full-size buffer.
-  public var undeliveredBytes: Int { isClosed ? 0 : sealed.keptBytes + (holdsPart ? Self.recordBytes : 0) }
+  public var undeliveredBytes: Int { isClosed ? 0 : sealed.keptBytes + (holdsPartialRecord ? Self.recordBytes : 0) }
 
   // MARK: Writing
 
@@ -253,11 +255,11 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   public func shutdownWrite() async throws(UVError) {
     tcp.loop.preconditionCurrent()
     if let failure { throw failure.asStreamError }
-    sayGoodbye()
+    sendCloseNotify()
     try await tcp.shutdownWrite()
   }
 
-  private func sayGoodbye() {
+  private func sendCloseNotify() {
     guard isOpen, !isClosed else { return }
     OpenSSLErrors.clear()
     SSL_shutdown(ssl)
@@ -287,7 +289,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// Attempts to send close_notify, then closes the connection. Queued bytes are discarded.
   public func close() {
     guard !isClosed else { return }
-    sayGoodbye()
+    sendCloseNotify()
     end()
     tcp.close()
   }

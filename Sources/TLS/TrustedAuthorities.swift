@@ -57,7 +57,7 @@ public final class TrustedAuthorities: Sendable {
     defer { OpenSSLErrors.clear() }
     return withExtendedLifetime((store, leaf, chain)) {
       guard X509_STORE_CTX_init(context.raw, store.raw, leaf.raw, chain.raw) == 1 else { return X509_V_ERR_OUT_OF_MEM }
-      X509_STORE_CTX_set_verify_cb(context.raw) { RevocationLists.overlookDates($0, $1) }
+      X509_STORE_CTX_set_verify_cb(context.raw) { RevocationLists.ignoreDates($0, $1) }
       return X509_verify_cert(context.raw) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(context.raw)
     }
   }

@@ -35,7 +35,7 @@ struct BudgetTests {
 
   @Sendable private static func size(_ request: HTTPRequest) async -> HTTPResponse { .text("\(request.body.count)") }
 
-  @Test("strangers' unfinished bodies are bounded together; a client with a key, and a small request, go through")
+  @Test("unauthenticated partial bodies are bounded together; a client with a key, and a small request, go through")
   func slowBodies() async throws {
     try await ServerFixture.run(Self.limits(), handler: Self.size) { fixture in
       let slow = try (0..<8).map { _ in try fixture.client() }
@@ -118,7 +118,7 @@ struct BudgetTests {
     }
   }
 
-  @Test("a large request is judged by its body: moved to those with a key, served as a stranger's, or refused")
+  @Test("a large request is judged by its body: moved to those with a key, served as unauthenticated, or refused")
   func judging() async throws {
     try await ServerFixture.run(Self.limits()) { request in
       .text("\(request.body.count) \(request.room?.take(3 << 20) ?? false)")
@@ -160,8 +160,8 @@ struct BudgetTests {
     }
   }
 
-  @Test("what strangers can never send is refused at its announcement")
-  func tooLargeForStranger() async throws {
+  @Test("what unauthenticated clients can never send is refused at its announcement")
+  func tooLargeWithoutKey() async throws {
     var configuration = Self.limits()
     configuration.maxRequestBytes = 3 << 20
     try await ServerFixture.run(configuration, handler: Self.size) { fixture in

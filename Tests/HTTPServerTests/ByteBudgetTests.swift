@@ -11,7 +11,7 @@ struct ByteBudgetTests {
     ByteBudget.Holding(bytes: bytes, isKnown: isKnown)
   }
 
-  @Test("strangers share a part, all share the whole")
+  @Test("unauthenticated clients share a part, all share the whole")
   func limits() {
     let budget = Box(ByteBudget(limit: 100, strangerLimit: 30))
     #expect(budget.replace(.none, by: Self.holding(30)))
@@ -20,7 +20,7 @@ struct ByteBudgetTests {
     #expect(!budget.replace(.none, by: Self.holding(1, isKnown: true)))
     #expect(budget.strangers == 30 && budget.known == 70)
     #expect(budget.refusedStrangers == 1 && budget.refusedKnown == 1)
-    // The whole bounds strangers too.
+    // The whole bounds unauthenticated clients too.
     #expect(budget.replace(Self.holding(30), by: .none))
     #expect(budget.replace(.none, by: Self.holding(20, isKnown: true)))
     #expect(!budget.replace(.none, by: Self.holding(11)))

@@ -59,18 +59,18 @@ struct LocalSocketTests {
     }
   }
 
-  @Test("serves its users when strangers have used up the connections")
+  @Test("serves its users when TCP clients have used up the connections")
   func full() async throws {
     var configuration = HTTPServerConfiguration()
     configuration.maxConnections = 1
     try await withSocket(configuration) { fixture, path in
-      let stranger = try fixture.client()
-      await stranger.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
-      #expect(try await stranger.answer().status == 200)
+      let tcpClient = try fixture.client()
+      await tcpClient.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+      #expect(try await tcpClient.answer().status == 200)
       #expect(try await fixture.ask("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").status == 503)
       let answer = try await ask("GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", at: path, fixture)
       #expect(answer.hasPrefix("HTTP/1.1 200"), "\(answer)")
-      stranger.close()
+      tcpClient.close()
     }
   }
 

@@ -15,7 +15,7 @@ final class RawClient {
   }
 
   /// How long an answer, an end, or room for what is sent may take on a busy machine, in milliseconds.
-  private static let patience: Int32 = 120_000
+  private static let timeout: Int32 = 120_000
 
   private(set) var descriptor: Int32
   private var received: [UInt8] = []
@@ -54,7 +54,7 @@ final class RawClient {
   func isReadable(withinMilliseconds time: Int32) async -> Bool { await isReady(for: POLLIN, within: time) }
 
   /// Waits for poll(2).
-  private func isReady(for events: Int32, within milliseconds: Int32 = patience) async -> Bool {
+  private func isReady(for events: Int32, within milliseconds: Int32 = timeout) async -> Bool {
     let descriptor = descriptor
     return await withCheckedContinuation { continuation in
       Thread.detachNewThread {
@@ -173,7 +173,7 @@ final class RawClient {
       let count = recv(descriptor, &chunk, limit, Int32(MSG_DONTWAIT))
       if count < 0, errno == EAGAIN {
         guard await isReady(for: POLLIN) else {
-          throw Failure(description: "the server neither answered nor closed within \(Self.patience / 1000) s")
+          throw Failure(description: "the server neither answered nor closed within \(Self.timeout / 1000) s")
         }
         continue
       }

@@ -60,7 +60,7 @@ struct CertificateAuthorityTests {
     let lists = try RevocationLists(pem: second.pem)
     let now = Int64(time(nil))
     #expect(lists.outOfForce(at: now) == nil && lists.outOfForce(at: now - 7100) == nil)
-    #expect(lists.outOfForce(at: now - 7300)?.contains("begins later than now") == true)
+    #expect(lists.outOfForce(at: now - 7300)?.contains("is not valid yet") == true)
     #expect(lists.outOfForce(at: now + 40 * 366 * 86_400)?.contains("out of date") == true)
     let text = try await Program.run("openssl", ["crl", "-in", list, "-noout", "-text"]).output
     #expect(text.firstMatch(of: /X509v3 CRL Number:\s+2\s/) != nil, "\(text)")

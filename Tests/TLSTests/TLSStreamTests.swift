@@ -122,7 +122,7 @@ struct TLSStreamTests {
       #expect(await eventually { inbox.error != nil })
       #expect(inbox.text == "a part" && !inbox.hasEnded)
       #expect(ends.client.failure == .truncated)
-      #expect(inbox.error?.message == "it ended the connection without saying so by TLS")
+      #expect(inbox.error?.message == "it closed the connection without a TLS close_notify")
       ends.close()
     }
   }

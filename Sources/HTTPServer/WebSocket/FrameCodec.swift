@@ -65,9 +65,9 @@ final class FrameCodec {
           contentsOf: UnsafeBufferPointer(start: bytes, count: count))
         return count
       },
-      recv_callback: { buffer, room, _, user in
+      recv_callback: { buffer, capacity, _, user in
         let buffers = user!.assumingMemoryBound(to: Buffers.self)
-        let bytes = UnsafeRawBufferPointer(rebasing: buffers.pointee.unread.prefix(room))
+        let bytes = UnsafeRawBufferPointer(rebasing: buffers.pointee.unread.prefix(capacity))
         guard !bytes.isEmpty else { return -1 }
         UnsafeMutableRawPointer(buffer!).copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         buffers.pointee.unread = UnsafeRawBufferPointer(rebasing: buffers.pointee.unread.dropFirst(bytes.count))

@@ -29,7 +29,7 @@ struct MessageAssembler {
   /// - Returns: the message or control frame that this part completes, if any.
   mutating func take(_ part: FrameCodec.Part) throws(WebSocketFailure) -> Event? {
     guard let opcode = WebSocketOpcode(rawValue: part.opcode) else {
-      throw WebSocketFailure(.protocolError, "there is no such kind of frame")
+      throw WebSocketFailure(.protocolError, "unknown frame opcode")
     }
     if isAtStartOfFrame { try begin(part, opcode) }
     isAtStartOfFrame = part.endsFrame
@@ -59,7 +59,7 @@ struct MessageAssembler {
     case (_, _?): throw WebSocketFailure(.protocolError, "a message began before the end of the last")
     }
     guard part.frameLength <= UInt64(limit - message!.bytes.count) else {
-      throw WebSocketFailure(.messageTooBig, "a message may have \(limit) bytes")
+      throw WebSocketFailure(.messageTooBig, "the message is larger than \(limit) bytes")
     }
   }
 
@@ -76,7 +76,7 @@ struct MessageAssembler {
   /// RFC 6455, section 5.5.1: nothing, or a code of two bytes and a reason in UTF-8.
   private static func closeCode(_ payload: [UInt8]) throws(WebSocketFailure) -> WebSocketCloseCode? {
     if payload.isEmpty { return nil }
-    guard payload.count >= 2 else { throw WebSocketFailure(.protocolError, "a close code has two bytes") }
+    guard payload.count >= 2 else { throw WebSocketFailure(.protocolError, "the close code is truncated") }
     let code = WebSocketCloseCode(rawValue: UInt16(payload[0]) << 8 | UInt16(payload[1]))
     guard code.isAllowedInFrame else { throw WebSocketFailure(.protocolError, "there is no such close code") }
     guard payload[2...].isUTF8 else {

@@ -1,6 +1,6 @@
 import DequeModule
 
-/// A bounded FIFO of one WebSocket client's messages. It also counts those being handled ("in hand").
+/// A bounded FIFO of one WebSocket client's messages. It also counts those being handled.
 struct MessageQueue {
   typealias Message = (bytes: [UInt8], isText: Bool)
 
@@ -11,8 +11,8 @@ struct MessageQueue {
 
   private var waiting: Deque<Message> = []
   private var waitingBytes = 0
-  private(set) var countInHand = 0
-  private var bytesInHand = 0
+  private(set) var countInFlight = 0
+  private var bytesInFlight = 0
 
   /// Whether no message is queued.
   var isEmpty: Bool { waiting.isEmpty }
@@ -20,9 +20,9 @@ struct MessageQueue {
   var isFull: Bool { waiting.count >= Self.maxWaiting || waitingBytes >= Self.maxWaitingBytes }
   /// Whether reading may resume. The count must fall well below its limit, so that reading does not pause again at
   /// once.
-  var hasRoom: Bool { waiting.count <= Self.maxWaiting / 2 && waitingBytes < Self.maxWaitingBytes }
+  var hasCapacity: Bool { waiting.count <= Self.maxWaiting / 2 && waitingBytes < Self.maxWaitingBytes }
   /// The memory held by queued messages and those being handled.
-  var heldBytes: Int { waitingBytes + waiting.count * Self.cost + bytesInHand }
+  var heldBytes: Int { waitingBytes + waiting.count * Self.cost + bytesInFlight }
 
   mutating func append(_ message: Message) {
     waiting.append(message)
@@ -33,18 +33,18 @@ struct MessageQueue {
   mutating func take() -> Message? {
     guard let message = waiting.popFirst() else { return nil }
     waitingBytes -= message.bytes.count
-    countInHand += 1
-    bytesInHand += message.bytes.count
+    countInFlight += 1
+    bytesInFlight += message.bytes.count
     return message
   }
 
   /// Stops counting a handled message of the given size.
   mutating func finish(bytes: Int) {
-    countInHand -= 1
-    bytesInHand -= bytes
+    countInFlight -= 1
+    bytesInFlight -= bytes
   }
 
-  mutating func forgetWaiting() {
+  mutating func discardWaiting() {
     waiting = []
     waitingBytes = 0
   }

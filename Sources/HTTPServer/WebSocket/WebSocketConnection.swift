@@ -80,7 +80,7 @@ public actor WebSocketConnection {
   public func next() async -> WebSocketMessage? {
     await receivers.wait(while: { state.canSend && (messages.isEmpty || isDraining) })
     guard state.canSend, let (bytes, isText) = messages.take() else { return nil }
-    _ = countRequests()
+    _ = updateReservation()
     resumeReading()
     let room = BudgetShare(of: setup.answerBudget, with: requestShare)
     if requestShare.isKnown { room.showKey() }
@@ -91,7 +91,7 @@ public actor WebSocketConnection {
   public func finish(_ message: WebSocketMessage) {
     messages.finish(bytes: message.bytes.count)
     guard state.canSend else { return }
-    _ = countRequests()
+    _ = updateReservation()
     closeIfIdle()
   }
 
@@ -123,11 +123,11 @@ public actor WebSocketConnection {
         return state.canReceive
       }
     } catch {
-      note(error)
+      log(error)
       return endReceiving(error.code.payload(reason: error.reason))
     }
     guard state.canReceive else { return }
-    guard countRequests() else { return fail(wantOfRoom) }
+    guard updateReservation() else { return fail(budgetFailure) }
     armReadDeadline()
     if messages.isFull { pauseReading() }
   }
@@ -165,7 +165,7 @@ public actor WebSocketConnection {
   }
 
   private func resumeReading() {
-    guard input == .paused, state.canSend, messages.hasRoom else { return }
+    guard input == .paused, state.canSend, messages.hasCapacity else { return }
     // Time spent with reading paused does not count as silence.
     heartbeat.reset(now: setup.loop.nowMilliseconds)
     armReadDeadline()
@@ -186,17 +186,17 @@ public actor WebSocketConnection {
   // MARK: Budget
 
   /// Updates the reservation for buffered messages and returns whether they fit the budget.
-  private func countRequests() -> Bool {
+  private func updateReservation() -> Bool {
     let held = (assembler.bytesOfMessage ?? 0) + messages.heldBytes + transport.stream.undeliveredBytes
     return requestShare.hold(held > setup.configuration.uncountedBytes ? held : 0)
   }
 
-  private var wantOfRoom: WebSocketFailure {
+  private var budgetFailure: WebSocketFailure {
     let limit = setup.configuration.maxStrangerBytes
     if !requestShare.isKnown, assembler.bytesOfMessage ?? 0 > limit - setup.configuration.strangerRequestBytes {
       return WebSocketFailure(.messageTooBig, "a message of this size needs a key when the connection is opened")
     }
-    return WebSocketFailure(.tryAgainLater, "the server holds as many bytes as it may")
+    return WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
   }
 
   // MARK: Sending
@@ -221,7 +221,7 @@ public actor WebSocketConnection {
       closeIfIdle()
     }
     transport.write(codec.frame(isText ? .text : .binary, message, isFinal: rest == nil))
-    guard await awaitPeer(room) else { return false }
+    guard await awaitDrain(room) else { return false }
     if let rest { return await send(rest, behind: message.count, room) }
     return true
   }
@@ -230,33 +230,34 @@ public actor WebSocketConnection {
   private func send(_ rest: HTTPResponse.Rest, behind first: Int, _ room: BudgetShare?) async -> Bool {
     var counted = min(first, room?.bytes ?? 0)
     do {
-      while let piece = try await rest.next() {
+      while let fragment = try await rest.next() {
         guard state.canSend else { return false }
-        if let room, piece.count > counted {
-          guard room.take(piece.count - counted) else {
-            throw WebSocketFailure(.tryAgainLater, "there is no more room")
+        if let room, fragment.count > counted {
+          guard room.take(fragment.count - counted) else {
+            throw WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
           }
-          counted = piece.count
+          counted = fragment.count
         }
-        transport.write(codec.frame(.continuation, piece, isFinal: false))
-        guard await awaitPeer(room) else { return false }
+        transport.write(codec.frame(.continuation, fragment, isFinal: false))
+        guard await awaitDrain(room) else { return false }
       }
       guard state.canSend else { return false }
       transport.write(codec.frame(.continuation, rest.end))
-      return await awaitPeer(room)
+      return await awaitDrain(room)
     } catch {
       transport.counters.cutOff &+= 1
-      fail(error as? WebSocketFailure ?? WebSocketFailure(.internalError, "the rest of a message could not be made"))
+      fail(
+        error as? WebSocketFailure ?? WebSocketFailure(.internalError, "the rest of the message could not be produced"))
       return false
     }
   }
 
   /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
-  private func awaitPeer(_ room: BudgetShare?) async -> Bool {
+  private func awaitDrain(_ room: BudgetShare?) async -> Bool {
     let queued = transport.stream.queuedBytes
     if queued == 0 { return state.canSend }
     if queued > max(room?.bytes ?? 0, setup.configuration.uncountedBytes), !unreadShare.hold(queued) {
-      cutOff("the client reads too slowly, and the server holds as many bytes as it may")
+      cutOff("the client reads too slowly, and the server's buffer budget is exhausted")
       return false
     }
     transport.armWriteTimeout(setup.timeouts.unread)
@@ -280,10 +281,10 @@ public actor WebSocketConnection {
   func sweep(now: UInt64) {
     switch transport.expiredTimeout(now: now) {
     case .stalledWrite: if state.canSend { return cutOff("the client does not read") } else { return abort() }
-    case .body: return fail(WebSocketFailure(.policyViolation, "the message did not come in time"))
+    case .body: return fail(WebSocketFailure(.policyViolation, "timed out reading the message"))
     case .lingering: return end()
     case .halfClosed:
-      transport.counters.abandoned &+= UInt64(messages.countInHand)
+      transport.counters.abandoned &+= UInt64(messages.countInFlight)
       return beginClosing(state.closePayload ?? [])
     case nil, .idle, .head: break
     }
@@ -311,11 +312,11 @@ public actor WebSocketConnection {
   }
 
   private func closeIfIdle() {
-    guard messages.countInHand == 0, !isSending else { return }
+    guard messages.countInFlight == 0, !isSending else { return }
     if let payload = state.closePayload, messages.isEmpty {
       beginClosing(payload)
     } else if isDraining {
-      close(.goingAway, "the server stops")
+      close(.goingAway, "the server is shutting down")
     }
   }
 
@@ -334,11 +335,11 @@ public actor WebSocketConnection {
 
   private func fail(_ failure: WebSocketFailure) {
     guard state.canSend else { return }
-    note(failure)
+    log(failure)
     close(failure.code, failure.reason)
   }
 
-  private func note(_ failure: WebSocketFailure) {
+  private func log(_ failure: WebSocketFailure) {
     setup.logger.debug(
       "a WebSocket connection failed",
       metadata: ["peer": "\(peer)", "code": "\(failure.code.rawValue)", "reason": "\(failure.reason)"])
@@ -355,13 +356,13 @@ public actor WebSocketConnection {
     guard state.canSend else { return }
     state = .closing
     transport.write(codec.frame(.close, payload))
-    forget()
+    endSession()
     Task(executorPreference: setup.loop) { [self] in await finishClosing() }
   }
 
   /// Cancels the session, wakes all waiters and discards unhandled messages.
-  private func forget() {
-    messages.forgetWaiting()
+  private func endSession() {
+    messages.discardWaiting()
     assembler = MessageAssembler(limit: 0)
     transport.clearReadTimeout()
     transport.clearHalfCloseTimeout()
@@ -383,10 +384,10 @@ public actor WebSocketConnection {
 
   private func end() {
     guard state != .closed else { return }
-    if state.canSend { transport.counters.abandoned &+= UInt64(messages.countInHand) }
+    if state.canSend { transport.counters.abandoned &+= UInt64(messages.countInFlight) }
     state = .closed
     transport.stream.close()
-    forget()
+    endSession()
     server.assumeIsolated { [counters] in $0.remove(.webSocket(self), counters) }
   }
 }

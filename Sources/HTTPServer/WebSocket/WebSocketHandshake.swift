@@ -44,8 +44,8 @@ struct WebSocketHandshake: Sendable {
   init(
     _ request: HTTPRequest, isHTTP10: Bool, _ admission: WebSocketAdmission, _ crossOrigin: CrossOrigin
   ) throws(Refusal) {
-    guard request.method == .get else { throw Refusal(400, "a WebSocket is opened by GET") }
-    guard !isHTTP10 else { throw Refusal(400, "a WebSocket is opened by HTTP/1.1") }
+    guard request.method == .get else { throw Refusal(400, "a WebSocket upgrade requires GET") }
+    guard !isHTTP10 else { throw Refusal(400, "a WebSocket upgrade requires HTTP/1.1") }
     guard request.headers["sec-websocket-version"]?.isExactly("13") == true else {
       throw Refusal(426, "the header Sec-WebSocket-Version must be 13")
     }

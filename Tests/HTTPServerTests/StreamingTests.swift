@@ -6,7 +6,7 @@ import TestKit
 import Testing
 
 @Suite("HTTPServer: answers in pieces", .timeLimit(.minutes(5)))
-struct PiecesTests {
+struct StreamingTests {
   private struct Lost: Error {}
 
   /// So many pieces of so many bytes behind `begin`.
