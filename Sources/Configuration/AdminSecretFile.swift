@@ -1,3 +1,4 @@
+import ExactText
 import Glibc
 import Terminal
 
@@ -45,9 +46,7 @@ package enum SecretFile {
       guard error.code == ENOENT else { throw error }
     }
 
-    var random = SystemRandomNumberGenerator()
-    let digits = Array("0123456789abcdef")
-    let secret = String((0..<2 * bytes).map { _ in digits[Int(random.next() & 15)] })
+    let secret = [UInt8].random(count: bytes).hexadecimal
     let draft = "\(path).new"
     unlink(draft)
     let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
