@@ -132,8 +132,8 @@ let package = Package(
     .target(
       name: "Configuration",
       dependencies: [
-        "Cluster", "EventLoop", "ExactText", "HTTPServer", "JSONRPC", "PostgresJobStore", "Supervisor", "SupervisorAPI",
-        "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
+        "Cluster", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
+        "Supervisor", "SupervisorAPI", "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // The jobs of a store as a file, and back.
     .target(

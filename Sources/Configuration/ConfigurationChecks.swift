@@ -18,7 +18,7 @@ enum ConfigurationChecks {
   private static func checkKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     guard !reading.api.listen.isLoopback else { return }
     let source = findings.source(of: "api.listen")
-    let hasKeys = !(reading.adminSecrets + reading.userSecrets + reading.registerSecrets).isEmpty
+    let hasKeys = !(reading.auth.admin + reading.auth.user + reading.auth.register).isEmpty
     if !hasKeys, !findings.problems.contains(where: { $0.path.hasPrefix("auth") }) {
       findings.problem(
         "api.listen",
@@ -36,9 +36,9 @@ enum ConfigurationChecks {
   }
 
   private static func checkOpenMethods(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
-    guard reading.auth.openMethods == .always else { return }
+    guard reading.auth.configuration.openMethods == .always else { return }
     let source = findings.source(of: "auth.open_methods")
-    if !reading.api.corsOrigins.isEmpty {
+    if !reading.api.server.corsOrigins.isEmpty {
       findings.problem(
         "auth.open_methods",
         "true and api.cors_origins exclude each other, since every page of those origins could call without a key",
@@ -56,11 +56,7 @@ enum ConfigurationChecks {
     _ reading: ConfigurationSchema.Reading, in file: FileBytes, _ findings: ConfigurationFindings
   ) {
     guard file.isReadableByOthers || file.isWritableByOthers else { return }
-    let settings = [
-      ("auth.admin_secrets", reading.adminSecrets), ("auth.user_secrets", reading.userSecrets),
-      ("auth.register_secrets", reading.registerSecrets), ("cluster.keys", reading.clusterKeys),
-    ]
-    for (setting, references) in settings {
+    for (setting, references) in reading.keySettings {
       let source = findings.source(of: setting)
       guard case .file(let path) = source, let index = references.firstIndex(where: \.isLiteral) else { continue }
       let remedy = "(mode \(file.permissions)); do `chmod 600 \(path)`, or name the key by file: or env:"
@@ -74,10 +70,11 @@ enum ConfigurationChecks {
 
   /// Requires buffer space for a request or response of the maximum size, which would otherwise always be rejected.
   private static func checkBuffers(_ api: APIConfiguration, _ findings: ConfigurationFindings) {
-    for (name, bytes) in [("max_request_bytes", api.maxRequestBytes), ("max_response_bytes", api.maxResponseBytes)]
-    where 2 * bytes > api.maxBufferedBytes {
+    let server = api.server
+    for (name, bytes) in [("max_request_bytes", server.maxRequestBytes), ("max_response_bytes", api.maxResponseBytes)]
+    where 2 * bytes > server.maxBufferedBytes {
       findings.problem(
-        "api.max_buffered_bytes", "expected at least twice api.\(name) (\(bytes)), got \(api.maxBufferedBytes)",
+        "api.max_buffered_bytes", "expected at least twice api.\(name) (\(bytes)), got \(server.maxBufferedBytes)",
         findings.source(of: "api.max_buffered_bytes"))
     }
   }
@@ -89,11 +86,11 @@ enum ConfigurationChecks {
     guard !findings.problems.contains(where: { $0.path.hasPrefix("cluster") }) else { return }
     if listen.isLoopback {
       // Jobs can reach the loopback port and join, and a member can make other nodes run anything.
-      let strangers = reading.executors.map(\.configuration).first { $0.user != nil || $0.sandbox?.hasNetwork == true }
-      guard let strangers else { return }
+      let isolated = reading.executors.map(\.configuration).first { $0.user != nil || $0.sandbox?.hasNetwork == true }
+      guard let isolated else { return }
       findings.problem(
         "cluster.keys",
-        "there is none, so that the jobs of executor \(quoted(strangers.name.rawValue)) could take part as a node, and run "
+        "there is none, so that the jobs of executor \(quoted(isolated.name.rawValue)) could take part as a node, and run "
           + "jobs as this one's user; make one with `hero-supervisor cluster keygen`",
         findings.source(of: "cluster.keys"))
       return

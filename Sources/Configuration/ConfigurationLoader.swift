@@ -76,11 +76,12 @@ package struct ConfigurationLoader {
     if appliesEnvironment { applyEnvironment(to: &tree, findings) }
     for flag in flags where !flag.values.isEmpty { apply(flag, to: &tree) }
 
-    let reading = ConfigurationSchema.read(tree, findings: findings)
+    let directory = DataDirectory.absolute(dataDirectory ?? DataDirectory.standard(environment: environment))
+    let (name, nameProblem) = resolveNodeName()
+    let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
     ConfigurationChecks.run(reading, findings)
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }
-    let name = resolveNodeName(findings)
-    let directory = DataDirectory.absolute(dataDirectory ?? DataDirectory.standard(environment: environment))
+    if let nameProblem { findings.problem("", nameProblem.message, nameProblem.source) }
 
     func resolve(_ references: [SecretReference], _ path: String) -> [Secret] {
       let source = findings.source(of: path)
@@ -100,19 +101,19 @@ package struct ConfigurationLoader {
     cluster.tls = checkClusterTLS(reading.cluster.tls, name, findings)
     var api = reading.api
     api.tls = checkTLS(reading.api.tls, findings)
-    var auth = reading.auth
-    auth.adminSecrets = resolve(reading.adminSecrets, "auth.admin_secrets")
-    auth.userSecrets = resolve(reading.userSecrets, "auth.user_secrets")
-    auth.registerSecrets = resolve(reading.registerSecrets, "auth.register_secrets")
+    var auth = reading.auth.configuration
+    auth.adminSecrets = resolve(reading.auth.admin, "auth.admin_secrets")
+    auth.userSecrets = resolve(reading.auth.user, "auth.user_secrets")
+    auth.registerSecrets = resolve(reading.auth.register, "auth.register_secrets")
     let store: StoreConfiguration =
       switch reading.store.choice {
       case .sqlite(let path): .sqlite(path: absolutePath(path, relativeTo: directory))
-      case .postgres(let url, let leaseSeconds, let connections):
+      case .postgres(let url, let options):
         .postgres(
           PostgresConfiguration(
             url: databaseURL(url, reading.store.source, findings),
             source: url.absolute(relativeTo: self.directory(of: findings.source(of: "store.postgres.url"))),
-            leaseSeconds: leaseSeconds, connections: connections))
+            options: options))
       }
 
     for executor in reading.executors {
@@ -125,12 +126,14 @@ package struct ConfigurationLoader {
     guard findings.problems.isEmpty, let name else {
       throw ConfigurationError(problems: findings.problems, warnings: findings.warnings)
     }
+    var preferredNodes: [QueueName: NodeName] = [:]
+    for runner in reading.runners where runner.node != nil { preferredNodes[runner.settings.queue] = runner.node }
     var log = reading.log
     log.auditFile = log.auditFile.map { absolutePath($0, relativeTo: directory) }
     let configuration = NodeConfiguration(
       nodeName: name, dataDirectory: directory, file: file, cluster: cluster, api: api, auth: auth,
       store: store, executors: reading.executors.map { $0.resolved(environment) },
-      runners: reading.runners.map(\.settings), runnerNodes: reading.runnerNodes,
+      runners: reading.runners.map(\.settings), preferredNodes: preferredNodes,
       jobs: reading.jobs, retention: reading.retention, log: log, webhooks: webhooks, schedules: reading.schedules,
       keyFiles: keyFiles(reading, findings))
     return Loaded(configuration: configuration, warnings: findings.warnings, effective: findings.effective)
@@ -189,16 +192,16 @@ package struct ConfigurationLoader {
     tree.put(flag.isList ? SettingNode(.list(values), source: source) : values[values.count - 1], at: path[...])
   }
 
-  private func resolveNodeName(_ findings: ConfigurationFindings) -> NodeName? {
+  private func resolveNodeName() -> (NodeName?, ConfigurationProblem?) {
     var source = SettingSource.builtIn
     var text = hostName()
     if let variable = environment["HERO_NODE_NAME"], !variable.isEmpty {
       (text, source) = (variable, .environment("HERO_NODE_NAME"))
     }
     if let nodeName { (text, source) = (nodeName, .flag("--name")) }
-    do throws(InvalidName) { return try NodeName(text) } catch {
-      findings.problem("", "the node's name \(error.reason), got \(quoted(text))", source)
-      return nil
+    do throws(InvalidName) { return (try NodeName(text), nil) } catch {
+      let message = "the node's name \(error.reason), got \(quoted(text))"
+      return (nil, ConfigurationProblem(path: "", message: message, source: source))
     }
   }
 
@@ -239,11 +242,8 @@ package struct ConfigurationLoader {
   }
 
   private func keyFiles(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) -> [String] {
-    var settings = [
-      ("auth.admin_secrets", reading.adminSecrets), ("auth.user_secrets", reading.userSecrets),
-      ("auth.register_secrets", reading.registerSecrets), ("cluster.keys", reading.clusterKeys),
-    ]
-    if case .postgres(let url, _, _) = reading.store.choice { settings.append(("store.postgres.url", [url])) }
+    var settings = reading.keySettings
+    if case .postgres(let url, _) = reading.store.choice { settings.append(("store.postgres.url", [url])) }
     settings += reading.webhooks.map { ("\($0.path + "secret")", [$0.secret]) }
     return settings.flatMap { setting, references in
       let directory = directory(of: findings.source(of: setting))
@@ -370,17 +370,6 @@ package struct ConfigurationLoader {
     case .areProblems: findings.problem(path, reason, source)
     case .areWarnings: findings.warning(path, reason, source)
     }
-  }
-}
-
-extension ConfigurationSchema.Reading {
-  /// The node of each runner whose queue the configuration assigns to a node.
-  fileprivate var runnerNodes: [RunnerName: NodeName] {
-    var nodes: [QueueName: NodeName] = [:]
-    for runner in runners {
-      if let node = runner.node { nodes[runner.settings.queue] = node }
-    }
-    return runners.reduce(into: [:]) { $0[$1.settings.name] = nodes[$1.settings.queue] }
   }
 }
 

@@ -1,10 +1,15 @@
+import Cluster
 import EventLoop
+import Gossip
 import HTTPServer
+import JobStoreSupport
 import Logging
 import Supervisor
 import SupervisorAPI
 
-/// Every key of the configuration: its name, what it takes, its default. The order is that of `config show`.
+/// Every key of the configuration: its name, its type and the option that it fills, in the order of `config show`.
+/// A key's default is the initial value of its option.
+///
 /// A key added here appears in `cluster.example.json` and in docs/configuration.md too; a test compares the three.
 struct ConfigurationSchema {
   /// A runner and where it was written.
@@ -20,101 +25,109 @@ struct ConfigurationSchema {
     var cluster: ClusterConfiguration
     var clusterKeys: [SecretReference]
     var api: APIConfiguration
-    var auth: AuthConfiguration
-    var adminSecrets: [SecretReference]
-    var userSecrets: [SecretReference]
-    var registerSecrets: [SecretReference]
+    var auth: AuthReading
     var store: StoreReading
     var executors: [ExecutorReading]
     var runners: [RunnerReading]
     var jobs: JobsConfiguration
-    var retention: RetentionConfiguration
+    var retention: Retention
     var log: LogConfiguration
     var webhooks: [WebhookReading]
     var schedules: [Schedule]
+
+    /// The API and cluster keys, by the path of their setting.
+    var keySettings: [(String, [SecretReference])] {
+      [
+        ("auth.admin_secrets", auth.admin), ("auth.user_secrets", auth.user),
+        ("auth.register_secrets", auth.register), ("cluster.keys", clusterKeys),
+      ]
+    }
+  }
+
+  /// The section `auth`, with references to the keys of each scope.
+  struct AuthReading {
+    var configuration = AuthConfiguration()
+    var admin: [SecretReference] = []
+    var user: [SecretReference] = []
+    var register: [SecretReference] = []
   }
 
   /// The settings that exist.
   static var known: [KnownSetting] {
     let findings = ConfigurationFindings(describesSchema: true)
-    _ = read(SettingNode(.object([]), source: .builtIn), findings: findings)
+    _ = read(SettingNode(.object([]), source: .builtIn), node: .placeholder, directory: "", findings: findings)
     return findings.known
   }
 
   /// Reads a merged tree. An invalid value is reported to `findings` and replaced by its default.
-  static func read(_ tree: SettingNode, findings: ConfigurationFindings) -> Reading {
+  /// - Parameter directory: the data directory of `node`.
+  static func read(_ tree: SettingNode, node: NodeName, directory: String, findings: ConfigurationFindings) -> Reading {
     var root = SettingReader(tree, findings: findings)
-    let (cluster, clusterKeys) = readCluster(root.section("cluster"))
-    let api = readAPI(root.section("api"))
-    var auth = root.section("auth")
-    let admin = auth.value("admin_secrets", .secrets("secrets"), default: [])
-    let user = auth.value("user_secrets", .secrets("secrets"), default: [])
-    let register = auth.value("register_secrets", .secrets("secrets"), default: [])
-    let open = auth.value("open_methods", .openMethods, default: .automatic)
-    let calls = auth.optional("max_calls_per_second", .int(1...1_000_000))
-    let callerCalls = auth.optional("max_calls_per_second_per_caller", .int(1...1_000_000))
-    auth.finish()
-    let store = StoreReading(root.section("store"))
-    let executors = root.entries("executors", what: "executors by name").compactMap(ExecutorReading.init)
-    let runners = root.elements("runners", what: "runners").compactMap(readRunner)
-    let jobs = readJobs(root.section("jobs"))
-    let retention = readRetention(root.section("retention"))
-    let log = readLog(root.section("log"))
-    let webhooks = root.elements("webhooks", what: "webhooks").compactMap(WebhookReading.init)
-    let schedules = root.value("schedules", .schedules, default: [])
-    root.finish()
+    defer { root.finish() }
+    let (cluster, clusterKeys) = root.section("cluster") { readCluster(&$0, node: node, directory: directory) }
     return Reading(
-      cluster: cluster, clusterKeys: clusterKeys, api: api,
-      auth: AuthConfiguration(
-        adminSecrets: [], userSecrets: [], registerSecrets: [], openMethods: open, maxCallsPerSecond: calls,
-        maxCallsPerSecondPerCaller: callerCalls),
-      adminSecrets: admin, userSecrets: user, registerSecrets: register, store: store, executors: executors,
-      runners: runners, jobs: jobs, retention: retention, log: log, webhooks: webhooks,
-      schedules: schedules)
+      cluster: cluster, clusterKeys: clusterKeys,
+      api: root.section("api", readAPI),
+      auth: root.section("auth", readAuth),
+      store: StoreReading(in: &root, node: node),
+      executors: root.entries("executors", what: "executors by name").compactMap(ExecutorReading.init),
+      runners: root.elements("runners", what: "runners").compactMap(readRunner),
+      jobs: root.section("jobs") { readJobs(&$0, node: node) },
+      retention: root.section("retention", readRetention),
+      log: root.section("log", readLog),
+      webhooks: root.elements("webhooks", what: "webhooks").compactMap(WebhookReading.init),
+      schedules: root.value("schedules", .schedules, default: []))
   }
 
-  private static func readCluster(_ section: SettingReader) -> (ClusterConfiguration, [SecretReference]) {
-    var section = section
-    defer { section.finish() }
-    var cluster = ClusterConfiguration(
-      name: section.value("name", .label(1...128), default: "hero"),
-      listen: section.value("listen", .listenAddress, default: HostPort(host: "0.0.0.0", port: 7946)),
-      advertise: section.optional("advertise", .peerAddress),
-      seeds: section.value("seeds", .list(of: .peerAddress, what: "addresses as HOST:PORT"), default: []),
-      zone: section.value("zone", .label(0...64), default: ""),
-      labels: section.value(
-        "labels", .list(of: .nodeLabel, what: "labels such as \"gpu\" or \"arch=arm64\""), default: []),
-      profile: section.value("profile", .word, default: .lan),
-      keys: .empty, tls: nil, joinTimeoutSeconds: 0, isolationSeconds: 0, isConfigured: section.isPresent)
+  private static func readCluster(
+    _ section: inout SettingReader, node: NodeName, directory: String
+  ) -> (ClusterConfiguration, [SecretReference]) {
+    var cluster = ClusterConfiguration(node: node, dataDirectory: directory, isConfigured: section.isPresent)
+    section.fill(&cluster.options.cluster, "name", .label(1...128))
+    section.fill(&cluster.listen, "listen", .listenAddress)
+    cluster.advertise = section.optional("advertise", .peerAddress)
+    let seeds: [HostPort] = section.value("seeds", .list(of: .peerAddress, what: "addresses as HOST:PORT"), default: [])
+    cluster.options.seeds = seeds.map { ($0.host, $0.port) }
+    section.fill(&cluster.options.zone, "zone", .label(0...64))
+    section.fill(&cluster.labels, "labels", .list(of: .nodeLabel, what: "labels such as \"gpu\" or \"arch=arm64\""))
+    cluster.options.settings = section.value("profile", .word, default: GossipProfile.lan).settings
     let keys = section.value("keys", .secrets("keys"), default: [])
-    cluster.joinTimeoutSeconds = section.value("join_timeout_seconds", .number(0...3600), default: 10)
-    cluster.isolationSeconds = section.value("isolation_seconds", .number(10...86_400), default: 120)
-    cluster.tls = readClusterTLS(section.section("tls"))
+    section.fill(&cluster.options.joinTimeout, "join_timeout_seconds", seconds: 0...3600)
+    section.fill(&cluster.options.isolationLimit, "isolation_seconds", seconds: 10...86_400)
+    cluster.tls = section.section("tls", readClusterTLS)
     return (cluster, keys)
   }
 
-  private static func readAPI(_ section: SettingReader) -> APIConfiguration {
-    var section = section
-    defer { section.finish() }
-    var api = APIConfiguration(
-      listen: section.value("listen", .listenAddress, default: .defaultAPI),
-      allowedHosts: section.value("allowed_hosts", .list(of: .hostName, what: "host names"), default: []),
-      corsOrigins: section.value("cors_origins", .list(of: .origin, what: "origins or \"*\""), default: []),
-      trustedProxies: section.value(
-        "trusted_proxies", .list(of: .addressRange, what: "addresses or CIDR blocks"), default: []),
-      maxRequestBytes: section.value("max_request_bytes", .int(1024...(1 << 30)), default: 10 << 20),
-      maxResponseBytes: section.value("max_response_bytes", .int(1024...(1 << 30)), default: 10 << 20),
-      maxBufferedBytes: section.value("max_buffered_bytes", .int((32 << 20)...(1 << 40)), default: 256 << 20),
-      maxBatch: section.value("max_batch", .int(1...1_000_000), default: 1000),
-      maxConnections: section.value("max_connections", .int(1...1_000_000), default: 10_000))
-    api.tls = readTLS(section.section("tls"))
+  private static func readAPI(_ section: inout SettingReader) -> APIConfiguration {
+    var api = APIConfiguration()
+    section.fill(&api.listen, "listen", .listenAddress)
+    section.fill(&api.server.allowedHosts, "allowed_hosts", .list(of: .hostName, what: "host names"))
+    section.fill(&api.server.corsOrigins, "cors_origins", .list(of: .origin, what: "origins or \"*\""))
+    section.fill(
+      &api.server.trustedProxies, "trusted_proxies", .list(of: .addressRange, what: "addresses or CIDR blocks"))
+    section.fill(&api.server.maxRequestBytes, "max_request_bytes", .int(1024...(1 << 30)))
+    section.fill(&api.maxResponseBytes, "max_response_bytes", .int(1024...(1 << 30)))
+    section.fill(&api.server.maxBufferedBytes, "max_buffered_bytes", .int((32 << 20)...(1 << 40)))
+    section.fill(&api.maxBatch, "max_batch", .int(1...1_000_000))
+    section.fill(&api.server.maxConnections, "max_connections", .int(1...1_000_000))
+    api.tls = section.section("tls", readTLS)
     return api
   }
 
+  private static func readAuth(_ section: inout SettingReader) -> AuthReading {
+    var auth = AuthReading()
+    section.fill(&auth.admin, "admin_secrets", .secrets("secrets"))
+    section.fill(&auth.user, "user_secrets", .secrets("secrets"))
+    section.fill(&auth.register, "register_secrets", .secrets("secrets"))
+    section.fill(&auth.configuration.openMethods, "open_methods", .openMethods)
+    let calls = SettingKind.int(1...1_000_000)
+    auth.configuration.maxCallsPerSecond = section.optional("max_calls_per_second", calls)
+    auth.configuration.maxCallsPerSecondPerCaller = section.optional("max_calls_per_second_per_caller", calls)
+    return auth
+  }
+
   /// Reads the paths of `cluster.tls`, unresolved. If any is set, all but the revocation list are required.
-  private static func readClusterTLS(_ section: SettingReader) -> ClusterTLSFiles? {
-    var section = section
-    defer { section.finish() }
+  private static func readClusterTLS(_ section: inout SettingReader) -> ClusterTLSFiles? {
     let certificate = section.optional("certificate", .path)
     let key = section.optional("private_key", .path)
     let ca = section.optional("ca", .path)
@@ -124,33 +137,24 @@ struct ConfigurationSchema {
     }
     let all = [("certificate", certificate), ("private_key", key), ("ca", ca), ("crl", crl)]
     if let given = all.first(where: { $0.1 != nil })?.0 {
-      for (missing, value) in all.dropLast() where value == nil {
-        section.findings.problem(
-          "\(section.path)", "\"\(given)\" needs the key \"\(missing)\" beside it", section.node.source)
-      }
+      for (missing, value) in all.dropLast() where value == nil { section.report(missing: missing, neededBy: given) }
     }
     return nil
   }
 
   /// Reads the paths of `api.tls`, unresolved.
-  private static func readTLS(_ section: SettingReader) -> TLSFiles? {
-    var section = section
-    defer { section.finish() }
+  private static func readTLS(_ section: inout SettingReader) -> TLSFiles? {
     let certificate = section.optional("certificate", .path)
     let key = section.optional("key", .path)
     let clientCA = section.optional("client_ca", .path)
     let clientCRL = section.optional("client_crl", .path)
-    func need(_ missing: String, for given: String) {
-      section.findings.problem(
-        "\(section.path)", "\"\(given)\" needs the key \"\(missing)\" beside it", section.node.source)
-    }
-    if clientCRL != nil, clientCA == nil { need("client_ca", for: "client_crl") }
+    if clientCRL != nil, clientCA == nil { section.report(missing: "client_ca", neededBy: "client_crl") }
     switch (certificate, key) {
     case (let certificate?, let key?):
       return TLSFiles(certificate: certificate, key: key, clientCA: clientCA, clientCRL: clientCRL)
-    case (nil, nil): if clientCA != nil { need("certificate", for: "client_ca") }
-    case (nil, _): need("certificate", for: "key")
-    case (_, nil): need("key", for: "certificate")
+    case (nil, nil): if clientCA != nil { section.report(missing: "certificate", neededBy: "client_ca") }
+    case (nil, _): section.report(missing: "certificate", neededBy: "key")
+    case (_, nil): section.report(missing: "key", neededBy: "certificate")
     }
     return nil
   }
@@ -161,85 +165,89 @@ struct ConfigurationSchema {
     let name: RunnerName? = entry.required("name", .name)
     let queue: QueueName? = entry.optional("queue", .name)
     let node: NodeName? = entry.optional("node", .name)
-    let concurrency = entry.value("concurrency", .int(1...10_000), default: 1)
-    let executors: [ExecutorName]? = entry.optional(
-      "executors", .list(of: .name, atLeast: 1, what: "names of executors"))
-    let onNodeLoss: NodeLossPolicy = entry.value("on_node_loss", .word, default: .requeue)
-    let maxAttempts = entry.value("max_attempts", .int(1...1000), default: 3)
-    let retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "ends of a job"))
-    let backoff = readBackoff(entry.section("backoff"))
-    let timeout = entry.value("default_timeout_seconds", .number(0...31_536_000), default: 300)
-    let workers: RunnerWorkers = entry.value("workers", .word, default: .local)
-    let leaseSeconds = entry.value("lease_seconds", .int(JobLease.lengths), default: 60)
-    let rate = readRate(entry.section("rate"))
+    let runner = name ?? .placeholder
+    var settings = RunnerSettings(name: runner, queue: queue ?? QueueName(trusted: runner.rawValue))
+    entry.fill(&settings.concurrency, "concurrency", .int(1...10_000))
+    let executors = SettingKind<[ExecutorName]>.list(of: .name, atLeast: 1, what: "names of executors")
+    settings.executors = entry.optional("executors", executors).map(Set.init)
+    entry.fill(&settings.onNodeLoss, "on_node_loss", .word)
+    entry.fill(&settings.maxAttempts, "max_attempts", .int(1...1000))
+    settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "ends of a job")).map(Set.init)
+    settings.backoff = entry.section("backoff", readBackoff)
+    entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .number(0...31_536_000))
+    entry.fill(&settings.workers, "workers", .word)
+    entry.fill(&settings.leaseSeconds, "lease_seconds", .int(JobLease.lengths))
+    settings.rate = entry.section("rate", readRate)
     let terms = SettingKind<[NodeTerm]>.list(
       of: .nodeTerm, what: "labels, such as \"gpu\", \"!spot\" or \"zone!=east\"")
-    let (required, preferred) = (entry.value("require", terms, default: []), entry.value("prefer", terms, default: []))
-    guard let name else { return nil }
-    var settings = RunnerSettings(
-      name: name, queue: queue ?? QueueName(trusted: name.rawValue), concurrency: concurrency,
-      executors: executors.map(Set.init), onNodeLoss: onNodeLoss, maxAttempts: maxAttempts,
-      retryOn: retryOn.map(Set.init), backoff: backoff, defaultTimeoutSeconds: timeout, workers: workers,
-      leaseSeconds: leaseSeconds, rate: rate)
-    (settings.nodes.required, settings.nodes.preferred) = (required, preferred)
-    return RunnerReading(settings: settings, node: node, path: entry.path)
+    entry.fill(&settings.nodes.required, "require", terms)
+    entry.fill(&settings.nodes.preferred, "prefer", terms)
+    return name == nil ? nil : RunnerReading(settings: settings, node: node, path: entry.path)
   }
 
-  private static func readRate(_ section: SettingReader) -> StartRate? {
-    var section = section
-    defer { section.finish() }
+  private static func readRate(_ section: inout SettingReader) -> StartRate? {
     let starts = section.optional("starts", .int(StartRate.starts))
     let seconds = section.optional("seconds", .fraction(StartRate.spans))
-    if starts == nil, seconds != nil {
-      section.findings.problem(
-        "\(section.path)", "\"seconds\" needs the key \"starts\" beside it", section.node.source)
-    }
+    if starts == nil, seconds != nil { section.report(missing: "starts", neededBy: "seconds") }
     return starts.map { StartRate(starts: $0, seconds: seconds ?? 1) }
   }
 
-  private static func readBackoff(_ section: SettingReader) -> Backoff {
-    var section = section
-    defer { section.finish() }
+  private static func readBackoff(_ section: inout SettingReader) -> Backoff {
     var backoff = Backoff()
-    backoff.kind = section.value("kind", .word, default: backoff.kind)
-    backoff.seconds = section.value("seconds", .number(0...31_536_000), default: backoff.seconds)
-    backoff.factor = section.value("factor", .number(1...100), default: backoff.factor)
-    backoff.maxSeconds = section.value("max_seconds", .number(0...31_536_000), default: backoff.maxSeconds)
-    backoff.jitter = section.value("jitter", .number(0...1), default: backoff.jitter)
+    section.fill(&backoff.kind, "kind", .word)
+    section.fill(&backoff.seconds, "seconds", .number(0...31_536_000))
+    section.fill(&backoff.factor, "factor", .number(1...100))
+    section.fill(&backoff.maxSeconds, "max_seconds", .number(0...31_536_000))
+    section.fill(&backoff.jitter, "jitter", .number(0...1))
     return backoff
   }
 
-  private static func readJobs(_ section: SettingReader) -> JobsConfiguration {
-    var section = section
-    defer { section.finish() }
-    return JobsConfiguration(
-      maxOutputBytes: section.value("max_output_bytes", .int(0...(1 << 30)), default: 1 << 20),
-      killGraceSeconds: section.value("kill_grace_seconds", .number(0...3600), default: 5),
-      drainSeconds: section.value("drain_seconds", .number(0...86_400), default: 30),
-      controlGroups: section.value("control_groups", .controlGroups, default: .whereAvailable),
-      priorityAging: section.value("priority_aging", .int(0...1_000_000), default: 20),
-      maxWaitingPerCaller: section.optional("max_waiting_per_caller", .int(1...1_000_000)),
-      maxWaitingBytesPerCaller: section.optional("max_waiting_bytes_per_caller", .int(1...(1 << 50))),
-      maxRunningPerCaller: section.optional("max_running_per_caller", .int(1...1_000_000)))
+  private static func readJobs(_ section: inout SettingReader, node: NodeName) -> JobsConfiguration {
+    var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
+    section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
+    section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
+    section.fill(&jobs.drainTimeout, "drain_seconds", seconds: 0...86_400)
+    section.fill(&jobs.controlGroups, "control_groups", .controlGroups)
+    section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
+    jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))
+    jobs.options.maxWaitingBytesPerCaller = section.optional("max_waiting_bytes_per_caller", .int(1...(1 << 50)))
+    jobs.options.maxRunningPerCaller = section.optional("max_running_per_caller", .int(1...1_000_000))
+    return jobs
   }
 
-  private static func readRetention(_ section: SettingReader) -> RetentionConfiguration {
-    var section = section
-    defer { section.finish() }
-    return RetentionConfiguration(
-      days: section.value("days", .number(0...36_500), default: 7),
-      maxJobs: section.value("max_jobs", .int(1...(.max)), default: 1_000_000),
-      events: section.value("events", .int(1000...(.max)), default: 100_000))
+  private static func readRetention(_ section: inout SettingReader) -> Retention {
+    var retention = Retention()
+    section.fill(&retention.days, "days", .number(0...36_500))
+    section.fill(&retention.maximumJobs, "max_jobs", .int(1...(.max)))
+    section.fill(&retention.events, "events", .int(1000...(.max)))
+    return retention
   }
 
-  private static func readLog(_ section: SettingReader) -> LogConfiguration {
-    var section = section
-    defer { section.finish() }
-    return LogConfiguration(
-      level: section.value("level", .logLevel, default: .info),
-      format: section.value("format", .word, default: .text),
-      auditFile: section.optional("audit_file", .string("a path")))
+  private static func readLog(_ section: inout SettingReader) -> LogConfiguration {
+    var log = LogConfiguration()
+    section.fill(&log.level, "level", .logLevel)
+    section.fill(&log.format, "format", .word)
+    log.auditFile = section.optional("audit_file", .string("a path"))
+    return log
   }
+}
+
+/// The values of `cluster.profile`: membership timing for a kind of network.
+private enum GossipProfile: String, CaseIterable {
+  case lan, wan, local
+
+  var settings: GossipSettings {
+    switch self {
+    case .lan: .lan
+    case .wan: .wan
+    case .local: .local
+    }
+  }
+}
+
+extension Name {
+  /// Stands in for a missing or invalid name, so that the remaining settings can still be validated.
+  static var placeholder: Self { Self(trusted: "unnamed") }
 }
 
 extension HostPort {

@@ -22,39 +22,36 @@ struct ExecutorReading {
 
     let command: [String]? = reader.required(
       "command", .list(of: .argument, atLeast: 1, what: "strings (the program and its arguments)"))
+    configuration = ExecutorConfiguration(name: executorName ?? .placeholder, command: command ?? [])
     let problemsBefore = findings.problems.count
-    let payload: PayloadPassing = reader.value("payload", .word, default: .stdin)
-    let payloadIsClear = findings.problems.count == problemsBefore
-    let wrapper = reader.value("wrapper", .list(of: .argument, what: "strings"), default: [])
-    let environment = reader.value("env", .variables, default: [:])
+    reader.fill(&configuration.payload, "payload", .word)
+    let payloadIsValid = findings.problems.count == problemsBefore
+    reader.fill(&configuration.wrapper, "wrapper", .list(of: .argument, what: "strings"))
+    reader.fill(&configuration.environment, "env", .variables)
     passedVariables = reader.value("pass_env", .list(of: .variableName, what: "names of variables"), default: [])
-    let user = reader.optional("user", .string("the name of a user"))
-    let allowsNewPrivileges = reader.optional("allow_new_privileges", .bool)
-    let limits = Self.limits(reader.section("limits"))
-    let sandbox = reader.value("sandbox", .sandbox, default: nil)
+    configuration.user = reader.optional("user", .string("the name of a user"))
+    configuration.allowsNewPrivileges = reader.optional("allow_new_privileges", .bool)
+    configuration.limits = reader.section("limits", Self.limits)
+    reader.fill(&configuration.sandbox, "sandbox", .sandbox)
     reader.finish()
 
-    if let command, payloadIsClear { Self.checkPlaceholders(command, payload, "\(path).command", findings, source) }
+    let (payload, wrapper, sandbox) = (configuration.payload, configuration.wrapper, configuration.sandbox)
+    if let command, payloadIsValid { Self.checkPlaceholders(command, payload, "\(path).command", findings, source) }
     if wrapper.contains(where: { $0.contains("{payload}") || $0.contains("{payload_file}") }) {
       findings.problem("\(path).wrapper", "{payload} and {payload_file} belong into \"command\"", source)
     }
     if sandbox != nil, !wrapper.isEmpty {
       findings.problem("\(path).sandbox", "a sandbox has no place for a \"wrapper\"; choose one of the two", source)
     }
-    if sandbox != nil, allowsNewPrivileges == true {
+    if sandbox != nil, configuration.allowsNewPrivileges == true {
       findings.problem("\(path).sandbox", "excludes \"allow_new_privileges\": true", source)
     }
     if command?.first?.isEmpty == true { findings.problem("\(path).command[0]", "must name a program", source) }
-    guard let executorName, let command else { return nil }
-    configuration = ExecutorConfiguration(
-      name: executorName, command: command, payload: payload, wrapper: wrapper, environment: environment, user: user,
-      limits: limits, allowsNewPrivileges: allowsNewPrivileges, sandbox: sandbox)
+    if executorName == nil || command == nil { return nil }
   }
 
-  private static func limits(_ section: SettingReader) -> ResourceLimits {
-    var section = section
-    defer { section.finish() }
-    return ResourceLimits(
+  private static func limits(_ section: inout SettingReader) -> ResourceLimits {
+    ResourceLimits(
       memoryBytes: section.optional("memory_bytes", .int((1 << 20)...(.max))),
       cpuSeconds: section.optional("cpu_seconds", .int(1...(.max))),
       openFiles: section.optional("open_files", .int(8...(1 << 30))),

@@ -1,10 +1,18 @@
+import Cluster
 import EventLoop
+import HTTPServer
+import JSONRPC
+import JobStoreSupport
 import Logging
+import PostgresJobStore
 import Supervisor
 import SupervisorAPI
 
 /// One node's configuration, valid by construction: only `ConfigurationLoader` creates it, from the file, the
 /// environment and the flags. docs/configuration.md explains every key.
+///
+/// A section holds the options of the part that it configures. Secrets stay outside those options until the part
+/// starts, so that printing a configuration never shows them.
 package struct NodeConfiguration: Sendable {
   /// This node's name: `--name`, `HERO_NODE_NAME`, or the host's name.
   package var nodeName: NodeName
@@ -24,13 +32,12 @@ package struct NodeConfiguration: Sendable {
   package var executors: [ExecutorConfiguration]
   /// Runners that exist from the start.
   package var runners: [RunnerSettings]
-  /// The configured owner of each runner that has one. A queue lives on one node, so assigning one of its runners
-  /// assigns all of them.
-  package var runnerNodes: [RunnerName: NodeName]
+  /// The configured owner of each queue that has one. Assigning a runner to a node assigns its whole queue.
+  package var preferredNodes: [QueueName: NodeName]
   /// Execution settings and per-caller limits.
   package var jobs: JobsConfiguration
   /// When finished jobs and events are deleted.
-  package var retention: RetentionConfiguration
+  package var retention: Retention
   /// The log level, format and audit file.
   package var log: LogConfiguration
   /// The servers to notify when jobs end.
@@ -54,55 +61,39 @@ package struct NodeConfiguration: Sendable {
 
 /// The section `cluster`.
 package struct ClusterConfiguration: Sendable {
-  /// Timing of membership, chosen by the network between the nodes.
-  package enum Profile: String, CaseIterable, Sendable { case lan, wan, local }
-
-  /// The cluster's name; nodes with a different one are ignored.
-  package var name: String
+  /// The options of the cluster layer. The node sets their addresses, keys and certificates when it joins.
+  package var options: ClusterNode.Configuration
   /// The local address for gossip and peer links.
-  package var listen: HostPort
+  package var listen = HostPort(host: "0.0.0.0", port: 7946)
   /// The address announced to peers; `nil` means that of `listen`.
   package var advertise: HostPort?
-  /// The peers to contact in order to join the cluster.
-  package var seeds: [HostPort]
-  /// The node's location, gossiped to its peers.
-  package var zone: String
   /// The labels that runners can require or prefer.
-  package var labels: [String]
-  /// The preset for membership timing.
-  package var profile: Profile
+  package var labels: [String] = []
   /// The first encrypts, all decrypt. Without any the node listens for its cluster on loopback only.
-  package var keys: ClusterKeys
+  package var keys = ClusterKeys.empty
   /// If set, peer links authenticate with certificates.
   package var tls: ClusterTLSFiles?
-  /// How long to wait for a seed before continuing alone; the node keeps trying to join afterwards.
-  package var joinTimeoutSeconds: Double
-  /// How long a node may be unreachable by all peers before it releases its runners.
-  package var isolationSeconds: Double
   /// Whether any key of this section is set; otherwise the node runs standalone.
   package var isConfigured: Bool
+
+  init(node: NodeName, dataDirectory: String, isConfigured: Bool) {
+    guard let address = try? listen.socketAddress else { preconditionFailure("the default address is numeric") }
+    options = ClusterNode.Configuration(
+      name: node.member, cluster: "hero", listen: address, keys: [], memory: "\(dataDirectory)/cluster.peers")
+    self.isConfigured = isConfigured
+  }
 }
 
 /// The section `api`.
 package struct APIConfiguration: Sendable {
   /// The local address of the HTTP server.
-  package var listen: HostPort
-  /// Names accepted in `Host` besides the listener's own; the check prevents DNS rebinding.
-  package var allowedHosts: [String]
-  /// Origins that browsers may call from; `*` is any.
-  package var corsOrigins: [String]
-  /// Proxies whose `X-Forwarded-For` header is trusted.
-  package var trustedProxies: [AddressRange]
-  /// The maximum size of a request body; a larger one gets HTTP 413.
-  package var maxRequestBytes: Int
+  package var listen = HostPort.defaultAPI
+  /// The limits and access rules of the HTTP server.
+  package var server = HTTPServerConfiguration()
   /// The maximum size of a response; a larger one becomes error -32008.
-  package var maxResponseBytes: Int
-  /// The buffer budget for requests in flight; responses have a budget of the same size.
-  package var maxBufferedBytes: Int
+  package var maxResponseBytes = DispatcherDefaults.maximumResponseBytes
   /// The maximum number of calls in one JSON-RPC batch.
-  package var maxBatch: Int
-  /// The maximum number of open connections; further ones get HTTP 503.
-  package var maxConnections: Int
+  package var maxBatch = DispatcherDefaults.maximumBatch
   /// If set, the API accepts only HTTPS.
   package var tls: TLSFiles?
 }
@@ -110,13 +101,13 @@ package struct APIConfiguration: Sendable {
 /// The section `auth`: keys by scope. With no key at all the node makes one (`AdminSecretFile`).
 package struct AuthConfiguration: Sendable {
   /// Keys that may call every method.
-  package var adminSecrets: [Secret]
+  package var adminSecrets: [Secret] = []
   /// Keys for working with jobs.
-  package var userSecrets: [Secret]
+  package var userSecrets: [Secret] = []
   /// Keys for registering runners.
-  package var registerSecrets: [Secret]
+  package var registerSecrets: [Secret] = []
   /// Whether methods whose contract has no `secret` may be called without a key.
-  package var openMethods: OpenMethods.Setting
+  package var openMethods = OpenMethods.Setting.automatic
   /// The rate limit per key at this node, `nil` for none. Admin keys are exempt.
   package var maxCallsPerSecond: Int?
   /// The rate limit per `caller_id` on calls that create jobs, `nil` for none.
@@ -139,43 +130,21 @@ package struct PostgresConfiguration: Sendable {
   package var url: Secret
   /// Where `url` came from, with an absolute path, so that a rotated password can be read later.
   package var source: SecretReference
-  /// For how long a node may work without reaching the database.
-  package var leaseSeconds: Double
-  /// The number of database connections per node.
-  package var connections: Int
+  /// The store's options. The node sets their connection string, instance and retention when it opens the store.
+  package var options: PostgresJobStore.Options
 }
 
 /// The section `jobs`.
 package struct JobsConfiguration: Sendable {
-  /// How much of each of stdout and stderr is kept.
-  package var maxOutputBytes: Int
-  /// The delay between SIGTERM and SIGKILL.
-  package var killGraceSeconds: Double
+  /// The settings for all jobs. The node or worker sets their instance and base environment when it starts.
+  package var options: JobSettings
   /// How long a stopping node lets its running jobs run.
-  package var drainSeconds: Double
+  package var drainTimeout = Duration.seconds(30)
   /// Whether each job gets a control group.
-  package var controlGroups: ControlGroups
-  /// Every nth start goes to the longest-waiting job, regardless of priority; 0 disables aging.
-  package var priorityAging: Int
-  /// The maximum number of created or queued jobs per `caller_id` in a store (local or shared); `nil` for no limit.
-  package var maxWaitingPerCaller: Int?
-  /// The maximum total payload size of one caller's waiting jobs; `nil` for no limit.
-  package var maxWaitingBytesPerCaller: Int?
-  /// The maximum number of running jobs per `caller_id` in a queue; `nil` for no limit.
-  package var maxRunningPerCaller: Int?
+  package var controlGroups = ControlGroups.whereAvailable
 
   /// The values of `jobs.control_groups`: `true`, `false` and `"auto"`.
   package enum ControlGroups: String, Sendable { case always, never, whereAvailable }
-}
-
-/// The section `retention`: how long finished jobs are kept.
-package struct RetentionConfiguration: Sendable {
-  /// How long a job is kept after it ends; 0 means no age limit.
-  package var days: Double
-  /// The maximum number of finished jobs; those that ended first are deleted first.
-  package var maxJobs: Int
-  /// The number of entries kept in this node's event log.
-  package var events: Int
 }
 
 /// The section `log`.
@@ -184,9 +153,9 @@ package struct LogConfiguration: Sendable {
   package enum Format: String, CaseIterable, Sendable { case text, json }
 
   /// The lowest severity that is logged.
-  package var level: Logger.Level
+  package var level = Logger.Level.info
   /// Whether lines are written as text or JSON.
-  package var format: Format
+  package var format = Format.text
   /// The absolute path of a file that also records every mutating call; `nil` for none.
   package var auditFile: String?
 }
@@ -215,9 +184,9 @@ extension NodeConfiguration {
       ("auth.admin_secrets", auth.adminSecrets), ("auth.user_secrets", auth.userSecrets),
       ("auth.register_secrets", auth.registerSecrets),
     ].compactMap { $1.isEmpty ? nil : $0 }
-    openings.hasAllowedHosts = !api.allowedHosts.isEmpty
-    openings.hasCORSOrigins = !api.corsOrigins.isEmpty
-    openings.hasTrustedProxies = !api.trustedProxies.isEmpty
+    openings.hasAllowedHosts = !api.server.allowedHosts.isEmpty
+    openings.hasCORSOrigins = !api.server.corsOrigins.isEmpty
+    openings.hasTrustedProxies = !api.server.trustedProxies.isEmpty
     openings.hasTLS = api.tls != nil
     return openings
   }

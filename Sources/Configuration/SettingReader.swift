@@ -31,6 +31,17 @@ struct SettingReader {
     return value ?? fallback
   }
 
+  /// Sets an option from a key. The option's current value is the default.
+  mutating func fill<T>(_ option: inout T, _ key: String, _ kind: SettingKind<T>) {
+    option = value(key, kind, default: option)
+  }
+
+  /// Sets a duration from a number of seconds, truncated to milliseconds. The option's current value is the default.
+  mutating func fill(_ option: inout Duration, _ key: String, seconds range: ClosedRange<Int>) {
+    let seconds = value(key, .number(range), default: option / .seconds(1))
+    option = .milliseconds(Int64(seconds * 1000))
+  }
+
   /// The value of a key that may be absent.
   mutating func optional<T>(_ key: String, _ kind: SettingKind<T>) -> T? {
     let value = read(key, kind)
@@ -46,11 +57,18 @@ struct SettingReader {
     return optional(key, kind)
   }
 
-  /// A nested object, empty when it is absent.
-  mutating func section(_ key: String) -> SettingReader {
+  /// Reports that the key `given` is set without the key `missing`.
+  func report(missing: String, neededBy given: String) {
+    findings.problem("\(path)", "\"\(given)\" needs the key \"\(missing)\" beside it", node.source)
+  }
+
+  /// Reads a nested object, which is empty when absent, and reports the keys that `body` did not read.
+  mutating func section<T>(_ key: String, _ body: (inout SettingReader) -> T) -> T {
     keys.append(key)
     let child = node[key] ?? SettingNode(.object([]), source: .builtIn)
-    return SettingReader(child, path: path + key, pattern: join(pattern, key), findings: findings)
+    var reader = SettingReader(child, path: path + key, pattern: join(pattern, key), findings: findings)
+    defer { reader.finish() }
+    return body(&reader)
   }
 
   /// The objects of a list.

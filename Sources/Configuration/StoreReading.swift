@@ -1,28 +1,32 @@
+import PostgresJobStore
+import Supervisor
+
 /// The section `store`: exactly one of `sqlite` and `postgres`.
 struct StoreReading {
   enum Choice {
     /// Relative to the data directory, or absolute.
     case sqlite(path: String)
-    case postgres(url: SecretReference, leaseSeconds: Double, connections: Int)
+    case postgres(url: SecretReference, options: PostgresJobStore.Options)
   }
 
   let choice: Choice
   /// The layer that selected the store.
   let source: SettingSource
 
-  init(_ section: SettingReader) {
-    var section = section
-    let sqliteNode = section.node["sqlite"]
-    let postgresNode = section.node["postgres"]
-    var sqlite = section.section("sqlite")
-    let path = sqlite.value("path", .string("a path"), default: "jobs.db")
-    sqlite.finish()
-    var postgres = section.section("postgres")
-    let url = postgres.optional("url", .secret)
-    let lease = postgres.value("lease_seconds", .number(3...600), default: 15)
-    let connections = postgres.value("connections", .int(3...100), default: 4)
-    postgres.finish()
-    section.finish()
+  init(in root: inout SettingReader, node: NodeName) {
+    var path = "jobs.db"
+    var url: SecretReference?
+    var options = PostgresJobStore.Options(url: "", node: node, instance: "")
+    let section = root.section("store") { store in
+      store.section("sqlite") { $0.fill(&path, "path", .string("a path")) }
+      store.section("postgres") { postgres in
+        url = postgres.optional("url", .secret)
+        postgres.fill(&options.lease, "lease_seconds", seconds: 3...600)
+        postgres.fill(&options.connections, "connections", .int(3...100))
+      }
+      return store
+    }
+    let (sqliteNode, postgresNode) = (section.node["sqlite"], section.node["postgres"])
 
     // Within one layer the two exclude each other; across layers the higher one wins, like any setting.
     if let sqliteNode, let postgresNode, sqliteNode.source.rank == postgresNode.source.rank {
@@ -37,7 +41,7 @@ struct StoreReading {
     if postgresNode["url"] == nil, case .object = postgresNode.value {
       section.findings.problem("\(section.path).postgres", "needs the key \"url\"", postgresNode.source)
     }
-    choice = .postgres(url: url ?? .literal(Secret("")), leaseSeconds: lease, connections: connections)
+    choice = .postgres(url: url ?? .literal(Secret("")), options: options)
     source = postgresNode.source
   }
 }

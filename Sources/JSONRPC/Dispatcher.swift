@@ -26,7 +26,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   ///   - maximumResponseBytes: the size limit of a response or a whole batch. A streamed result outside a batch is
   ///     exempt.
   public init(
-    methods: [String: Method<Context>], maximumBatch: Int = 1000, maximumResponseBytes: Int = 10 << 20,
+    methods: [String: Method<Context>], maximumBatch: Int = DispatcherDefaults.maximumBatch,
+    maximumResponseBytes: Int = DispatcherDefaults.maximumResponseBytes,
     observer: Observer? = nil
   ) {
     self.methods = Dictionary(uniqueKeysWithValues: methods.map { (ExactText($0), $1) })

@@ -25,13 +25,8 @@ package struct ExecutionParts: Sendable {
     _ configuration: NodeConfiguration, executors: Executors, instance: String, in directory: String,
     on loop: EventLoop, logger: Logger
   ) async throws {
-    var settings = JobSettings(
-      node: configuration.nodeName, instance: instance, maxOutputBytes: configuration.jobs.maxOutputBytes,
-      killGrace: .milliseconds(Int64(configuration.jobs.killGraceSeconds * 1000)),
-      priorityAging: configuration.jobs.priorityAging,
-      maxWaitingPerCaller: configuration.jobs.maxWaitingPerCaller,
-      maxWaitingBytesPerCaller: configuration.jobs.maxWaitingBytesPerCaller,
-      maxRunningPerCaller: configuration.jobs.maxRunningPerCaller)
+    var settings = configuration.jobs.options
+    settings.instance = instance
     let inherited = processEnvironment()
     for name: VariableName in ["PATH", "HOME", "LANG", "TZ"] {
       if let value = inherited[name.rawValue] { settings.baseEnvironment[name] = value }
@@ -56,17 +51,17 @@ package struct ExecutionParts: Sendable {
 
   /// Control groups for the jobs, where the configuration wants them and the system lets this process make them.
   private static func controlGroups(
-    _ wish: JobsConfiguration.ControlGroups, of instance: String, for executors: Executors, on loop: EventLoop,
+    _ policy: JobsConfiguration.ControlGroups, of instance: String, for executors: Executors, on loop: EventLoop,
     _ logger: Logger
   ) async throws -> ControlGroups? {
     let controllers = executors.controllers
     do {
-      if wish == .never { throw ControlGroupsUnavailable(reason: "jobs.control_groups is false") }
+      if policy == .never { throw ControlGroupsUnavailable(reason: "jobs.control_groups is false") }
       let groups = try await loop.blocking { try ControlGroups(instance: instance, controllers: controllers) }
       logger.info("jobs are contained by control groups", metadata: ["path": "\(groups.path)"])
       return groups
     } catch {
-      guard controllers.isEmpty, wish != .always else {
+      guard controllers.isEmpty, policy != .always else {
         let setting =
           controllers.isEmpty ? "jobs.control_groups" : "executors.*.limits.{memory_max_bytes,cpu_max,processes_max}"
         throw CommandFailure(message: "\(setting): jobs cannot get control groups: \(error)", status: .usage)

@@ -46,7 +46,7 @@ extension Node {
   /// Publishes this node's labels as a replicated record, for runner placement to match against.
   func publishLabels() async throws(CommandFailure) {
     let settings = configuration.cluster
-    let place = settings.zone.isEmpty ? [] : ["zone=\(settings.zone)"]
+    let place = settings.options.zone.isEmpty ? [] : ["zone=\(settings.options.zone)"]
     let body = LabelDirectory.body(NodeLabels(settings.labels + ["node=\(configuration.nodeName)"] + place))
     guard body.count <= Record.maximumBodyBytes else {
       throw CommandFailure(
@@ -65,13 +65,10 @@ extension Node {
 
   private func clusterConfiguration(_ api: SocketAddress) async throws -> ClusterNode.Configuration {
     let settings = configuration.cluster
+    var cluster = settings.options
+    cluster.listen = try settings.listen.socketAddress
     // Without a key the node listens only on loopback, which is trusted, so it uses a well-known all-zero key.
-    let keys = settings.keys.isEmpty ? [[UInt8](repeating: 0, count: Keyring.keyBytes)] : settings.keys.reveal()
-    let host = settings.listen.host == "localhost" ? "127.0.0.1" : settings.listen.host
-    var cluster = ClusterNode.Configuration(
-      name: configuration.nodeName.member, cluster: settings.name,
-      listen: try SocketAddress(host: host, port: settings.listen.port), keys: keys,
-      memory: "\(configuration.dataDirectory)/cluster.peers")
+    cluster.keys = settings.keys.isEmpty ? [[UInt8](repeating: 0, count: Keyring.keyBytes)] : settings.keys.reveal()
     if let files = settings.tls {
       do throws(TLSFileFailure) {
         let loaded = try files.load(for: configuration.nodeName.rawValue)
@@ -94,17 +91,7 @@ extension Node {
         throw CommandFailure(message: "cannot look up cluster.advertise \(advertise): \(error)", status: .failed)
       }
     }
-    cluster.seeds = settings.seeds.map { (host: $0.host, port: $0.port) }
-    cluster.settings =
-      switch settings.profile {
-      case .lan: .lan
-      case .wan: .wan
-      case .local: .local
-      }
-    cluster.isolationLimit = .milliseconds(Int64(settings.isolationSeconds * 1000))
-    cluster.joinTimeout = .milliseconds(Int64(settings.joinTimeoutSeconds * 1000))
     cluster.api = "\(certificate == nil ? "" : "https://")\(api.reachable(on: loop))"
-    cluster.zone = settings.zone
     cluster.version = Program.version
     return cluster
   }

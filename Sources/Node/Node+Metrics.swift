@@ -29,7 +29,7 @@ extension Node {
         .init("hero_http_connections", "gauge", "Open connections.", Double(http.open)),
         .init(
           "hero_http_connections_limit", "gauge", "Connections that this node accepts at a time.",
-          Double(configuration.api.maxConnections)),
+          Double(configuration.api.server.maxConnections)),
         .init("hero_http_websockets", "gauge", "Open connections that are WebSockets.", Double(http.webSockets)),
         .init(
           "hero_http_unread_websockets_total", "counter",

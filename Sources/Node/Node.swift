@@ -57,17 +57,17 @@ package actor Node {
         hints: ["name another with --data-dir or HERO_DATA_DIR"], status: .usage)
     }
     let slots = configuration.runners.reduce(0) { $0 + $1.concurrency }
-    let files = OpenFiles.share(connections: configuration.api.maxConnections, slots: slots)
-    if files.connections < configuration.api.maxConnections {
+    let files = OpenFiles.share(connections: configuration.api.server.maxConnections, slots: slots)
+    if files.connections < configuration.api.server.maxConnections {
       logger.warning(
         "the limit of open files is lower than api.max_connections needs; raise it with ulimit -n or LimitNOFILE=",
         metadata: [
-          "limit": "\(files.limit)", "max_connections": "\(configuration.api.maxConnections)",
+          "limit": "\(files.limit)", "max_connections": "\(configuration.api.server.maxConnections)",
           "connections": "\(files.connections)", "kept_for_jobs": "\(files.kept)",
         ])
     }
     var configuration = configuration
-    configuration.api.maxConnections = files.connections
+    configuration.api.server.maxConnections = files.connections
     let loop = try EventLoop()
     loop.start()
     let node = Node(configuration, loop: loop, logger: logger)
@@ -146,16 +146,12 @@ package actor Node {
       configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory, on: loop,
       logger: logger)
     groups = parts.groups
-    var wishes: [QueueName: NodeName] = [:]
-    for runner in configuration.runners {
-      wishes[runner.queue] = configuration.runnerNodes[runner.name] ?? wishes[runner.queue]
-    }
     let registry = RunnerRegistry(
       context: RunnerContext(
         loop: loop, store: store.jobs, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: runnerOverrides, schedules: schedules, labels: labels),
-      configured: configuration.runners, wishes: wishes, system: system)
+      configured: configuration.runners, wishes: configuration.preferredNodes, system: system)
     do { try await registry.recover() } catch {
       throw CommandFailure(message: "cannot recover the jobs of this node: \(error)", status: .failed)
     }
@@ -191,21 +187,15 @@ package actor Node {
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
-    var limits = HTTPServerConfiguration()
-    limits.maxRequestBytes = api.maxRequestBytes
-    limits.maxConnections = api.maxConnections
-    limits.maxBufferedBytes = api.maxBufferedBytes
+    var options = api.server
     let keys = RequestKeys(authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail)
-    limits.keyJudge = keys
-    limits.webSockets =
+    options.keyJudge = keys
+    options.webSockets =
       RPCWebSockets(
         loop: loop, dispatcher: dispatcher, authenticator: auth, keys: keys, members: { MemberSite.all(in: registry) }
       ).admission
-    limits.allowedHosts = api.allowedHosts
-    limits.corsOrigins = api.corsOrigins
-    limits.trustedProxies = api.trustedProxies
-    limits.errorBody = HTTPEndpoint.errorBody(maxRequestBytes: api.maxRequestBytes)
-    let server = HTTPServer(loop: loop, configuration: limits, logger: logger, handler: endpoint.answer)
+    options.errorBody = HTTPEndpoint.errorBody(maxRequestBytes: options.maxRequestBytes)
+    let server = HTTPServer(loop: loop, configuration: options, logger: logger, handler: endpoint.answer)
     if let files = api.tls {
       do throws(TLSFileFailure) { certificate = try APICertificate(files, on: loop, logger: logger) } catch {
         throw CommandFailure(message: "\(error)", status: .usage)
@@ -313,9 +303,9 @@ package actor Node {
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
     // A node that lost a name conflict must not announce a leave or transfer runners under that name.
     if failure != nil { await cluster?.close() }
-    let seconds = configuration.jobs.drainSeconds
-    logger.info("node stopping, running jobs may end", metadata: ["drain_seconds": "\(seconds)"])
-    await registry.drain(for: .milliseconds(Int64(seconds * 1000)))
+    let timeout = configuration.jobs.drainTimeout
+    logger.info("node stopping, running jobs may end", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
+    await registry.drain(for: timeout)
     // Callers that wait for jobs which ended just now still get their answer.
     await server.shutdown(grace: .seconds(1))
     await registry.end()

@@ -14,13 +14,10 @@ enum NodeStore: Sendable {
   case postgres(PostgresJobStore, InstanceFile)
 
   static func open(_ configuration: NodeConfiguration, loop: EventLoop, logger: Logger) async throws -> NodeStore {
-    let retention = Retention(
-      days: configuration.retention.days, maximumJobs: configuration.retention.maxJobs,
-      events: configuration.retention.events)
     switch configuration.store {
     case .sqlite(let path):
       var options = SQLiteJobStore.Options()
-      options.retention = retention
+      options.retention = configuration.retention
       options.node = configuration.nodeName
       do {
         return .sqlite(try await SQLiteJobStore.open(path: path, loop: loop, options: options, logger: logger))
@@ -29,12 +26,11 @@ enum NodeStore: Sendable {
       }
     case .postgres(let postgres):
       let instance = try InstanceFile(in: configuration.dataDirectory)
-      var options = PostgresJobStore.Options(
-        url: postgres.url.reveal(), node: configuration.nodeName, instance: instance.identity)
+      var options = postgres.options
+      options.url = postgres.url.reveal()
+      options.instance = instance.identity
       options.freshURL = postgres.freshURL
-      options.lease = .milliseconds(Int64(postgres.leaseSeconds * 1000))
-      options.connections = postgres.connections
-      options.retention = retention
+      options.retention = configuration.retention
       do {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)
       } catch {

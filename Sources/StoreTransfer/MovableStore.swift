@@ -65,7 +65,7 @@ package enum MovableStore: Sendable {
     let identity = "\(purpose)-\(String(UInt64.random(in: .min ... .max), radix: 16))"
     var options = PostgresJobStore.Options(
       url: postgres.url.reveal(), node: NodeName(trusted: identity), instance: identity)
-    options.connections = postgres.connections
+    options.connections = postgres.options.connections
     options.retention = .keepingAll
     options.createsForOwners = isWritten
     options.keepsTimes = isWritten

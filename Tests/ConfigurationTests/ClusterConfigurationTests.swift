@@ -77,8 +77,8 @@ struct ClusterConfigurationTests {
   @Test("has a zone and a name of a bounded length, since they travel in packets")
   func labels() throws {
     let loopback = #""listen": "127.0.0.1:0""#
-    #expect(try load().cluster.zone == "")
-    #expect(try load(#"{"cluster": {\#(loopback), "zone": "rack 7"}}"#).cluster.zone == "rack 7")
+    #expect(try load().cluster.options.zone == "")
+    #expect(try load(#"{"cluster": {\#(loopback), "zone": "rack 7"}}"#).cluster.options.zone == "rack 7")
     for (key, value) in [("zone", String(repeating: "z", count: 65)), ("zone", #"a\nb"#), ("name", "")] {
       let found = problems(#"{"cluster": {\#(loopback), "\#(key)": "\#(value)"}}"#)
       #expect(found.count == 1 && found[0].hasPrefix("cluster.\(key): expected a string of"), "\(found)")
@@ -92,7 +92,9 @@ struct ClusterConfigurationTests {
       {"runners": [{"name": "a", "queue": "q"}, {"name": "b", "queue": "q", "node": "n1"}, {"name": "c"},
                    {"name": "d", "node": "n2"}]}
       """)
-    let nodes = configuration.runnerNodes.map { "\($0.key)=\($0.value)" }.sorted()
+    let nodes = configuration.runners.compactMap { runner in
+      configuration.preferredNodes[runner.queue].map { "\(runner.name)=\($0)" }
+    }.sorted()
     #expect(nodes == ["a=n1", "b=n1", "d=n2"])
     #expect(configuration.runners.count == 4)
   }

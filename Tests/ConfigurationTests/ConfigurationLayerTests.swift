@@ -23,7 +23,7 @@ struct ConfigurationLayerTests {
     #expect("\(configuration.cluster.listen)" == "0.0.0.0:7946")
     #expect(!configuration.cluster.isConfigured)
     #expect(configuration.auth.openMethods == .automatic && !configuration.auth.hasKeys)
-    #expect(configuration.jobs.killGraceSeconds == 5 && configuration.jobs.drainSeconds == 30)
+    #expect(configuration.jobs.options.killGrace == .seconds(5) && configuration.jobs.drainTimeout == .seconds(30))
     #expect(configuration.log.level == .info && configuration.log.format == .text)
     guard case .sqlite("/data/jobs.db") = configuration.store else {
       Issue.record("\(configuration.store)")
@@ -82,7 +82,8 @@ struct ConfigurationLayerTests {
     for text in ["10.0.0.1:1, 10.0.0.2:2", #"["10.0.0.1:1","10.0.0.2:2"]"#] {
       let environment = ["HERO_CLUSTER_SEEDS": text, "HERO_CLUSTER_LISTEN": "127.0.0.1:7946"]
       let cluster = try load(environment: environment).configuration.cluster
-      #expect(cluster.seeds.map(\.description) == ["10.0.0.1:1", "10.0.0.2:2"] && cluster.isConfigured)
+      #expect(
+        cluster.options.seeds.map { "\($0.host):\($0.port)" } == ["10.0.0.1:1", "10.0.0.2:2"] && cluster.isConfigured)
     }
     let runners = #"[{"name": "a", "concurrency": 2}]"#
     #expect(try load(environment: ["HERO_RUNNERS": runners]).configuration.runners.map(\.concurrency) == [2])
@@ -93,7 +94,8 @@ struct ConfigurationLayerTests {
     let json = #"{"store": {"sqlite": {"path": "/a.db"}}}"#
     let url = ["HERO_STORE_POSTGRES_URL": "postgres://h/d"]
     guard case .postgres(let postgres) = try load(json, environment: url).configuration.store,
-      postgres.url == Secret("postgres://h/d"), postgres.leaseSeconds == 15, postgres.connections == 4
+      postgres.url == Secret("postgres://h/d"), postgres.options.lease == .seconds(15),
+      postgres.options.connections == 4
     else {
       Issue.record("the variable does not count")
       return

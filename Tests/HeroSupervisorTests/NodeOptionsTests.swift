@@ -17,7 +17,7 @@ struct NodeOptionsTests {
     let cluster = try load(
       "--cluster", "127.0.0.1:7001", "--advertise", "n1:7001", "--join", "n2:7946", "--join", "n3:7946")
     #expect(cluster.isConfigured && "\(cluster.listen)" == "127.0.0.1:7001" && cluster.advertise?.host == "n1")
-    #expect(cluster.seeds.map(\.description) == ["n2:7946", "n3:7946"])
+    #expect(cluster.options.seeds.map { "\($0.host):\($0.port)" } == ["n2:7946", "n3:7946"])
     #expect(try load("--cluster", "[::1]:0").isConfigured)
   }
 }
