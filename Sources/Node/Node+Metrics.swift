@@ -12,7 +12,8 @@ extension Node {
     guard let server else { return [] }
     let http = await server.statistics
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the node came to what was due.", $0.times)] }
-    return await clusterFamilies(registry) + store.families() + auditFamilies() + tlsFamilies(http.handshakes)
+    let membership = await cluster?.families(registry) ?? []
+    return await membership + store.families() + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
         .init(
@@ -96,7 +97,7 @@ extension Node {
       .init(
         "hero_tls_certificate_expiry_timestamp_seconds", "gauge",
         "When the certificate of the API expires, in seconds since 1970.", Double(certificate.validity.notAfter)),
-      Self.unusedFiles("hero_tls_certificate_files_unused", certificate.problems),
+      .unusedFiles("hero_tls_certificate_files_unused", certificate.problems),
       .init(
         "hero_tls_handshakes_total", "counter", "TLS handshakes with clients that were completed.",
         Double(handshakes.completed)),
@@ -108,7 +109,17 @@ extension Node {
         handshakes.failed.sorted { $0.key < $1.key }.map { ([("reason", $0.key)], Double($0.value)) }),
     ]
   }
+}
 
+extension Metrics.Family {
+  fileprivate static func unusedFiles(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
+    .init(
+      name, "gauge", "Files of certificates that were of no use when they were read last; what was before is in force.",
+      Double(Set(problems.map(\.setting)).count))
+  }
+}
+
+extension NodeCluster {
   private var linkCertificateFamilies: [Metrics.Family] {
     guard let (loaded, problems) = linkFiles else { return [] }
     return [
@@ -120,18 +131,12 @@ extension Node {
         "hero_cluster_revocations_expiry_timestamp_seconds", "gauge",
         "When the revocation list of the peer links is out of date, in seconds since 1970.",
         (loaded.revocations?.notAfter).map { [([], Double($0))] } ?? []),
-      Self.unusedFiles("hero_cluster_certificate_files_unused", problems),
+      .unusedFiles("hero_cluster_certificate_files_unused", problems),
     ]
   }
 
-  private static func unusedFiles(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
-    .init(
-      name, "gauge", "Files of certificates that were of no use when they were read last; what was before is in force.",
-      Double(Set(problems.map(\.setting)).count))
-  }
-
-  private func clusterFamilies(_ registry: RunnerRegistry) async -> [Metrics.Family] {
-    guard let cluster else { return [] }
+  fileprivate func families(_ registry: RunnerRegistry) async -> [Metrics.Family] {
+    guard let cluster = node else { return [] }
     let status = await registry.clusterStatus()
     let gossip = await cluster.statistics
     let faults = await cluster.pathFaults

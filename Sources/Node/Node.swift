@@ -2,7 +2,6 @@ import Cluster
 import Configuration
 import EventLoop
 import Glibc
-import Gossip
 import HTTPServer
 import JSONRPC
 import Logging
@@ -13,17 +12,15 @@ import Webhooks
 
 /// The composition root: the only type that knows all parts of a node and the order in which they start and stop.
 package actor Node {
-  nonisolated let loop: EventLoop
+  private nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   let configuration: NodeConfiguration
-  let logger: Logger
+  private let logger: Logger
   let started = Timestamp.now
   private var signals: [SignalSource] = []
   private var stopRequests = 0
-  /// The DNS lookup of `cluster.advertise` at startup, kept so that a stop request can cancel it.
-  var lookup: Task<SocketAddress?, any Error>?
   /// Suspends `live` until the node has to stop.
-  let untilStop: Waiters
+  private let untilStop: Waiters
   private(set) var server: HTTPServer?
   /// Measures the event loop's lag while the API listens.
   private(set) var lag: LoopLag?
@@ -31,22 +28,13 @@ package actor Node {
   private(set) var audit: AuditLog?
   /// The API's certificate; `nil` without `api.tls`.
   private(set) var certificate: APICertificate?
-  var cluster: ClusterNode?
-  /// The keys that were made at run time.
-  let createdKeys = KeyDirectory()
-  /// The runner settings that were changed at run time.
-  let runnerOverrides = RunnerDirectory()
-  let schedules = ScheduleDirectory()
-  let labels = LabelDirectory()
-  var webhooks: Webhooks?
-  /// The replicated records, persisted on this node's disk.
-  private(set) var records: RecordKeeper?
-  /// The peer links' current certificates and the problems found in the last reload; `nil` without `cluster.tls`.
-  var linkFiles: (loaded: ClusterTLSFiles.Loaded, problems: [TLSFileProblem])?
+  /// The cluster layer; `nil` on a standalone node.
+  let cluster: NodeCluster?
+  private(set) var webhooks: Webhooks?
   /// The jobs' control groups; `nil` if they are disabled or unavailable.
   private(set) var groups: ControlGroups?
   /// Why the node stops by itself.
-  var failure: CommandFailure?
+  private var failure: CommandFailure?
 
   /// Runs a node until SIGTERM or SIGINT, and drains it.
   package static func run(_ configuration: NodeConfiguration) async throws {
@@ -81,63 +69,78 @@ package actor Node {
     self.configuration = configuration
     self.loop = loop
     self.logger = logger
+    cluster = NodeCluster(configuration.cluster, name: configuration.nodeName, on: loop, logger: logger)
     untilStop = Waiters(on: loop)
   }
 
   private func live() async throws {
     let executors = try configuration.makeExecutors(logger)
-    let auth = try authentication(executors)
+    let createdKeys = KeyDirectory()
+    let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
     audit = try openAudit()
     let store = try await NodeStore.open(configuration, loop: loop, logger: logger)
     let processes = ProcessGuard(
       loop: loop, command: ["/proc/self/exe", GuardProcess.argument, store.instance], logger: logger)
+    var keeper: RecordKeeper?
+    var startError: (any Error)?
     do {
-      records = try openRecords()
-      try await publishLabels()
-      say(auth.openMethods)
-      let system = configuration.cluster.isConfigured ? clusterSystem() : nil
-      let registry = try await startDomain(store, processes, executors, system)
-      do {
-        // Start webhooks before any job can finish.
-        try await startWebhooks(store, registry)
-        let (server, address) = try await listen(registry, store, auth)
-        try watchSignals()
-        if let system { try await join(registry, system, api: address) }
-        let scheduler = Scheduler(registry, schedules, records!, logger: logger)
-        await publishSchedules()
-        await scheduler.start()
-        announceReady(address)
-        await untilStop.wait(while: { stopRequests == 0 && failure == nil })
-        await scheduler.stop()
-        await stop(server, registry)
-        await webhooks?.stop()
-      } catch {
-        await registry.drain(for: .zero)
-        await server?.shutdown(grace: .zero)
-        await registry.end()
-        await webhooks?.stop()
-        stopWatching()
-        throw error
-      }
+      let records = try NodeRecords(configuration, createdKeys: createdKeys, on: loop, logger: logger)
+      keeper = records.keeper
+      try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
+      auth.openMethods.log(to: logger)
+      let system = cluster?.makeSystem()
+      let registry = try await startDomain(store, records, processes, executors, system)
+      try await serve(registry, store, records, auth, system)
     } catch {
-      await processes.close()
-      groups?.remove()
-      await records?.close()
-      await store.close()
-      throw error
+      startError = error
     }
     await processes.close()
     groups?.remove()
-    await records?.close()
+    await keeper?.close()
     await store.close()
+    if let startError { throw startError }
     logger.info("node stopped")
     if let failure { throw failure }
+  }
+
+  /// Serves clients and peers until the node has to stop. Shuts `registry` down, also when it throws.
+  private func serve(
+    _ registry: RunnerRegistry, _ store: NodeStore, _ records: NodeRecords, _ auth: Authenticator,
+    _ system: ClusterSystem?
+  ) async throws {
+    do {
+      // Start webhooks before any job can finish.
+      try await startWebhooks(store, registry)
+      let (server, address) = try await listen(registry, store, records.keeper, auth)
+      try watchSignals()
+      if let cluster, let system {
+        let api = "\(certificate == nil ? "" : "https://")\(address.reachable(on: loop))"
+        try await cluster.join(
+          registry, system, records: records.keeper, api: api, mustStop: eventHandler { $0.mustStop($1) })
+      }
+      let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
+      await records.publish(configuration.schedules)
+      await scheduler.start()
+      announceReady(address)
+      await untilStop.wait(while: { stopRequests == 0 && failure == nil })
+      await scheduler.stop()
+      await stop(server, registry)
+      await webhooks?.stop()
+    } catch {
+      await registry.drain(for: .zero)
+      await server?.shutdown(grace: .zero)
+      await registry.end()
+      await webhooks?.stop()
+      stopWatching()
+      throw error
+    }
   }
 
   // MARK: Start
 
   private func startDomain(
-    _ store: NodeStore, _ processes: ProcessGuard, _ executors: Executors, _ system: ClusterSystem?
+    _ store: NodeStore, _ records: NodeRecords, _ processes: ProcessGuard, _ executors: Executors,
+    _ system: ClusterSystem?
   ) async throws -> RunnerRegistry {
     do throws(UVError) { try await processes.start() } catch {
       throw CommandFailure(message: "cannot start the guard process: \(error)", status: .failed)
@@ -150,7 +153,7 @@ package actor Node {
       context: RunnerContext(
         loop: loop, store: store.jobs, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
-        overrides: runnerOverrides, schedules: schedules, labels: labels),
+        overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, wishes: configuration.preferredNodes, system: system)
     do { try await registry.recover() } catch {
       throw CommandFailure(message: "cannot recover the jobs of this node: \(error)", status: .failed)
@@ -158,8 +161,28 @@ package actor Node {
     return registry
   }
 
+  /// Starts delivering the configured webhooks for finished jobs.
+  private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
+    guard !configuration.webhooks.isEmpty else { return }
+    let hooks = configuration.webhooks.map { hook in
+      Webhook(
+        name: hook.name, url: hook.url, secrets: hook.secrets.map { $0.reveal() }, filter: hook.filter,
+        allowsPrivate: hook.allowsPrivate, authorities: hook.authorities)
+    }
+    let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
+    do throws(Webhooks.Unavailable) {
+      try await webhooks.start(hooks, store.jobs, node: configuration.nodeName)
+    } catch {
+      throw CommandFailure(
+        message: "webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"],
+        status: .failed)
+    }
+    self.webhooks = webhooks
+    await registry.provideWebhooks { await webhooks.statuses }
+  }
+
   private func listen(
-    _ registry: RunnerRegistry, _ store: NodeStore, _ auth: Authenticator
+    _ registry: RunnerRegistry, _ store: NodeStore, _ records: RecordKeeper, _ auth: Authenticator
   ) async throws -> (HTTPServer, SocketAddress) {
     let api = configuration.api
     let document = SupervisorAPI.openRPCDocument
@@ -183,7 +206,7 @@ package actor Node {
       },
       notice: { [weak self] in
         let notices = [
-          await registry.gate.summary, await store.remark(), await registry.remark, await self?.certificateRemark,
+          await registry.gate.summary, await store.remark(), await registry.remark, await self?.certificateRemark(),
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
@@ -261,6 +284,31 @@ package actor Node {
     }
   }
 
+  // MARK: Reload
+
+  /// Reopens the audit file and reloads certificates and cluster keys, on SIGHUP.
+  private func reload() async {
+    await audit?.reopen()
+    if await cluster?.node == nil, certificate == nil {
+      return logger.info("SIGHUP: nothing to read again, this node has no cluster and no api.tls")
+    }
+    if let certificate { await server?.use(certificate.reload()) }
+    await cluster?.reload()
+  }
+
+  /// The notice in `/ready` about unusable or outdated TLS files. It names settings, never paths.
+  private func certificateRemark() async -> String? {
+    let linkFiles = await cluster?.linkFiles
+    let unused = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
+    let now = Int64(time(nil))
+    let outdated = [
+      ("cluster.tls.crl", linkFiles?.loaded.revocations), ("api.tls.client_crl", certificate?.revocations),
+    ].filter { $0.1?.outOfForce(at: now) != nil }.map(\.0)
+    let remarks = [("not taken from its file, see the log", unused), ("out of date", outdated)]
+      .filter { !$0.1.isEmpty }.map { "\($0.0): \($0.1.joined(separator: ", "))" }
+    return remarks.isEmpty ? nil : remarks.joined(separator: "; ")
+  }
+
   // MARK: Stop
 
   private func watchSignals() throws {
@@ -270,10 +318,7 @@ package actor Node {
     }
     signals.append(
       try SignalSource(SIGHUP, on: loop) { [unowned self] in
-        Task(executorPreference: self.loop) {
-          await self.audit?.reopen()
-          await self.reload()
-        }
+        Task(executorPreference: self.loop) { await self.reload() }
       })
   }
 
@@ -292,17 +337,21 @@ package actor Node {
       logger.warning("stopped at once, running jobs are killed")
       _exit(1)
     }
-    lookup?.cancel()
-    if let cluster, untilStop.isEmpty {
-      // The node is still starting: stop waiting for seeds.
-      Task(executorPreference: loop) { await cluster.close() }
-    }
+    // Nothing waits for the stop yet while the node is starting.
+    if untilStop.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
+    untilStop.resumeAll()
+  }
+
+  private func mustStop(_ reason: String) {
+    guard failure == nil else { return }
+    logger.critical("the node stops", metadata: ["reason": "\(reason)"])
+    failure = CommandFailure(message: reason, status: .failed)
     untilStop.resumeAll()
   }
 
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
     // A node that lost a name conflict must not announce a leave or transfer runners under that name.
-    if failure != nil { await cluster?.close() }
+    if failure != nil { await cluster?.node?.close() }
     let timeout = configuration.jobs.drainTimeout
     logger.info("node stopping, running jobs may end", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.drain(for: timeout)

@@ -1,0 +1,143 @@
+import Cluster
+import Configuration
+import EventLoop
+import Glibc
+import Gossip
+import Logging
+import Supervisor
+import Terminal
+
+/// A node's cluster layer: starts the `ClusterNode`, and reloads its certificates and keys.
+actor NodeCluster {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let settings: ClusterConfiguration
+  private let name: NodeName
+  private let logger: Logger
+  /// The DNS lookup of `cluster.advertise` at startup, kept so that a stop request can cancel it.
+  private var lookup: Task<SocketAddress?, any Error>?
+  /// The running cluster node; `nil` until `join` has opened its port.
+  private(set) var node: ClusterNode?
+  /// The peer links' current certificates and the problems found in the last reload; `nil` without `cluster.tls`.
+  private(set) var linkFiles: (loaded: ClusterTLSFiles.Loaded, problems: [TLSFileProblem])?
+
+  /// Returns `nil` for a standalone node.
+  init?(_ settings: ClusterConfiguration, name: NodeName, on loop: EventLoop, logger: Logger) {
+    guard settings.isConfigured else { return nil }
+    self.settings = settings
+    self.name = name
+    self.loop = loop
+    self.logger = logger
+  }
+
+  /// Creates the actor system, whose remote calls fail until `join` has opened the cluster's port.
+  nonisolated func makeSystem() -> ClusterSystem {
+    ClusterSystem(
+      node: name.member, loop: loop, errors: SupervisorError.self,
+      functions: NodeSupervisor.frequentFunctions
+    ) {
+      [weak self] (peer, message, limit) async throws(ClusterError) in
+      guard let cluster = await self?.node else { throw .unreachable(peer, reason: "this node has not joined yet") }
+      return try await cluster.send(message, to: peer, within: limit)
+    }
+  }
+
+  /// Opens the cluster's port and joins through the seeds.
+  /// - Parameters:
+  ///   - api: the API address to advertise.
+  ///   - mustStop: called on the loop, with the reason, if this node cannot remain a member.
+  func join(
+    _ registry: RunnerRegistry, _ system: ClusterSystem, records: RecordKeeper, api: String,
+    mustStop: @escaping @Sendable (String) -> Void
+  ) async throws {
+    let cluster: ClusterNode
+    do {
+      cluster = try ClusterNode(
+        try await options(api: api), records: records, on: loop, logger: logger,
+        server: { await system.carryOut($0, from: 1) },
+        onEvent: { event in
+          if case .mustStop(let reason) = event { mustStop(reason) }
+          registry.happened(event)
+        })
+      try await cluster.start()
+    } catch let error as UVError {
+      throw CommandFailure(
+        message: "cannot open the cluster's port \(settings.listen): \(error.message)",
+        hints: ["name another address with --cluster or HERO_CLUSTER_LISTEN"], status: .failed)
+    }
+    node = cluster
+    await registry.join(cluster)
+  }
+
+  /// Makes `join` stop waiting for DNS or for seeds.
+  func cancelJoin() {
+    lookup?.cancel()
+    if let node { Task(executorPreference: loop) { await node.close() } }
+  }
+
+  /// Completes the configured options with addresses, keys and certificates.
+  private func options(api: String) async throws -> ClusterNode.Configuration {
+    var cluster = settings.options
+    cluster.listen = try settings.listen.socketAddress
+    // Without a key the node listens only on loopback, which is trusted, so it uses a well-known all-zero key.
+    cluster.keys = settings.keys.isEmpty ? [[UInt8](repeating: 0, count: Keyring.keyBytes)] : settings.keys.reveal()
+    if let files = settings.tls {
+      do throws(TLSFileFailure) {
+        let loaded = try files.load(for: name.rawValue)
+        cluster.certificates = loaded.certificates
+        linkFiles = (loaded, [])
+      } catch {
+        throw CommandFailure(message: "\(error)", status: .usage)
+      }
+      logger.info("peer links are made by certificates", metadata: ["certificate": "\(files.certificate)"])
+    }
+    if let advertise = settings.advertise {
+      do {
+        // Resolve in a cancellable task, so that SIGTERM does not wait for DNS.
+        let lookup = Task(executorPreference: loop) { [loop] in
+          try await SocketAddress.resolve(host: advertise.host, port: advertise.port, on: loop).first
+        }
+        self.lookup = lookup
+        cluster.advertise = try await lookup.value
+      } catch {
+        throw CommandFailure(message: "cannot look up cluster.advertise \(advertise): \(error)", status: .failed)
+      }
+    }
+    cluster.api = api
+    cluster.version = Program.version
+    return cluster
+  }
+
+  /// Reloads certificates and cluster keys on SIGHUP.
+  func reload() async {
+    guard let node else { return }
+    await reloadCertificates(of: node)
+    await reloadKeys(of: node)
+  }
+
+  private func reloadCertificates(of cluster: ClusterNode) async {
+    guard let files = settings.tls, let present = linkFiles?.loaded else { return }
+    let (loaded, problems) = files.reload(for: name.rawValue, after: present)
+    linkFiles = (loaded, problems)
+    for problem in problems { logger.error(TLSFileProblem.notTaken, metadata: ["reason": "\(problem)"]) }
+    for warning in loaded.warnings { logger.warning("\(warning)") }
+    if let warning = loaded.validity.warning(at: Int64(time(nil))) {
+      logger.warning("cluster.tls.certificate: \(warning)")
+    }
+    await cluster.use(loaded.certificates)
+    logger.notice("the certificates of the cluster were read again")
+  }
+
+  private func reloadKeys(of cluster: ClusterNode) async {
+    do {
+      let (keys, warnings) = try ClusterKeys.load(
+        settings.keys.references, environment: processEnvironment())
+      for warning in warnings { logger.warning("cluster.keys[\(warning.index)]: \(warning.reason)") }
+      guard !keys.isEmpty else { return logger.info("SIGHUP: there are no keys to read again") }
+      try await cluster.use(keys: keys.reveal())
+      logger.notice("the keys of the cluster were read again", metadata: ["keys": "\(keys.reveal().count)"])
+    } catch {
+      logger.error("the keys of the cluster stay as they are", metadata: ["reason": "\(error)"])
+    }
+  }
+}

@@ -1,0 +1,84 @@
+import Cluster
+import Configuration
+import EventLoop
+import ExactText
+import Gossip
+import Logging
+import Supervisor
+import SupervisorAPI
+import Terminal
+
+/// A node's replicated records, and the directories that index them by kind.
+struct NodeRecords {
+  /// Persists the records on this node's disk.
+  let keeper: RecordKeeper
+  /// The runner settings that were changed at run time.
+  let runnerOverrides = RunnerDirectory()
+  let schedules = ScheduleDirectory()
+  let labels = LabelDirectory()
+  private let logger: Logger
+
+  /// Reads the file `records`. The node must have locked its data directory before.
+  /// - Parameter createdKeys: receives the keys that were created at run time.
+  init(
+    _ configuration: NodeConfiguration, createdKeys: KeyDirectory, on loop: EventLoop, logger: Logger
+  ) throws(CommandFailure) {
+    self.logger = logger
+    do throws(RecordsUnreadable) {
+      keeper = try RecordKeeper(
+        path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
+        rules: SupervisorAPI.recordRules, on: loop, logger: logger,
+        onForget: { createdKeys.forget($0) },
+        onChange: { [runnerOverrides, schedules, labels] in
+          createdKeys.learn($0)
+          runnerOverrides.learn($0)
+          schedules.learn($0)
+          labels.learn($0)
+        })
+    } catch {
+      throw CommandFailure(
+        message: "cannot read the keys that were made at run time, \(error.path): \(error.reason)",
+        hints: [
+          "restore the file, or copy that of another node of the cluster",
+          "without the file this node knows no such keys until it meets its peers",
+        ], status: .failed)
+    }
+  }
+
+  /// Publishes a node's labels, for runner placement to match against.
+  func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async throws(CommandFailure) {
+    let zone = cluster.options.zone.isEmpty ? [] : ["zone=\(cluster.options.zone)"]
+    let body = LabelDirectory.body(NodeLabels(cluster.labels + ["node=\(node)"] + zone))
+    guard body.count <= Record.maximumBodyBytes else {
+      throw CommandFailure(
+        message: "cluster.labels take \(body.count) bytes, and there is room for \(Record.maximumBodyBytes)",
+        status: .usage)
+    }
+    let subject = Record.Subject(kind: LabelDirectory.kind, name: ExactText(node.rawValue))
+    do throws(RecordsUnwritable) {
+      _ = try await keeper.change(subject) { (known, _) throws(Never) in
+        known?.isRemoved == false && known?.body == body ? nil : .state(body: body)
+      }
+    } catch {
+      logger.warning("cannot write down the labels of this node", metadata: ["reason": "\(error.reason)"])
+    }
+  }
+
+  /// Publishes the configured schedules as records at startup, preserving whether each is paused.
+  func publish(_ configured: [Schedule]) async {
+    for schedule in configured {
+      let subject = Record.Subject(kind: Schedule.kind, name: ExactText(schedule.name.rawValue))
+      do throws(RecordsUnwritable) {
+        _ = try await keeper.change(subject) { (known, _) throws(Never) in
+          let present = known?.isRemoved == false ? known.flatMap { Schedule(name: schedule.name, body: $0.body) } : nil
+          let body = schedule.following(present).body
+          return present != nil && known?.body == body ? nil : .state(body: body)
+        }
+      } catch {
+        logger.error(
+          "cannot write down a schedule of the configuration",
+          metadata: ["schedule": "\(schedule.name)", "reason": "\(error.reason)"])
+      }
+    }
+  }
+}
