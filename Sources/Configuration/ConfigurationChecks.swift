@@ -61,9 +61,9 @@ enum ConfigurationChecks {
       guard case .file(let path) = source, let index = references.firstIndex(where: \.isLiteral) else { continue }
       let remedy = "(mode \(file.permissions)); do `chmod 600 \(path)`, or name the key by file: or env:"
       if file.isWritableByOthers {
-        findings.problem("\(setting)[\(index)]", "stands in a file that other users may write \(remedy)", source)
+        findings.problem("\(setting)[\(index)]", "is in a file that other users may write \(remedy)", source)
       } else {
-        findings.warning("\(setting)[\(index)]", "stands in a file that other users may read \(remedy)", source)
+        findings.warning("\(setting)[\(index)]", "is in a file that other users may read \(remedy)", source)
       }
     }
   }

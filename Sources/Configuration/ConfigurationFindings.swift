@@ -71,13 +71,13 @@ final class ConfigurationFindings {
     warnings.append(ConfigurationProblem(path: path, message: message, source: source))
   }
 
-  func knows(_ pattern: String, expected: String) {
+  func recordKnown(_ pattern: String, expected: String) {
     if !known.contains(where: { $0.pattern == pattern }) {
       known.append(KnownSetting(pattern: pattern, expected: expected))
     }
   }
 
-  func inForce(_ path: SettingPath, _ shown: SettingNode.Value, _ source: SettingSource) {
+  func recordEffective(_ path: SettingPath, _ shown: SettingNode.Value, _ source: SettingSource) {
     effective.append(EffectiveSetting(path: path, shown: shown, source: source))
   }
 

@@ -304,7 +304,7 @@ package struct ConfigurationLoader {
       warn(loaded.warnings, loaded.validity, of: files.certificate, "cluster.tls.certificate", findings)
     } catch {
       // Each node has its own certificate, and a check on another machine cannot know which node it is for.
-      refuse(error, areOfOtherMachines: missingSecrets == .areWarnings, findings)
+      refuse(error, mayBeForAnotherMachine: missingSecrets == .areWarnings, findings)
     }
     return files
   }
@@ -341,13 +341,13 @@ package struct ConfigurationLoader {
     }
   }
 
-  /// - Parameter areOfOtherMachines: whether the files may be meant for another machine.
+  /// - Parameter mayBeForAnotherMachine: whether the files may be meant for another machine.
   private func refuse(
-    _ failure: TLSFileFailure, areOfOtherMachines: Bool = false, _ findings: ConfigurationFindings
+    _ failure: TLSFileFailure, mayBeForAnotherMachine: Bool = false, _ findings: ConfigurationFindings
   ) {
     for problem in failure.problems {
       let source = findings.source(of: problem.setting)
-      if problem.isAbsence || areOfOtherMachines {
+      if problem.isAbsence || mayBeForAnotherMachine {
         missing(problem.setting, problem.reason, source, findings)
       } else {
         findings.problem(problem.setting, problem.reason, source)

@@ -38,10 +38,11 @@ struct ExecutorReading {
     let (payload, wrapper, sandbox) = (configuration.payload, configuration.wrapper, configuration.sandbox)
     if let command, payloadIsValid { Self.checkPlaceholders(command, payload, "\(path).command", findings, source) }
     if wrapper.contains(where: { $0.contains("{payload}") || $0.contains("{payload_file}") }) {
-      findings.problem("\(path).wrapper", "{payload} and {payload_file} belong into \"command\"", source)
+      findings.problem("\(path).wrapper", "{payload} and {payload_file} belong in \"command\"", source)
     }
     if sandbox != nil, !wrapper.isEmpty {
-      findings.problem("\(path).sandbox", "a sandbox has no place for a \"wrapper\"; choose one of the two", source)
+      findings.problem(
+        "\(path).sandbox", "a sandbox cannot be combined with a \"wrapper\"; choose one of the two", source)
     }
     if sandbox != nil, configuration.allowsNewPrivileges == true {
       findings.problem("\(path).sandbox", "excludes \"allow_new_privileges\": true", source)

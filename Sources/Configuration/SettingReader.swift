@@ -27,7 +27,7 @@ struct SettingReader {
   /// The value of a key, or its default when it is absent or wrong.
   mutating func value<T>(_ key: String, _ kind: SettingKind<T>, default fallback: T) -> T {
     let value = read(key, kind)
-    findings.inForce(path + key, kind.show(value ?? fallback), node[key]?.source ?? .builtIn)
+    findings.recordEffective(path + key, kind.show(value ?? fallback), node[key]?.source ?? .builtIn)
     return value ?? fallback
   }
 
@@ -45,7 +45,7 @@ struct SettingReader {
   /// The value of a key that may be absent.
   mutating func optional<T>(_ key: String, _ kind: SettingKind<T>) -> T? {
     let value = read(key, kind)
-    findings.inForce(path + key, value.map(kind.show) ?? .null, node[key]?.source ?? .builtIn)
+    findings.recordEffective(path + key, value.map(kind.show) ?? .null, node[key]?.source ?? .builtIn)
     return value
   }
 
@@ -108,7 +108,7 @@ struct SettingReader {
 
   private mutating func read<T>(_ key: String, _ kind: SettingKind<T>) -> T? {
     keys.append(key)
-    findings.knows(join(pattern, key), expected: kind.expected)
+    findings.recordKnown(join(pattern, key), expected: kind.expected)
     return node[key].flatMap { kind.read($0, "\(path + key)", findings) }
   }
 
@@ -117,14 +117,14 @@ struct SettingReader {
     _ key: String, expected: String, empty: SettingNode.Value, schema: (SettingNode) -> SettingNode.Value
   ) -> SettingNode {
     keys.append(key)
-    findings.knows(join(pattern, key), expected: expected)
+    findings.recordKnown(join(pattern, key), expected: expected)
     if findings.describesSchema {
       return SettingNode(schema(SettingNode(.object([]), source: .builtIn)), source: .builtIn)
     }
     let node = self.node[key] ?? SettingNode(empty, source: .builtIn)
     switch node.value {
-    case .list(let elements) where elements.isEmpty: findings.inForce(path + key, node.value, node.source)
-    case .object(let members) where members.isEmpty: findings.inForce(path + key, node.value, node.source)
+    case .list(let elements) where elements.isEmpty: findings.recordEffective(path + key, node.value, node.source)
+    case .object(let members) where members.isEmpty: findings.recordEffective(path + key, node.value, node.source)
     case .text(let text): return SettingNode.parsedText(text, source: node.source) ?? node
     default: break
     }

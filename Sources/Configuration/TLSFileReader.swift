@@ -15,7 +15,7 @@ package struct TLSFileProblem: Hashable, Sendable, CustomStringConvertible {
   package var description: String { "\(setting): \(reason)" }
 
   /// The message that a node logs when a reloaded file is unusable.
-  package static let notTaken: Logger.Message = "a file is of no use; what was in force before it stays as it is"
+  package static let unusableMessage: Logger.Message = "a TLS file is unusable; its previous contents stay in use"
 }
 
 /// The error thrown when a TLS section cannot be loaded; certificates in use stay unchanged.

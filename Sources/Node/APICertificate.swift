@@ -26,7 +26,7 @@ final class APICertificate {
     self.files = files
     self.logger = logger
     timer = Timer(on: loop)
-    timer.schedule(after: interval, repeating: interval) { [unowned self] in warnOfEnd() }
+    timer.schedule(after: interval, repeating: interval) { [unowned self] in warnOfExpiry() }
   }
 
   /// Reads the files again.
@@ -34,15 +34,15 @@ final class APICertificate {
   func reload() -> TLSContext {
     (loaded, problems) = files.reload(after: loaded)
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    for problem in problems { logger.error(TLSFileProblem.notTaken, metadata: ["reason": "\(problem)"]) }
+    for problem in problems { logger.error(TLSFileProblem.unusableMessage, metadata: ["reason": "\(problem)"]) }
     logger.notice(
       "the certificates of the API were read again",
       metadata: ["file": "\(files.certificate)", "expires": "\(CertificateValidity.date(validity.notAfter))"])
-    warnOfEnd()
+    warnOfExpiry()
     return context
   }
 
-  private func warnOfEnd() {
+  private func warnOfExpiry() {
     guard let warning = validity.warning(at: Int64(time(nil))) else { return }
     logger.warning("api.tls.certificate: \(warning)", metadata: ["file": "\(files.certificate)"])
   }

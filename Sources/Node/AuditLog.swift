@@ -41,7 +41,7 @@ final class AuditLog: Sendable {
       logger.notice("the audit file was opened again")
     } catch {
       let reason = (error as? FileBytes.Failure)?.reason ?? "\(error)"
-      logger.error("the audit file cannot be opened again, the former goes on", metadata: ["reason": "\(reason)"])
+      logger.error("cannot reopen the audit file; still writing to the previous one", metadata: ["reason": "\(reason)"])
     }
   }
 

@@ -206,7 +206,7 @@ package actor Node {
       },
       notice: { [weak self] in
         let notices = [
-          await registry.gate.summary, await store.remark(), await registry.remark, await self?.certificateRemark(),
+          await registry.gate.summary, await store.remark(), await registry.remark, await self?.certificateNotice(),
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
@@ -250,7 +250,7 @@ package actor Node {
       if [UVError.addressInUse, UVError.notSocket].contains(error.code) {
         throw CommandFailure(
           message: "cannot listen at \(socket): \(error.message)",
-          hints: ["end whoever listens there, or remove the file"], status: .failed)
+          hints: ["stop the process that listens there, or remove the file"], status: .failed)
       }
       logger.warning(
         "there is no unix socket: the command line on this machine needs an endpoint and a key",
@@ -279,7 +279,7 @@ package actor Node {
       ])
     if let socket = processEnvironment()["NOTIFY_SOCKET"], !ServiceManager.announceReady(at: socket) {
       logger.warning(
-        "cannot tell the service manager that the node is ready",
+        "cannot notify the service manager that the node is ready",
         metadata: ["socket": "\(socket)", "reason": "\(UVError(errno: errno, operation: "send").message)"])
     }
   }
@@ -297,7 +297,7 @@ package actor Node {
   }
 
   /// The notice in `/ready` about unusable or outdated TLS files. It names settings, never paths.
-  private func certificateRemark() async -> String? {
+  private func certificateNotice() async -> String? {
     let linkFiles = await cluster?.linkFiles
     let unused = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
     let now = Int64(time(nil))

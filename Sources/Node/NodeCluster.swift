@@ -89,7 +89,7 @@ actor NodeCluster {
       } catch {
         throw CommandFailure(message: "\(error)", status: .usage)
       }
-      logger.info("peer links are made by certificates", metadata: ["certificate": "\(files.certificate)"])
+      logger.info("peer links authenticate with certificates", metadata: ["certificate": "\(files.certificate)"])
     }
     if let advertise = settings.advertise {
       do {
@@ -119,7 +119,7 @@ actor NodeCluster {
     guard let files = settings.tls, let present = linkFiles?.loaded else { return }
     let (loaded, problems) = files.reload(for: name.rawValue, after: present)
     linkFiles = (loaded, problems)
-    for problem in problems { logger.error(TLSFileProblem.notTaken, metadata: ["reason": "\(problem)"]) }
+    for problem in problems { logger.error(TLSFileProblem.unusableMessage, metadata: ["reason": "\(problem)"]) }
     for warning in loaded.warnings { logger.warning("\(warning)") }
     if let warning = loaded.validity.warning(at: Int64(time(nil))) {
       logger.warning("cluster.tls.certificate: \(warning)")
@@ -137,7 +137,7 @@ actor NodeCluster {
       try await cluster.use(keys: keys.reveal())
       logger.notice("the keys of the cluster were read again", metadata: ["keys": "\(keys.reveal().count)"])
     } catch {
-      logger.error("the keys of the cluster stay as they are", metadata: ["reason": "\(error)"])
+      logger.error("cannot reload the cluster keys; the previous keys stay in use", metadata: ["reason": "\(error)"])
     }
   }
 }

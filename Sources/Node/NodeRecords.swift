@@ -51,7 +51,7 @@ struct NodeRecords {
     let body = LabelDirectory.body(NodeLabels(cluster.labels + ["node=\(node)"] + zone))
     guard body.count <= Record.maximumBodyBytes else {
       throw CommandFailure(
-        message: "cluster.labels take \(body.count) bytes, and there is room for \(Record.maximumBodyBytes)",
+        message: "cluster.labels take \(body.count) bytes; the limit is \(Record.maximumBodyBytes)",
         status: .usage)
     }
     let subject = Record.Subject(kind: LabelDirectory.kind, name: ExactText(node.rawValue))
@@ -60,7 +60,7 @@ struct NodeRecords {
         known?.isRemoved == false && known?.body == body ? nil : .state(body: body)
       }
     } catch {
-      logger.warning("cannot write down the labels of this node", metadata: ["reason": "\(error.reason)"])
+      logger.warning("cannot save the labels of this node", metadata: ["reason": "\(error.reason)"])
     }
   }
 
@@ -76,7 +76,7 @@ struct NodeRecords {
         }
       } catch {
         logger.error(
-          "cannot write down a schedule of the configuration",
+          "cannot save a configured schedule",
           metadata: ["schedule": "\(schedule.name)", "reason": "\(error.reason)"])
       }
     }

@@ -11,9 +11,9 @@ struct OpenFiles: Equatable {
   let kept: Int
 
   /// The minimum reserve, if the limit allows it: for the store, peers and the jobs of runners registered later.
-  private static let leastKept = 1024
+  private static let minimumReserve = 1024
   /// The most descriptors that a running job uses.
-  private static let filesOfJob = 5
+  private static let filesPerJob = 5
 
   /// - Parameters:
   ///   - wanted: connections that the configuration allows.
@@ -21,15 +21,15 @@ struct OpenFiles: Equatable {
   init(limit: Int, connections wanted: Int, slots: Int) {
     self.limit = limit
     // Reserve at most half, or a low limit would leave nothing for clients.
-    kept = min(max(Self.leastKept, 256 + Self.filesOfJob * slots), limit / 2)
-    let room = limit - kept
+    kept = min(max(Self.minimumReserve, 256 + Self.filesPerJob * slots), limit / 2)
+    let available = limit - kept
     // Connections that are being rejected need descriptors too (`HTTPServerConfiguration.maxRejections`).
-    connections = min(wanted, max(1, room - min(256, room / 9 + 1)))
+    connections = min(wanted, max(1, available - min(256, available / 9 + 1)))
   }
 
   /// Returns the number of descriptors that clients and the reserve need together.
   private static func wanted(connections: Int, slots: Int) -> Int {
-    connections + 256 + max(leastKept, 256 + filesOfJob * slots)
+    connections + 256 + max(minimumReserve, 256 + filesPerJob * slots)
   }
 
   /// Raises the soft limit as far as it is needed and the hard limit allows, and shares it.

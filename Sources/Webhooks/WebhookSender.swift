@@ -18,7 +18,7 @@ actor WebhookSender {
   private let node: NodeName
   private let logger: Logger
   /// Receives the checkpoint: the log position up to which no delivery is pending.
-  private let note: @Sendable (Int64) async -> Void
+  private let onCheckpoint: @Sendable (Int64) async -> Void
 
   private struct Delivery: Sendable {
     let event: LoggedEvent
@@ -29,7 +29,7 @@ actor WebhookSender {
   /// The last log position read.
   private var position: Int64 = 0
   /// The log positions of undelivered events.
-  private var open: Set<Int64> = []
+  private var undelivered: Set<Int64> = []
   /// Deliveries waiting for a free request slot.
   private var ready = Deque<Delivery>()
   /// Deliveries in flight or in backoff, by log position.
@@ -42,21 +42,21 @@ actor WebhookSender {
   /// Signaled when a delivery succeeds or is abandoned.
   private let changes: Waiters
 
-  private static let messagesAtOnce = 1000
-  private static let callsAtOnce = 8
-  private static let stepsAtOnce = 200
+  private static let maximumUndelivered = 1000
+  private static let maximumCalls = 8
+  private static let pageSize = 200
   /// A message is dropped after this many attempts: about a day with `Backoff`, regardless of wall-clock jumps.
   private static let maximumAttempts = 300
 
   init(
     _ hook: Webhook, _ store: any JobStore, node: NodeName, on loop: EventLoop, logger: Logger,
-    note: @escaping @Sendable (Int64) async -> Void
+    onCheckpoint: @escaping @Sendable (Int64) async -> Void
   ) {
     self.hook = hook
     self.store = store
     self.node = node
     self.loop = loop
-    self.note = note
+    self.onCheckpoint = onCheckpoint
     var logger = logger
     logger[metadataKey: "webhook"] = "\(hook.name)"
     self.logger = logger
@@ -66,7 +66,7 @@ actor WebhookSender {
   var status: WebhookStatus {
     WebhookStatus(
       name: hook.name, node: node, server: hook.server, delivered: delivered, failures: failures, givenUp: givenUp,
-      waiting: open.count, problem: problem)
+      waiting: undelivered.count, problem: problem)
   }
 
   /// Reads the log and sends, until it is cancelled.
@@ -75,30 +75,30 @@ actor WebhookSender {
   func run(from start: Int64?) async {
     var place = start.map(LogPlace.after) ?? .end
     while !Task.isCancelled {
-      await changes.waitUnlessCancelled(while: { open.count >= Self.messagesAtOnce })
+      await changes.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
       let seen = store.logSignal.count
       let page: LogPage
-      do throws(JobStoreError) { page = try await store.log(of: node, from: place, limit: Self.stepsAtOnce) } catch {
+      do throws(JobStoreError) { page = try await store.log(of: node, from: place, limit: Self.pageSize) } catch {
         try? await loop.sleep(for: .seconds(1))
         continue
       }
       if let oldest = page.oldest {
         logger.error(
-          "the log has forgotten ends of jobs before a webhook was told of them; retention.events keeps more")
+          "events were deleted before their delivery to a webhook; raise retention.events")
         position = oldest
       } else {
         if place != .end { for event in page.events where hook.filter.matches(event) { begin(event) } }
         position = page.last
       }
       place = .after(position)
-      await noteArrived()
+      await reportCheckpoint()
       if !page.isFull, page.oldest == nil { await store.logSignal.wait(after: seen, atMost: .seconds(60)) }
     }
   }
 
   /// Allows pending deliveries up to two seconds, then cancels them. They are sent again after the next start.
   func stop() async {
-    await changes.waitUnlessCancelled(while: { !open.isEmpty && problem == nil }, atMost: .seconds(2))
+    await changes.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
     isStopping = true
     let rest = Array(tasks.values)
     for task in rest { task.cancel() }
@@ -111,19 +111,19 @@ actor WebhookSender {
     // The id includes the time because positions restart at 1 in a recreated log.
     let message = WebhookMessage(
       id: "\(node):\(event.position):\(event.event.at.milliseconds)", body: Array(body.text.utf8))
-    open.insert(event.position)
+    undelivered.insert(event.position)
     ready.append(Delivery(event: event, message: message))
     sendNext()
   }
 
   private func sendNext() {
-    while calls < Self.callsAtOnce, !isStopping, let next = ready.popFirst() {
+    while calls < Self.maximumCalls, !isStopping, let next = ready.popFirst() {
       calls += 1
       tasks[next.event.position] = Task(executorPreference: loop) { await self.attempt(next) }
     }
   }
 
-  private func noteArrived() async { await note(open.min().map { $0 - 1 } ?? position) }
+  private func reportCheckpoint() async { await onCheckpoint(undelivered.min().map { $0 - 1 } ?? position) }
 
   private func attempt(_ delivery: Delivery) async {
     let (event, problem) = (delivery.event, await send(delivery.message))
@@ -139,7 +139,7 @@ actor WebhookSender {
     failures += 1
     if self.problem == nil {
       logger.warning(
-        "a webhook does not take a message; it is sent again",
+        "webhook delivery failed; retrying",
         metadata: ["job": "\(event.job)", "reason": "\(problem)"])
     }
     self.problem = problem
@@ -147,7 +147,8 @@ actor WebhookSender {
     next.attempts += 1
     guard next.attempts < Self.maximumAttempts else {
       givenUp += 1
-      logger.error("a webhook was not told of a job", metadata: ["job": "\(event.job)", "reason": "\(problem)"])
+      logger.error(
+        "webhook delivery abandoned after the last attempt", metadata: ["job": "\(event.job)", "reason": "\(problem)"])
       return await finish(event)
     }
     let pause = Backoff().pause(after: next.attempts, fraction: .random(in: 0..<1))
@@ -157,10 +158,10 @@ actor WebhookSender {
   }
 
   private func finish(_ event: LoggedEvent) async {
-    open.remove(event.position)
+    undelivered.remove(event.position)
     tasks[event.position] = nil
     changes.resumeAll()
-    await noteArrived()
+    await reportCheckpoint()
   }
 
   /// - Returns: why the delivery failed, or `nil` on success.

@@ -19,7 +19,7 @@ public actor Webhooks {
   private let logger: Logger
   private var senders: [(name: String, sender: WebhookSender, task: Task<Void, Never>)] = []
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
-  private var places: JSONObject = [:]
+  private var checkpoints: JSONObject = [:]
   private var writer: Task<Void, Never>?
 
   /// Creates the service, which is idle until `start`.
@@ -41,19 +41,20 @@ public actor Webhooks {
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
     let known = Self.read(path)
     for hook in hooks {
-      let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] place in
-        await self.note(place, of: hook.name)
+      let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] position in
+        await self.setCheckpoint(position, of: hook.name)
       }
       var start = known[hook.name]?.integerValue
       if let page = try? await store.log(of: node, from: .end, limit: 1), start ?? .max > page.last {
         if start != nil {
-          logger.warning("the log is another one; a webhook begins at its end", metadata: ["webhook": "\(hook.name)"])
+          logger.warning(
+            "the event log was replaced; the webhook starts at its end", metadata: ["webhook": "\(hook.name)"])
         }
         start = page.last
       }
-      if let start { places[hook.name] = .int(start) }
-      let place = start
-      senders.append((hook.name, sender, Task(executorPreference: loop) { await sender.run(from: place) }))
+      if let start { checkpoints[hook.name] = .int(start) }
+      let position = start
+      senders.append((hook.name, sender, Task(executorPreference: loop) { await sender.run(from: position) }))
     }
     // Save before any job can end; otherwise a new webhook would skip the jobs that ended before a crash.
     await save()
@@ -104,9 +105,9 @@ public actor Webhooks {
 
   // MARK: Checkpoints
 
-  private func note(_ place: Int64, of name: String) {
-    guard places[name] != .int(place) else { return }
-    places[name] = .int(place)
+  private func setCheckpoint(_ position: Int64, of name: String) {
+    guard checkpoints[name] != .int(position) else { return }
+    checkpoints[name] = .int(position)
     if writer == nil { writer = Task(executorPreference: loop) { await self.write() } }
   }
 
@@ -118,11 +119,11 @@ public actor Webhooks {
   }
 
   private func save() async {
-    let (text, path) = (JSON.object(places).text, path)
+    let (text, path) = (JSON.object(checkpoints).text, path)
     let problem = try? await loop.blocking { Self.write(text, to: path) }
     if let problem, problem != 0 {
       logger.warning(
-        "cannot note how far webhooks are: a restart sends more again",
+        "cannot save the webhook checkpoints; a restart will repeat deliveries",
         metadata: ["path": "\(path)", "reason": "\(String(cString: strerror(problem)))"])
     }
   }

@@ -152,7 +152,7 @@ struct ConfigurationErrorTests {
       ),
       (
         #"{"command": ["x"], "wrapper": ["w", "{payload}"]}"#,
-        "executors.e.wrapper: {payload} and {payload_file} belong into"
+        "executors.e.wrapper: {payload} and {payload_file} belong in"
       ),
       (#"{"command": []}"#, "executors.e.command: expected a non-empty list"),
       (#"{"command": [""]}"#, "executors.e.command[0]: must name a program"),
@@ -192,7 +192,7 @@ struct ConfigurationErrorTests {
       ),
       (
         #"{"command": ["x"], "sandbox": true, "wrapper": ["nice"]}"#,
-        "executors.e.sandbox: a sandbox has no place for a \"wrapper\""
+        "executors.e.sandbox: a sandbox cannot be combined with a \"wrapper\""
       ),
       (
         #"{"command": ["x"], "sandbox": true, "allow_new_privileges": true}"#,

@@ -146,12 +146,12 @@ struct SecretTests {
     #expect(found(literal, 0o600) == ([], []))
     #expect(
       found(literal, 0o644)
-        == ([], ["auth.user_secrets[1]: stands in a file that other users may read (mode 644); \(remedy)"]))
+        == ([], ["auth.user_secrets[1]: is in a file that other users may read (mode 644); \(remedy)"]))
     for mode: mode_t in [0o620, 0o666] {
       let octal = String(mode, radix: 8)
       #expect(
         found(literal, mode).problems
-          == ["auth.user_secrets[1]: stands in a file that other users may write (mode \(octal)); \(remedy)"])
+          == ["auth.user_secrets[1]: is in a file that other users may write (mode \(octal)); \(remedy)"])
     }
     #expect(found(#"{"auth": {"user_secrets": ["env:KEY"]}}"#, 0o666) == ([], []))
   }

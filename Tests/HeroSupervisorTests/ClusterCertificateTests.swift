@@ -52,7 +52,7 @@ struct ClusterCertificateTests {
       for name in ["n1", "n2"] { try await scene.sees(name, ["n1": "alive", "n2": "alive"]) }
       try await scene.register("r", at: "n2")
       #expect(try await scene.run("one", on: "r", "echo $HERO_NODE", at: "n1") == ["success": "n2\n"])
-      #expect(await scene.log("n1").contains("peer links are made by certificates"))
+      #expect(await scene.log("n1").contains("peer links authenticate with certificates"))
       let endpoint = try #require(await scene.log("n1").firstMatch(of: /api=(http:\/\/[0-9.:]+)/)).1
       let script =
         "curl -s -H 'Authorization: Bearer \(scene.secret)' \(endpoint)/metrics | grep ^hero_cluster_certificate_exp"
@@ -87,7 +87,7 @@ struct ClusterCertificateTests {
       try await expireList()
       kill(await scene.pid("n1"), SIGHUP)
       try await scene.eventually("the list is refused") {
-        await scene.log("n1").contains(/stays as it is.*cluster.tls.crl.*the revocation list is out of date/)
+        await scene.log("n1").contains(/contents stay in use.*cluster.tls.crl.*the revocation list is out of date/)
       }
       #expect(try await scene.run("still", on: "r", "echo $HERO_NODE", at: "n1") == ["success": "n2\n"])
       #expect(await !scene.log("n1").contains("a peer link broke"))
@@ -106,7 +106,8 @@ struct ClusterCertificateTests {
       try await scene.eventually("it is refused afterwards") {
         await scene.log("n1").contains(/a connection was refused.*its certificate was revoked/)
       }
-      #expect(await scene.log("n1").contains(/stays as it is.*cluster.tls.certificate.*there is no certificate in it/))
+      #expect(
+        await scene.log("n1").contains(/contents stay in use.*cluster.tls.certificate.*there is no certificate in it/))
       try own.write(to: URL(filePath: "\(authority)/n1.pem"))
       try await certs("issue", "n2", "--authority", authority, "--dns", "n2", "--replace")
       kill(await scene.pid("n2"), SIGHUP)

@@ -71,7 +71,7 @@ struct NodeCommandTests {
        "runners": [{"name": "r"}, {"name": "named", "executors": ["shell", "mine"]}]}
       """, to: "cluster.json")
     let (node, environment) = try await startNode("--config", file)
-    #expect(node.errorSoFar.contains("built-in executors are off but for runners that name them"))
+    #expect(node.errorSoFar.contains("built-in executors are disabled except for runners that name them"))
     func run(_ words: String...) async throws -> CommandLineTool.Outcome {
       let tool = try CommandLineTool(["job", "run"] + words + ["id -un"], environment: environment)
       try tool.start()

@@ -192,7 +192,7 @@ struct TLSNodeTests {
 
     try files.write(Array("nonsense".utf8), to: "node.pem")
     node.hangUp()
-    #expect(await eventually { node.errorSoFar.contains("stays as it is") })
+    #expect(await eventually { node.errorSoFar.contains("contents stay in use") })
     #expect(node.errorSoFar.contains("api.tls.certificate: \(files.path)/node.pem: there is no certificate in it"))
     let kept = try await Program.run(
       "openssl", ["s_client", "-connect", "\(endpoint.authority)", "-CAfile", "\(files.path)/ca.pem"])
