@@ -2,13 +2,6 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-/// A row count that is queried once and then updated with each commit.
-protocol RowCount: Sendable {
-  init(in database: Database) throws
-  /// Accounts for an inserted, updated or deleted row.
-  mutating func replace(_ before: JobRecord?, by after: JobRecord?)
-}
-
 /// The number of finished jobs, in total and by runner.
 struct FinishedJobs: RowCount {
   private(set) var count = 0
@@ -49,22 +42,9 @@ struct FinishedJob: Sendable {
 
 extension SQLiteJobStore {
   public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
-    let finished = try await counted(finished) { $0.finished = $1 }
+    let finished = try await finishedJobs.value()
     var found: [RunnerName: EndedJobs] = [:]
     for runner in runners { found[runner] = finished.byRunner[runner] }
     return found
-  }
-
-  /// Returns `known`, or counts the rows if it is `nil`.
-  /// - Parameter keep: caches the new count; see `count`.
-  func counted<Rows: RowCount>(
-    _ known: Rows?, _ keep: @escaping @Sendable (isolated SQLiteJobStore, Rows?) -> Void
-  ) async throws(JobStoreError) -> Rows {
-    guard !isClosed else { throw .closed }
-    if let known { return known }
-    uses += 1
-    defer { uses -= 1 }
-    guard let rows = await count(keep) else { throw .unavailable("jobs cannot be counted") }
-    return rows
   }
 }

@@ -39,7 +39,7 @@ extension SQLiteJobStore {
   }
 
   public func countWaiting() async throws(JobStoreError) -> [RunnerName: Int] {
-    try await counted(waitingJobs) { $0.waitingJobs = $1 }.byRunner
+    try await waitingJobs.value().byRunner
   }
 
   public func countWaiting(

@@ -14,7 +14,9 @@ extension SQLiteJobStore {
   /// - Throws: `SQLiteJobStoreError`.
   public static func openReadOnly(path: String, loop: EventLoop, logger: Logger) async throws -> SQLiteJobStore {
     let opened = try await loop.blocking { try openReadOnly(path) }
-    return SQLiteJobStore(opened, loop: loop, options: Options(), logger: logger)
+    let store = SQLiteJobStore(opened, loop: loop, options: Options(), logger: logger)
+    await store.start()
+    return store
   }
 
   private nonisolated static func openReadOnly(_ path: String) throws -> OpenedDatabase {

@@ -11,20 +11,21 @@ extension SQLiteJobStore {
   /// The caller must have exclusive use of the store.
   /// - Returns: the result that `create` would give for each job; `unavailable` for all if the transaction failed.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    precondition(unwritten.isEmpty && reads.count == 0, "an import has the store to itself")
+    precondition(records.isIdle, "an import has the store to itself")
     guard !isClosed else { return jobs.map { _ in .failure(.closed) } }
-    uses += 1
+    connections.beginUse()
     defer {
-      (finished, waitingJobs) = (nil, nil)
-      uses -= 1
+      finishedJobs.invalidate()
+      waitingJobs.invalidate()
+      connections.endUse()
     }
     let first = takeOrders(jobs.count)
-    let (time, node) = (readClock(), options.node)
+    let (time, node) = (clock.read().time, options.node)
     return await withCheckedContinuation { continuation in
-      write { database in
+      connections.write { database in
         let results: [Result<JobCreation, JobStoreError>]
         do { results = try Self.record(jobs, firstOrder: first, at: time, node: node, in: database) } catch {
-          let refusal = JobStoreError.unavailable(Self.reason(error))
+          let refusal = JobStoreError.unavailable(error.storeReason)
           results = jobs.map { _ in .failure(refusal) }
         }
         continuation.resume(returning: results)

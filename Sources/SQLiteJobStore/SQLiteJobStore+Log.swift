@@ -96,21 +96,4 @@ extension SQLiteJobStore {
     }
     return (sql, arguments)
   }
-
-  /// Forgets the oldest events, a few thousand at a time.
-  func truncateLog() async {
-    let (pool, limit) = (self.pool, Int64(clamping: options.retention.events))
-    while !isClosed {
-      let hasMore = try? await loop.blocking {
-        try pool.writeWithoutTransaction { database in
-          try database.execute(
-            sql: """
-              DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000
-              """, arguments: [limit])
-          return database.changesCount == 5000
-        }
-      }
-      guard hasMore == true else { return }
-    }
-  }
 }

@@ -33,7 +33,7 @@ extension SQLiteJobStore {
   ) async throws -> SQLiteJobStore {
     let opened = try await loop.blocking { try open(path) }
     let store = SQLiteJobStore(opened, loop: loop, options: options, logger: logger)
-    await store.startRetention()
+    await store.start()
     return store
   }
 
@@ -86,7 +86,7 @@ extension SQLiteJobStore {
     return switch failure.resultCode {
     case .SQLITE_NOTADB: SQLiteJobStoreError.foreignFile
     case .SQLITE_CORRUPT: SQLiteJobStoreError.corrupt(failure.message ?? "SQLite cannot read it")
-    default: SQLiteJobStoreError.cannotOpen(reason(failure))
+    default: SQLiteJobStoreError.cannotOpen(failure.storeReason)
     }
   }
 

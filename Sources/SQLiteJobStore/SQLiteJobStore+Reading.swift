@@ -3,84 +3,9 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-// Reads return committed state: from memory if possible, otherwise from a reader connection off the loop.
+// Queries of committed state. They run on a reader connection, off the loop.
 
 extension SQLiteJobStore {
-  public func record(_ id: JobID) async throws(JobStoreError) -> JobRecord {
-    guard !isClosed else { throw .closed }
-    if let record = cache[id] { return record }
-    guard let record = try await load(id) else { throw .notFound(id) }
-    return record
-  }
-
-  /// The record on disk, `nil` when there is none.
-  func load(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
-    try await withCheckedContinuation { (continuation: CheckedContinuation<RecordReads.Answer, Never>) in
-      whenLoaded(id) { continuation.resume(returning: $0) }
-    }.get()
-  }
-
-  /// Calls `body` with the committed record: immediately if it is in memory, otherwise after reading it. Nothing else
-  /// runs on this actor between the lookup and the call, so a step is never validated against stale state.
-  func whenLoaded(_ id: JobID, _ body: @escaping (RecordReads.Answer) -> Void) {
-    guard !isClosed else { return body(.failure(.closed)) }
-    if let known = known(id) { return body(.success(known)) }
-    guard reads.add(id, body) else { return }
-    uses += 1
-    loop.execute {
-      self.assumeIsolated {
-        $0.loadWanted()
-        $0.uses -= 1
-      }
-    }
-  }
-
-  /// Returns the committed record from memory: `nil` if unknown, `.some(nil)` if the job is known not to exist.
-  func known(_ id: JobID) -> JobRecord?? {
-    if reads.contains(id) { return nil }
-    return unwritten.onDisk(id) ?? cache[id].map(Optional.some)
-  }
-
-  /// Reads in one batch all records requested during this loop iteration or during the previous batch.
-  private func loadWanted() {
-    let ids = reads.begin()
-    if ids.isEmpty { return }
-    let find: @Sendable (Database) throws -> [RecordReads.Answer] = { database in
-      let statement = try database.cachedStatement(sql: "SELECT \(JobRow.columns) FROM jobs WHERE id = ?")
-      return ids.map { id in
-        // An unreadable record does not fail the others.
-        var record: JobRecord?
-        do { try statement.run([.text(id.rawValue)]) { record = try JobRow.record($0) } } catch {
-          return .failure(Self.unreadable(error))
-        }
-        return .success(record)
-      }
-    }
-    read(find) { (store, results: Result<[RecordReads.Answer], JobStoreError>) in
-      store.reads.end()
-      for (place, id) in ids.enumerated() where store.reads.isUnderWay(id) {
-        let result = results.flatMap { $0[place] }
-        if case .success(let record?) = result { store.cache.insert(record) }
-        store.loaded(id, result)
-      }
-      store.loadWanted()
-    }
-  }
-
-  private nonisolated static func unreadable(_ error: any Error) -> JobStoreError {
-    .unavailable(reason(error))
-  }
-
-  /// Passes the result of a read to its waiters.
-  func loaded(_ id: JobID, _ result: RecordReads.Answer) {
-    for waiter in reads.takeWaiters(for: id) { waiter(result) }
-  }
-
-  /// Ends `RecordReads.lock`: whoever asked for the record meanwhile gets what is on disk now.
-  func unlock(_ id: JobID) {
-    for waiter in reads.takeWaiters(for: id) { whenLoaded(id, waiter) }
-  }
-
   public func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput {
     let record = try await record(id)
     let attempt = attempt ?? record.attempt
@@ -236,35 +161,7 @@ extension SQLiteJobStore {
     try await withCheckedContinuation {
       (continuation: CheckedContinuation<Result<Value, JobStoreError>, Never>) in
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
-      read(body) { _, result in continuation.resume(returning: result) }
+      connections.read(body) { continuation.resume(returning: $0) }
     }.get()
-  }
-
-  /// Reads on one of GRDB's reader connections, and answers on the loop.
-  private func read<Value: Sendable>(
-    _ body: @escaping @Sendable (Database) throws -> Value,
-    _ answer: @escaping @Sendable (isolated SQLiteJobStore, Result<Value, JobStoreError>) -> Void
-  ) {
-    uses += 1
-    let pool = pool
-    readers.add { [self] in
-      let result: Result<Value, JobStoreError>
-      do { result = .success(try pool.read(body)) } catch {
-        result = .failure(Self.unreadable(error))
-      }
-      loop.execute {
-        self.assumeIsolated {
-          $0.readers.end()
-          $0.startReads()
-          answer($0, result)
-          $0.uses -= 1
-        }
-      }
-    }
-    startReads()
-  }
-
-  private func startReads() {
-    while let read = readers.begin() { onThreadPool(read) }
   }
 }

@@ -32,90 +32,95 @@ public actor SQLiteJobStore: JobStore {
   /// The random identity of this database, generated when the file is created.
   public nonisolated let instance: String
 
-  nonisolated let pool: DatabasePool
-  nonisolated let logger: Logger
+  public nonisolated let time = StoreTime()
+  public nonisolated let logSignal: ChangeSignal
+
   let options: Options
+  nonisolated let connections: Connections
+  let records: RecordTable
+  let ends: JobEnds
+  let finishedJobs: RowCounter<FinishedJobs>
+  let waitingJobs: RowCounter<WaitingJobs>
+  let clock: RetentionClock
+  let sweeper: RetentionSweeper
+  private let logger: Logger
   private let lock: FileLock?
 
-  var unwritten = UnwrittenJobs()
-  var cache: RecordCache
   private var steps = StepQueue<PendingStep>()
   private var pendingRows: [PendingRow] = []
   private var isCommitScheduled = false
   private var isCommitting = false
-  private(set) var isClosed = false
   /// Why the last commit failed.
   private var outage: String?
-  /// Resumed when a commit, a retention pass or the last other use of the file ends.
-  let progress: Waiters
-  /// Uses of the file that are under way besides commits and retention; the file is closed after them.
-  var uses = 0 {
-    didSet { if uses == 0 { progress.resumeAll() } }
-  }
-  var readers = Readers()
   /// The scheduled retry of a failed commit, if any.
   private var retry: Task<Void, Never>?
-  private var nextOrder: Int64
-  var reads = RecordReads()
-  let ends: JobEnds
-  /// Measures the age of finished jobs (`SQLiteJobStore+Retention.swift`).
-  var clock: StoreClock
-  let bootID: String
-  /// The counts of finished jobs; `nil` until first needed.
-  var finished: FinishedJobs?
-  /// The counts of waiting jobs; `nil` until first needed.
-  var waitingJobs: WaitingJobs?
   /// Calls `retain` periodically, even while the store is idle.
-  var retaining: Task<Void, Never>?
-  var finishedSinceRetention = 0
-  var isRetaining = false
-  /// Whether another retention pass is needed. A request that arrives during a pass may be too late for that pass.
-  var isRetentionDue = false
-  public nonisolated let time = StoreTime()
-  public nonisolated let logSignal: ChangeSignal
+  private var retaining: Task<Void, Never>?
+  private var nextOrder: Int64
+  private var writes = WriteStatistics()
+
+  var isClosed: Bool { connections.isClosed }
+
   /// The commit and retention counters since the store was opened.
-  public internal(set) var statistics = WriteStatistics()
+  public var statistics: WriteStatistics {
+    var statistics = writes
+    statistics.expiredJobs = sweeper.expiredJobs
+    return statistics
+  }
 
   init(_ opened: OpenedDatabase, loop: EventLoop, options: Options, logger: Logger) {
     self.loop = loop
     self.options = options
     self.logger = logger
-    pool = opened.pool
     lock = opened.lock
     instance = opened.instance
     nextOrder = opened.nextOrder
-    clock = opened.clock
-    bootID = opened.bootID
-    cache = RecordCache(maximumBytes: options.cacheBytes)
-    progress = Waiters(on: loop)
+    connections = Connections(opened.pool, on: loop)
+    records = RecordTable(connections, cacheBytes: options.cacheBytes)
+    finishedJobs = RowCounter(connections)
+    waitingJobs = RowCounter(connections)
+    clock = RetentionClock(opened.clock, connections, logger: logger) { options.reading(opened.bootID) }
+    sweeper = RetentionSweeper(
+      options.retention, connections, records: records, finished: finishedJobs, clock: clock, logger: logger)
     ends = JobEnds(on: loop)
     logSignal = ChangeSignal(on: loop)
+  }
+
+  /// Makes the store ready for use. Unless it is read-only, runs retention now and then at every interval.
+  func start() {
+    records.onMiss(handler { $0.scheduleLoad() })
+    guard lock != nil else { return }
+    retain()
+    retaining = Task(executorPreference: loop) { [self] in
+      while (try? await loop.sleep(for: options.retention.interval)) != nil { await retain() }
+    }
   }
 
   /// Flushes pending steps, waits for running reads and retention, and releases the file. Later calls, and calls still
   /// waiting for a job's end, fail with `closed`.
   public func close() async {
-    isClosed = true
+    connections.markClosed()
     retaining?.cancel()
     await retaining?.value
-    await progress.wait(while: { isCommitting || isCommitScheduled || isRetaining || uses > 0 })
+    await connections.progress.wait(while: {
+      isCommitting || isCommitScheduled || sweeper.isRunning || connections.uses > 0
+    })
     retry?.cancel()
     await retry?.value
     // Try once more to write the steps that an outage held back.
     commit()
-    await progress.wait(while: { isCommitting })
+    await connections.progress.wait(while: { isCommitting })
     steps.refuse(.closed)
     ends.close()
-    let pool = self.pool
+    let pool = connections.pool
     let isOurs = lock != nil
-    _ = readClock()
-    let clock = self.clock
+    let clock = clock.read()
     do {
       try await loop.blocking {
         guard isOurs else { return try pool.close() }
         // On a full disk the file stays marked as open, which only costs an integrity check at the next start.
         pool.writeWithoutTransaction { database in
-          try? Self.save(clock, in: database)
+          try? RetentionClock.save(clock, in: database)
           try? database.execute(sql: "DELETE FROM meta WHERE key = 'is_open'")
           try? database.execute(sql: "PRAGMA wal_checkpoint(TRUNCATE)")
         }
@@ -124,10 +129,26 @@ public actor SQLiteJobStore: JobStore {
         try pool.close()
       }
     } catch {
-      logger.error("cannot close the store", metadata: ["reason": "\(Self.reason(error))"])
+      logger.error("cannot close the store", metadata: ["reason": "\(error.storeReason)"])
     }
     lock?.release()
   }
+
+  // MARK: Retention
+
+  /// Requests a retention pass. Called at startup, at every interval, and after every 1,000 finished jobs.
+  func retain() {
+    if sweeper.request() { Task(executorPreference: loop) { await self.sweep() } }
+  }
+
+  private func sweep() async { await sweeper.run() }
+
+  /// The size of an unconfirmed wall-clock jump in milliseconds, negative if backwards; `nil` if there is none.
+  public var unconfirmedLeap: Int64? { clock.read().leap?.milliseconds }
+
+  /// Accepts the wall clock as correct after a jump.
+  /// - Returns: the size of the jump in milliseconds; 0 if there was none to confirm.
+  public func confirmClock() async -> Int64 { await clock.confirm() }
 
   // MARK: Steps
 
@@ -149,8 +170,8 @@ public actor SQLiteJobStore: JobStore {
   /// Returns the committed record of an existing job, or `nil` if the caller should retry because another creation or a
   /// deletion of this ID was in progress.
   private func present(_ job: Job) async throws(JobStoreError) -> JobRecord? {
-    if unwritten.isReplacing(job.id) {
-      await progress.wait(while: { unwritten.isReplacing(job.id) })
+    if records.unwritten.isReplacing(job.id) {
+      await connections.progress.wait(while: { records.unwritten.isReplacing(job.id) })
       return nil
     }
     guard let present = try await load(job.id) else { return nil }
@@ -175,12 +196,11 @@ public actor SQLiteJobStore: JobStore {
     await withCheckedContinuation { continuation in
       let step = PendingStep(id: id, kind: kind, position: position(of: kind), continuation: continuation)
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
-      if case .create = kind, !reads.contains(id), known(id) == nil {
+      if case .create = kind, records.lockIfUnknown(id) {
         // Most jobs are new. The transaction notices if one is not.
-        reads.lock(id)
         return add(step, to: .success(nil), accepted)
       }
-      whenLoaded(id) { loaded in self.add(step, to: loaded, accepted) }
+      records.whenLoaded(id) { loaded in self.add(step, to: loaded, accepted) }
     }
   }
 
@@ -188,7 +208,7 @@ public actor SQLiteJobStore: JobStore {
     do throws(JobStoreError) {
       let onDisk = try loaded.get()
       guard !isClosed else { throw .closed }
-      try unwritten.add(step, onDisk: onDisk)
+      try records.add(step, onDisk: onDisk)
       steps.add(step)
       accepted?()
       scheduleCommit()
@@ -226,32 +246,17 @@ public actor SQLiteJobStore: JobStore {
 
   private func commit() {
     isCommitScheduled = false
-    guard !isCommitting, !steps.isEmpty || !pendingRows.isEmpty else { return progress.resumeAll() }
+    guard !isCommitting, !steps.isEmpty || !pendingRows.isEmpty else { return connections.progress.resumeAll() }
     isCommitting = true
     steps.begin()
     let rows = pendingRows
     pendingRows = []
-    let commit = Commit(steps.inFlight, of: unwritten, rows, at: readClock(), node: options.node)
+    let commit = Commit(steps.inFlight, of: records.unwritten, rows, at: clock.read().time, node: options.node)
     let start = ContinuousClock.now
-    write { [self] database in
+    connections.write { [self] database in
       let result = Result { try commit.write(to: database) }
       loop.execute { self.assumeIsolated { $0.committed(rows, commit, result, since: start) } }
     }
-  }
-
-  /// Runs work on libuv's thread pool, whose threads exist from startup. GRDB's asynchronous calls may need a new
-  /// Dispatch thread, and if the system cannot create one, Dispatch blocks the calling thread, which is the loop's.
-  func onThreadPool(_ work: @escaping @Sendable () -> Void) {
-    loop.submit {
-      work()
-      return {}
-    }
-  }
-
-  /// Runs work with exclusive use of the writer connection. The order of concurrent calls is unspecified.
-  func write(_ work: @escaping @Sendable (Database) -> Void) {
-    let pool = pool
-    onThreadPool { pool.writeWithoutTransaction(work) }
   }
 
   private func position(of kind: PendingStep.Kind) -> Int64? {
@@ -275,20 +280,20 @@ public actor SQLiteJobStore: JobStore {
     since start: ContinuousClock.Instant
   ) {
     isCommitting = false
-    statistics.noteCommit(start.duration(to: .now))
+    writes.noteCommit(start.duration(to: .now))
     switch result {
     case .failure(let error):
-      statistics.failedCommits += 1
-      rollBack(rows, Self.reason(error))
+      writes.failedCommits += 1
+      rollBack(rows, error.storeReason)
     case .success(let present):
-      statistics.commits += 1
-      statistics.steps += steps.inFlight.count
+      writes.commits += 1
+      writes.steps += steps.inFlight.count
       if outage != nil { logger.notice("the store accepts writes again") }
       outage = nil
       publish(commit, butFor: present)
       for row in rows { row.continuation.resume(returning: nil) }
     }
-    progress.resumeAll()
+    connections.progress.resumeAll()
     if outage == nil && (!steps.isEmpty || !pendingRows.isEmpty) { self.commit() }
   }
 
@@ -297,37 +302,30 @@ public actor SQLiteJobStore: JobStore {
   private func publish(_ commit: Commit, butFor present: Set<JobID>) {
     for change in commit.changes where !present.contains(change.id) {
       let id = change.id
-      let isFinal = change.record?.status.isFinal == true
-      let before = unwritten.written(id, change.record)
-      finished?.replace(before, by: change.record)
-      waitingJobs?.replace(before, by: change.record)
-      if change.replaces { ends.tell(id, .failure(.notFound(id))) }
-      if let record = change.record {
-        cache.insert(record)
-        if isFinal {
-          finishedSinceRetention += 1
-          ends.tell(id, .success(record))
-        }
-      } else {
-        cache.remove(id)
-        ends.tell(id, .failure(.notFound(id)))
+      let before = records.written(id, change.record)
+      finishedJobs.update { $0.replace(before, by: change.record) }
+      waitingJobs.update { $0.replace(before, by: change.record) }
+      if change.replaces || change.record == nil { ends.tell(id, .failure(.notFound(id))) }
+      if let record = change.record, record.status.isFinal {
+        sweeper.noteFinishedJob()
+        ends.tell(id, .success(record))
       }
     }
     for step in steps.inFlight {
-      let onDisk = unwritten.end(step)
+      let onDisk = records.end(step)
       switch (step.kind, onDisk) {
       case (.create(var record, _), _):
         record.position = onDisk?.position
         let isPresent = present.contains(step.id)
         step.continuation.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
-        unlock(step.id)
+        records.unlock(step.id)
       case (_, let record?): step.continuation.resume(returning: .success(record))
       case (_, nil): step.continuation.resume(returning: .success(.deleted(step.id)))
       }
     }
     steps.end()
     if commit.isLogged { logSignal.signal() }
-    if finishedSinceRetention >= 1000 { retain() }
+    if sweeper.finishedSincePass >= 1000 { retain() }
   }
 
   // MARK: Outage
@@ -342,15 +340,14 @@ public actor SQLiteJobStore: JobStore {
     pendingRows = []
     steps.putBack(steps.inFlight)
     steps.end()
-    let before = unwritten
-    unwritten = UnwrittenJobs()
+    let before = records.rollBack()
     var refused: [JobID] = []
     steps.refuse(error) { step in
-      if step.isEssential, (try? unwritten.add(step, onDisk: before.onDisk(step.id)!)) != nil { return true }
+      if step.isEssential, (try? records.add(step, onDisk: before.onDisk(step.id)!)) != nil { return true }
       refused.append(step.id)
       return false
     }
-    for id in refused { unlock(id) }
+    for id in refused { records.unlock(id) }
     if !steps.isEmpty && !isClosed { retryLater() }
   }
 
@@ -370,38 +367,12 @@ public actor SQLiteJobStore: JobStore {
   /// Returns why the store does not accept writes, or `nil` if it does. During an outage, tries a test write first.
   public func unavailability() async -> String? {
     if outage != nil && !isCommitting && !isClosed {
-      let pool = self.pool
-      uses += 1
-      defer { uses -= 1 }
-      let reason: String? =
-        (try? await loop.blocking {
-          do {
-            try pool.writeWithoutTransaction { database in
-              try database.inTransaction(.immediate) {
-                try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('probe', lower(hex(randomblob(2048))))")
-                return .commit
-              }
-            }
-            return nil
-          } catch {
-            return Self.reason(error)
-          }
-        }) ?? nil
+      connections.beginUse()
+      defer { connections.endUse() }
+      let reason = await connections.probe()
       if outage != nil && reason == nil { logger.notice("the store accepts writes again") }
       outage = reason
     }
     return outage
-  }
-
-  /// SQLite's error in words for an operator.
-  nonisolated static func reason(_ error: any Error) -> String {
-    guard let error = error as? DatabaseError else { return "\(error)" }
-    return switch error.resultCode {
-    case .SQLITE_FULL: "the disk is full"
-    case .SQLITE_READONLY, .SQLITE_CANTOPEN, .SQLITE_PERM: "the data directory cannot be written"
-    case .SQLITE_IOERR: "the disk reports an input/output error"
-    case .SQLITE_CORRUPT, .SQLITE_NOTADB: "the database file is damaged"
-    default: error.message ?? "SQLite error \(error.resultCode.rawValue)"
-    }
   }
 }

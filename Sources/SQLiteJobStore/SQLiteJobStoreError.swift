@@ -1,3 +1,5 @@
+import GRDB
+
 /// Why a store cannot be opened. Each says what to do.
 public enum SQLiteJobStoreError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Another live process has the store open. The value is the holder named in the lock file.
@@ -25,6 +27,20 @@ public enum SQLiteJobStoreError: Error, Hashable, Sendable, CustomStringConverti
       "the file is damaged (\(finding)); move it away together with its -wal file, and recover what is left with "
         + "`sqlite3 FILE .dump`"
     case .cannotOpen(let reason): reason
+    }
+  }
+}
+
+extension Error {
+  /// SQLite's error in words for an operator.
+  var storeReason: String {
+    guard let error = self as? DatabaseError else { return "\(self)" }
+    return switch error.resultCode {
+    case .SQLITE_FULL: "the disk is full"
+    case .SQLITE_READONLY, .SQLITE_CANTOPEN, .SQLITE_PERM: "the data directory cannot be written"
+    case .SQLITE_IOERR: "the disk reports an input/output error"
+    case .SQLITE_CORRUPT, .SQLITE_NOTADB: "the database file is damaged"
+    default: error.message ?? "SQLite error \(error.resultCode.rawValue)"
     }
   }
 }

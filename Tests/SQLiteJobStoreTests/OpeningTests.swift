@@ -273,5 +273,5 @@ func edit(_ path: String, _ sql: String) async throws {
 }
 
 extension SQLiteJobStore {
-  fileprivate var waitingLoads: Int { reads.count }
+  fileprivate var waitingLoads: Int { records.reads.count }
 }

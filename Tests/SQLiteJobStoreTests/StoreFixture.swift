@@ -1,5 +1,6 @@
 import EventLoop
 import Foundation
+import GRDB
 import Logging
 import Supervisor
 
@@ -75,6 +76,9 @@ final class StoreFixture: Sendable {
 extension SQLiteJobStore {
   /// How many calls wait for the end of a job.
   var waits: Int { ends.count }
+  var uses: Int { connections.uses }
+  var isRetaining: Bool { sweeper.isRunning }
+  nonisolated var pool: DatabasePool { connections.pool }
 }
 
 extension SQLiteJobStore.Options {

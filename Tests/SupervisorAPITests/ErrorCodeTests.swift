@@ -145,7 +145,9 @@ struct ErrorCodeTests {
   func storeAway() async throws {
     try await TestNode.run { node async throws in
       try await node.create(job("old", "echo old"))
-      func execute(_ sql: String) throws { try node.store.pool.writeWithoutTransaction { try $0.execute(sql: sql) } }
+      func execute(_ sql: String) throws {
+        try node.store.connections.pool.writeWithoutTransaction { try $0.execute(sql: sql) }
+      }
       for table in ["jobs", "runners", "meta"] {
         for verb in ["INSERT", "UPDATE"] {
           try execute("CREATE TRIGGER \(table)\(verb) BEFORE \(verb) ON \(table) BEGIN SELECT RAISE(ABORT, 'no'); END")

@@ -1,0 +1,89 @@
+import EventLoop
+import GRDB
+import Supervisor
+import Synchronization
+
+/// Runs work on the database's connections off the loop, and counts the uses that must end before the file is closed.
+/// Make all calls on the loop.
+final class Connections: Sendable {
+  let loop: EventLoop
+  let pool: DatabasePool
+  /// Resumed when a commit, a retention pass or the last other use of the file ends.
+  let progress: Waiters
+  private let readers = Mutex(Readers())
+  private let useCount = Atomic(0)
+  private let closed = Atomic(false)
+
+  init(_ pool: DatabasePool, on loop: EventLoop) {
+    self.loop = loop
+    self.pool = pool
+    progress = Waiters(on: loop)
+  }
+
+  /// Whether the store is closing or closed, so that no new work may start.
+  var isClosed: Bool { closed.load(ordering: .relaxed) }
+  /// The uses of the file that are under way besides commits and retention.
+  var uses: Int { useCount.load(ordering: .relaxed) }
+
+  func markClosed() { closed.store(true, ordering: .relaxed) }
+  func beginUse() { useCount.add(1, ordering: .relaxed) }
+  func endUse() { if useCount.subtract(1, ordering: .relaxed).newValue == 0 { progress.resumeAll() } }
+
+  /// Reads on one of GRDB's reader connections, and answers on the loop.
+  func read<Value: Sendable>(
+    _ body: @escaping @Sendable (Database) throws -> Value,
+    _ answer: @escaping @Sendable (Result<Value, JobStoreError>) -> Void
+  ) {
+    beginUse()
+    let read: @Sendable () -> Void = { [self] in
+      let result = Result { try pool.read(body) }.mapError { JobStoreError.unavailable($0.storeReason) }
+      loop.execute { [self] in
+        readers.withLock { $0.end() }
+        startReads()
+        answer(result)
+        endUse()
+      }
+    }
+    readers.withLock { $0.add(read) }
+    startReads()
+  }
+
+  private func startReads() {
+    while let read = readers.withLock({ $0.begin() }) { onThreadPool(read) }
+  }
+
+  /// Runs work on libuv's thread pool, whose threads exist from startup. GRDB's asynchronous calls may need a new
+  /// Dispatch thread, and if the system cannot create one, Dispatch blocks the calling thread, which is the loop's.
+  private func onThreadPool(_ work: @escaping @Sendable () -> Void) {
+    loop.submit {
+      work()
+      return {}
+    }
+  }
+
+  /// Runs work with exclusive use of the writer connection. The order of concurrent calls is unspecified.
+  func write(_ work: @escaping @Sendable (Database) -> Void) {
+    let pool = pool
+    onThreadPool { pool.writeWithoutTransaction(work) }
+  }
+
+  /// Like `write`, but waits for the result.
+  func writing<Value: Sendable>(_ work: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
+    try await loop.blocking { [pool] in try pool.writeWithoutTransaction(work) }
+  }
+
+  /// Tries a test write, and returns why it failed, or `nil` if it succeeded.
+  func probe() async -> String? {
+    do {
+      try await writing { database in
+        try database.inTransaction(.immediate) {
+          try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('probe', lower(hex(randomblob(2048))))")
+          return .commit
+        }
+      }
+      return nil
+    } catch {
+      return error.storeReason
+    }
+  }
+}

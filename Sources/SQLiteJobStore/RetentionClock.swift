@@ -1,0 +1,60 @@
+import GRDB
+import Logging
+import Synchronization
+
+/// Drives a `StoreClock` from the machine's clocks, logs its events and saves it in the file. Use it on the loop.
+final class RetentionClock: Sendable {
+  private let clock: Mutex<StoreClock>
+  private let connections: Connections
+  private let logger: Logger
+  private let reading: @Sendable () -> StoreClock.Reading
+
+  init(
+    _ clock: StoreClock, _ connections: Connections, logger: Logger,
+    reading: @escaping @Sendable () -> StoreClock.Reading
+  ) {
+    self.clock = Mutex(clock)
+    self.connections = connections
+    self.logger = logger
+    self.reading = reading
+  }
+
+  /// Advances the store's clock and logs any jump of the wall clock.
+  func read() -> StoreClock {
+    let now = reading()
+    switch clock.withLock({ $0.advance(to: now) }) {
+    case .leapt(let leap):
+      logger.warning(
+        """
+        the date has leapt, or this machine was off: finished jobs are kept for as much longer, since retention counts \
+        the time that has certainly passed
+        """, metadata: ["seconds": "\(leap.milliseconds / 1000)"])
+    case .returned: logger.notice("the date is back where it was before its leap")
+    case .confirmed: logger.notice("the date has been steady for a day since its leap, and is taken for right")
+    case nil: break
+    }
+    return clock.withLock { $0 }
+  }
+
+  /// Accepts the wall clock after a jump, and returns the jump in milliseconds; 0 if there was none.
+  func confirm() async -> Int64 {
+    guard let leap = read().leap?.milliseconds, clock.withLock({ $0.confirm() }) else { return 0 }
+    logger.notice("an operator has confirmed the date after its leap", metadata: ["seconds": "\(leap / 1000)"])
+    if !connections.isClosed {
+      connections.beginUse()
+      await save()
+      connections.endUse()
+    }
+    return leap
+  }
+
+  func save() async {
+    let clock = read()
+    // If this fails, a later pass saves the clock. Until then the file only undercounts time.
+    try? await connections.writing { try Self.save(clock, in: $0) }
+  }
+
+  static func save(_ clock: StoreClock, in database: Database) throws {
+    try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('clock', ?)", arguments: [clock.text])
+  }
+}

@@ -1,0 +1,145 @@
+import EventLoop
+import GRDB
+import JobStoreSupport
+import Logging
+import Supervisor
+
+/// Deletes finished jobs and logged events oldest first, in small batches so that no commit waits long. SQLite reuses
+/// the freed pages. Belongs to one actor on the loop.
+final class RetentionSweeper {
+  private static let batchSize = 200
+
+  private let policy: Retention
+  private let connections: Connections
+  private let records: RecordTable
+  private let finished: RowCounter<FinishedJobs>
+  private let clock: RetentionClock
+  private let logger: Logger
+
+  private(set) var isRunning = false
+  /// Whether another pass is needed. A request that arrives during a pass may be too late for that pass.
+  private var isDue = false
+  /// The number of jobs that have finished since the last pass began.
+  private(set) var finishedSincePass = 0
+  /// The number of jobs deleted since the store was opened.
+  private(set) var expiredJobs = 0
+
+  init(
+    _ policy: Retention, _ connections: Connections, records: RecordTable, finished: RowCounter<FinishedJobs>,
+    clock: RetentionClock, logger: Logger
+  ) {
+    self.policy = policy
+    self.connections = connections
+    self.records = records
+    self.finished = finished
+    self.clock = clock
+    self.logger = logger
+  }
+
+  func noteFinishedJob() { finishedSincePass += 1 }
+
+  /// Requests a pass, and returns whether the caller must call `run`. Passes never overlap.
+  func request() -> Bool {
+    isDue = true
+    guard !connections.isClosed, !isRunning else { return false }
+    isRunning = true
+    return true
+  }
+
+  /// Runs passes until no other is due.
+  func run() async {
+    while isDue, !connections.isClosed {
+      isDue = false
+      finishedSincePass = 0
+      await clock.save()
+      let before = expiredJobs
+      while await deleteBatch() {}
+      await truncateLog()
+      let count = expiredJobs - before
+      if count > 0 { logger.info("deleted finished jobs, as the retention says", metadata: ["jobs": "\(count)"]) }
+    }
+    isRunning = false
+    connections.progress.resumeAll()
+  }
+
+  /// Deletes one batch of expired jobs, and returns whether more may remain.
+  private func deleteBatch() async -> Bool {
+    guard !connections.isClosed else { return false }
+    let (loop, pool) = (connections.loop, connections.pool)
+    if finished.current == nil { await finished.count() }
+    let excess = max(0, (finished.current?.count ?? 0) - policy.maximumJobs)
+    let limit = Self.batchSize
+    let oldest = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
+    let (expired, deleted): ([FinishedJob], [FinishedJob])
+    var locked: [FinishedJob] = []
+    defer { for job in locked { records.unlock(job.id) } }
+    do {
+      expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, limit: limit, in: pool) }
+      // A job that is in use stays, and the others cannot be used meanwhile: a retry must not update a row that is gone.
+      locked = expired.filter { records.lockIfIdle($0.id) }
+      deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
+    } catch {
+      logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
+      return false
+    }
+    expiredJobs += deleted.count
+    for job in deleted {
+      finished.update { $0.remove(job) }
+      records.evict(job.id)
+    }
+    return expired.count == limit && !deleted.isEmpty
+  }
+
+  /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
+  private static func expired(
+    excess: Int, before oldest: Int64, limit: Int, in pool: DatabasePool
+  ) throws -> [FinishedJob] {
+    try pool.read { database in
+      try Row.fetchAll(
+        database,
+        sql: """
+          SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq
+          LIMIT \(limit)
+          """
+      ).enumerated().filter { $0.offset < excess || ($0.element["ended"] as Int64) < oldest }.map(\.element).map {
+        FinishedJob(
+          seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
+          status: JobStatus(number: $0["status"]), ended: $0["ended"])
+      }
+    }
+  }
+
+  /// Deletes jobs that are still finished, and returns these.
+  private static func delete(_ expired: [FinishedJob], from pool: DatabasePool) throws -> [FinishedJob] {
+    guard !expired.isEmpty else { return [] }
+    return try pool.writeWithoutTransaction { database in
+      var deleted: [FinishedJob] = []
+      try database.inTransaction(.immediate) {
+        // Someone may have deleted one since, and even created it anew.
+        let statement = try database.cachedStatement(
+          sql: "DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
+        for job in expired {
+          try statement.execute(arguments: [job.seq, job.id.rawValue, job.ended])
+          if database.changesCount > 0 { deleted.append(job) }
+        }
+        return .commit
+      }
+      return deleted
+    }
+  }
+
+  /// Forgets the oldest events, a few thousand at a time.
+  private func truncateLog() async {
+    let limit = Int64(clamping: policy.events)
+    while !connections.isClosed {
+      let hasMore = try? await connections.writing { database in
+        try database.execute(
+          sql: """
+            DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000
+            """, arguments: [limit])
+        return database.changesCount == 5000
+      }
+      guard hasMore == true else { return }
+    }
+  }
+}
