@@ -1,45 +1,24 @@
-/// Base 64 (RFC 4648), for output that is not text.
+import COpenSSL
+
+/// Base 64 (RFC 4648, section 4), for output that is not text.
 package enum Base64 {
   /// Encodes bytes with the standard alphabet, with padding and without line breaks.
   package static func encode(_ bytes: [UInt8]) -> String {
-    let alphabet: StaticString = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-    let count = (bytes.count + 2) / 3 * 4
-    return String(unsafeUninitializedCapacity: count) { text in
-      for place in 0..<count / 4 {
-        let group = bytes[(3 * place)..<min(3 * place + 3, bytes.count)]
-        let bits = group.reduce(UInt32(0)) { $0 << 8 | UInt32($1) } << (8 * UInt32(3 - group.count))
-        for index in 0..<4 {
-          let value = alphabet.utf8Start[Int(bits >> (18 - 6 * UInt32(index))) & 63]
-          text[4 * place + index] = index <= group.count ? value : UInt8(ascii: "=")
-        }
-      }
-      return count
+    // OpenSSL appends a NUL.
+    String(unsafeUninitializedCapacity: (bytes.count + 2) / 3 * 4 + 1) {
+      Int(EVP_EncodeBlock($0.baseAddress, bytes, Int32(bytes.count)))
     }
   }
 
-  /// The bytes, or `nil` when the text is not base 64.
+  /// Returns the bytes, or `nil` unless the text has the form that `encode` produces.
   package static func decode(_ text: String) -> [UInt8]? {
-    var bytes: [UInt8] = []
-    var bits: UInt32 = 0
-    var count = 0
-    for character in text.utf8 {
-      let value: UInt8
-      switch character {
-      case UInt8(ascii: "A")...UInt8(ascii: "Z"): value = character - UInt8(ascii: "A")
-      case UInt8(ascii: "a")...UInt8(ascii: "z"): value = character - UInt8(ascii: "a") + 26
-      case UInt8(ascii: "0")...UInt8(ascii: "9"): value = character - UInt8(ascii: "0") + 52
-      case UInt8(ascii: "+"): value = 62
-      case UInt8(ascii: "/"): value = 63
-      case UInt8(ascii: "="): continue
-      default: return nil
-      }
-      bits = bits << 6 | UInt32(value)
-      count += 6
-      if count >= 8 {
-        count -= 8
-        bytes.append(UInt8(truncatingIfNeeded: bits >> UInt32(count)))
-      }
-    }
-    return bytes
+    let digits = Array(text.utf8)
+    if digits.isEmpty { return [] }
+    guard digits.count.isMultiple(of: 4), let count = Int32(exactly: digits.count) else { return nil }
+    var bytes = [UInt8](repeating: 0, count: digits.count / 4 * 3)
+    guard EVP_DecodeBlock(&bytes, digits, count) >= 0 else { return nil }
+    // OpenSSL decodes padding as zeros, wherever it is, and skips surrounding white space.
+    bytes.removeLast(digits.suffix(2).count { $0 == UInt8(ascii: "=") })
+    return Array(encode(bytes).utf8) == digits ? bytes : nil
   }
 }

@@ -1,4 +1,5 @@
 import COpenSSL
+import ExactText
 
 /// An incremental SHA-256 (FIPS 180-4) whose digest can be read at any point without finalizing it.
 final class RunningChecksum {
@@ -36,16 +37,8 @@ final class RunningChecksum {
 
   private func hexadecimal(_ count: Int) -> String {
     EVP_MD_CTX_copy_ex(scratch, context)
-    return withUnsafeTemporaryAllocation(byteCount: 32, alignment: 1) { digest in
-      EVP_DigestFinal_ex(scratch, digest.baseAddress!.assumingMemoryBound(to: UInt8.self), nil)
-      return String(unsafeUninitializedCapacity: 2 * count) { text in
-        let digits: StaticString = "0123456789abcdef"
-        for (index, byte) in digest.prefix(count).enumerated() {
-          text[2 * index] = digits.utf8Start[Int(byte >> 4)]
-          text[2 * index + 1] = digits.utf8Start[Int(byte & 15)]
-        }
-        return 2 * count
-      }
-    }
+    var digest = [UInt8](repeating: 0, count: 32)
+    EVP_DigestFinal_ex(scratch, &digest, nil)
+    return digest.prefix(count).hexadecimal
   }
 }
