@@ -37,16 +37,7 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
       rest += 86_400_000
       days -= 1
     }
-    // Days to a date of the proleptic Gregorian calendar, by eras of 400 years that begin on 1 March.
-    let shifted = days + 719_468
-    let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
-    let dayOfEra = shifted - era * 146_097
-    let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-    let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-    let shiftedMonth = (5 * dayOfYear + 2) / 153
-    let day = dayOfYear - (153 * shiftedMonth + 2) / 5 + 1
-    let month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9
-    let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
+    let date = CivilTime.Date(day: days)
 
     func write(_ value: Int64, at start: Int, digits: Int) {
       var value = value
@@ -55,11 +46,11 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
         value /= 10
       }
     }
-    write(year, at: 0, digits: 4)
+    write(date.year, at: 0, digits: 4)
     text[4] = UInt8(ascii: "-")
-    write(month, at: 5, digits: 2)
+    write(Int64(date.month), at: 5, digits: 2)
     text[7] = UInt8(ascii: "-")
-    write(day, at: 8, digits: 2)
+    write(Int64(date.dayOfMonth), at: 8, digits: 2)
     text[10] = UInt8(ascii: "T")
     write(rest / 3_600_000, at: 11, digits: 2)
     text[13] = UInt8(ascii: ":")
@@ -90,8 +81,7 @@ extension Timestamp {
     func isAt(_ index: Int, _ characters: String) -> Bool { characters.utf8.contains(bytes[index]) }
     guard isAt(4, "-"), isAt(7, "-"), isAt(10, "Tt "), isAt(13, ":"), isAt(16, ":"), let year = number(0..<4),
       let month = number(5..<7), let day = number(8..<10), let hour = number(11..<13), let minute = number(14..<16),
-      let second = number(17..<19), (1...12).contains(month), (1...Self.days(in: month, of: year)).contains(day),
-      hour < 24, minute < 60, second <= 60
+      let second = number(17..<19), hour < 24, minute < 60, second <= 60
     else { return nil }
     var index = 19
     var fraction: Int64 = 0
@@ -116,24 +106,10 @@ extension Timestamp {
       else { return nil }
       offsetMinutes = (isAt(index, "-") ? -1 : 1) * (hours * 60 + minutes)
     }
-    // A date to days, by eras of 400 years that begin on 1 March.
-    let shiftedYear = month <= 2 ? year - 1 : year
-    let era = (shiftedYear >= 0 ? shiftedYear : shiftedYear - 399) / 400
-    let yearOfEra = shiftedYear - era * 400
-    let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
-    let days = era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
+    guard let days = CivilTime.day(year: year, month: month, day: day) else { return nil }
     let seconds = days * 86_400 + hour * 3600 + (minute - offsetMinutes) * 60 + second
     // The offset may push the instant outside the years 0000 to 9999.
     guard (-62_167_219_200..<253_402_300_800).contains(seconds) else { return nil }
     self.init(milliseconds: seconds * 1000 + fraction)
-  }
-
-  /// How many days a month has (RFC 3339, section 5.7).
-  private static func days(in month: Int64, of year: Int64) -> Int64 {
-    switch month {
-    case 2: year.isMultiple(of: 4) && (!year.isMultiple(of: 100) || year.isMultiple(of: 400)) ? 29 : 28
-    case 4, 6, 9, 11: 30
-    default: 31
-    }
   }
 }

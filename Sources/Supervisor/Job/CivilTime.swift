@@ -1,4 +1,6 @@
 /// A local wall-clock time, split into the day and the second of that day.
+///
+/// gmtime_r(3) and timegm(3) are no substitute: they take a global lock, and count leap seconds if `TZ` does.
 struct CivilTime: Hashable, Sendable {
   /// Days since 1970-01-01.
   let day: Int64
@@ -7,6 +9,18 @@ struct CivilTime: Hashable, Sendable {
   init(seconds: Int64) {
     secondOfDay = Int(((seconds % 86_400) + 86_400) % 86_400)
     day = (seconds - Int64(secondOfDay)) / 86_400
+  }
+
+  /// Returns the days from 1970-01-01 to a date, or `nil` if there is no such date.
+  static func day(year: Int64, month: Int64, day: Int64) -> Int64? {
+    // By eras of 400 years that begin on 1 March.
+    let shiftedYear = month <= 2 ? year - 1 : year
+    let era = (shiftedYear >= 0 ? shiftedYear : shiftedYear - 399) / 400
+    let yearOfEra = shiftedYear - era * 400
+    let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
+    let days = era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
+    let date = Date(day: days)
+    return date.month == month && date.dayOfMonth == day ? days : nil
   }
 
   /// A date of the proleptic Gregorian calendar.
