@@ -90,7 +90,7 @@ struct JobChange: Sendable {
   }
 
   /// Records a step's events. Call it after applying the step to `record`.
-  fileprivate mutating func tell(_ step: PendingStep, at node: NodeName) {
+  fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
     switch step.kind {
     case .create(let new, _):
       (formerEvents, formerHistory) = (events.count, "")
@@ -160,7 +160,7 @@ struct Commit: Sendable {
       case .transition(.finish(_, _, let output?, _)): changes[place].output = output
       default: break
       }
-      changes[place].tell(step, at: node)
+      changes[place].addEvents(of: step, at: node)
     }
     self.rows += rows.flatMap(\.changes)
   }

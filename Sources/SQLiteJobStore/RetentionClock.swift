@@ -26,11 +26,11 @@ final class RetentionClock: Sendable {
     case .leapt(let leap):
       logger.warning(
         """
-        the date has leapt, or this machine was off: finished jobs are kept for as much longer, since retention counts \
+        the date has leapt, or this machine was off: finished jobs are kept that much longer, because retention counts \
         the time that has certainly passed
         """, metadata: ["seconds": "\(leap.milliseconds / 1000)"])
     case .returned: logger.notice("the date is back where it was before its leap")
-    case .confirmed: logger.notice("the date has been steady for a day since its leap, and is taken for right")
+    case .confirmed: logger.notice("the date has been steady for a day since its leap, and is accepted as correct")
     case nil: break
     }
     return clock.withLock { $0 }

@@ -30,7 +30,7 @@ package struct ExportFile {
     if descriptor < 0 && errno == EEXIST {
       throw CommandFailure(
         message: "\(path) is there already",
-        hints: ["--resume goes on with an export that was broken off; else remove it, or name another"], status: .usage)
+        hints: ["--resume continues an interrupted export; otherwise remove the file or name another"], status: .usage)
     }
     guard descriptor >= 0 else {
       throw CommandFailure(message: "cannot make \(path): \(errorText(errno))", status: .failed)
@@ -53,7 +53,7 @@ package struct ExportFile {
     let beginning = try file.readBeginning(path)
     if let header = beginning?.header, header.store != store {
       throw CommandFailure(
-        message: "cannot go on with \(path): it is an export of another store", hints: ["it was left as it is"],
+        message: "cannot resume \(path): it is an export of another store", hints: ["the file was not changed"],
         status: .failed)
     }
     guard ftruncate(descriptor, beginning?.byteCount ?? 0) == 0, lseek(descriptor, 0, SEEK_END) >= 0 else {
@@ -84,7 +84,7 @@ package struct ExportFile {
       case .line(let number, _) where number > 1: break
       case .line, .unreadable:
         throw CommandFailure(
-          message: "cannot go on with \(path): \(error)", hints: ["it was left as it is"], status: .failed)
+          message: "cannot resume \(path): \(error)", hints: ["the file was not changed"], status: .failed)
       }
     }
     return last
@@ -109,6 +109,6 @@ package struct ExportFile {
   private func failure(_ verb: String, _ code: Int32) -> CommandFailure {
     CommandFailure(
       message: "cannot \(verb) \(path ?? "standard output"): \(errorText(code))",
-      hints: ["when that is over, the same command with --resume goes on"], status: .failed)
+      hints: ["fix the cause, then repeat the command with --resume"], status: .failed)
   }
 }

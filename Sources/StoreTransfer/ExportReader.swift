@@ -72,7 +72,7 @@ package struct ExportReader {
     case .job: jobCount += 1
     case .checkpoint(let written), .end(let written):
       guard written.runners == runnerCount, written.jobs == jobCount, written.checksum == checksum else {
-        throw ExportLineError(reason: "does not say what stands before it")
+        throw ExportLineError(reason: "does not match the preceding lines")
       }
       if case .end = line { isComplete = true }
     }

@@ -12,7 +12,7 @@ package struct ImportRun {
   package private(set) var summary = ImportSummary()
   private var runners: [RegisteredRunner] = []
   /// The runners of the queued jobs, whose owners must be notified.
-  private var runnersInLine: Set<RunnerName> = []
+  private var runnersWithBacklog: Set<RunnerName> = []
   private var batch: [ExportedJob] = []
   private var batchBytes = 0
 
@@ -47,7 +47,7 @@ package struct ImportRun {
     progress.clear()
     if summary.refusal == nil { await writeBatch() }
     if summary.refusal == nil { await register() }
-    await store.tellOwners(of: runnersInLine)
+    await store.tellOwners(of: runnersWithBacklog)
   }
 
   private mutating func add(_ job: ExportedJob) {
@@ -65,7 +65,7 @@ package struct ImportRun {
       case .success(let creation):
         if creation.isNew { summary.jobs += 1 } else { summary.presentJobs += 1 }
         // Include existing jobs: an earlier import may have been interrupted before it notified the owners.
-        if job.record.status == .queued { runnersInLine.insert(job.record.job.runner) }
+        if job.record.status == .queued { runnersWithBacklog.insert(job.record.job.runner) }
       case .failure(.conflict): summary.addConflict("job \(id)")
       case .failure(let error): summary.refusal = summary.refusal ?? error
       }

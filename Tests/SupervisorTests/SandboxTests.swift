@@ -190,6 +190,6 @@ struct SandboxTests {
       #expect(reason { try make([path]) }.contains("cannot let jobs read"), "\(path)")
     }
     #expect(reason { try make([], wrapper: ["env"]) }.contains("wrapper"))
-    if LaunchFixture.isRoot { #expect(reason { try make([], user: "root") }.contains("cannot be root's")) }
+    if LaunchFixture.isRoot { #expect(reason { try make([], user: "root") }.contains("cannot run as root")) }
   }
 }

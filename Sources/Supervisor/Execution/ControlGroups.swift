@@ -100,7 +100,7 @@ public final class ControlGroups: Sendable {
   /// The group that this process is in, as a directory.
   private static func own() throws(ControlGroupsUnavailable) -> String {
     guard let group = KernelFiles.lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::/") })?.dropFirst(3) else {
-      throw ControlGroupsUnavailable(reason: "this system has no control groups of version 2")
+      throw ControlGroupsUnavailable(reason: "this system has no cgroup v2")
     }
     for line in KernelFiles.lines("/proc/self/mountinfo") {
       // proc(5): id, parent, device, root, mount point, options, …, "-", type, …
@@ -118,7 +118,7 @@ public final class ControlGroups: Sendable {
       return path
     }
     throw ControlGroupsUnavailable(
-      reason: "no file system of control groups of version 2 is mounted that shows \(group)")
+      reason: "no mounted cgroup v2 file system contains \(group)")
   }
 
   /// Tries to enable `pids` even if no executor needs it, and returns whether it is usable. Fails if the group contains
@@ -155,7 +155,7 @@ public final class ControlGroups: Sendable {
     let pids = KernelFiles.lines("\(group)/cgroup.procs").compactMap { Int32($0) }
     if pids.isEmpty { return }
     guard pids.allSatisfy({ $0 == getpid() || ProcessTable.entry($0)?.parent == getpid() }) else {
-      throw ControlGroupsUnavailable(reason: "other processes than the node's are in \(group)")
+      throw ControlGroupsUnavailable(reason: "processes other than the node's are in \(group)")
     }
     let node = "\(group)/hero-node"
     guard mkdir(node, 0o755) == 0 || errno == EEXIST else {

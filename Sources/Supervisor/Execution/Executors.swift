@@ -43,10 +43,10 @@ public struct ProcessExecutor: Sendable {
       return
     }
     if !wrapper.isEmpty {
-      throw refusal("sandbox: there is a wrapper, which would have to be in it; choose one of them")
+      throw refusal("sandbox: cannot be combined with a wrapper; choose one of them")
     }
-    if configuration.allowsNewPrivileges == true { throw refusal("sandbox: allow_new_privileges is no wall of one") }
-    if account?.uid == 0 { throw refusal("sandbox: its jobs cannot be root's; name another \"user\"") }
+    if configuration.allowsNewPrivileges == true { throw refusal("sandbox: allow_new_privileges must be off") }
+    if account?.uid == 0 { throw refusal("sandbox: its jobs cannot run as root; name another \"user\"") }
     sandbox = try Sandbox(settings, hiding: privatePaths, for: configuration.name)
   }
 

@@ -76,7 +76,7 @@ actor JobProcess {
     self.group = group
     var order = order
     order.hasGroup = group != nil
-    order.tellsBeginning = onBeginning != nil
+    order.reportsStart = onBeginning != nil
     let file = try MemoryFile(try order.encoded(in: directory))
     self.order = file
     var beginning: JobBeginning?

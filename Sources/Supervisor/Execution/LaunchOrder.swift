@@ -14,7 +14,7 @@ struct LaunchOrder: Sendable {
   /// Whether the job starts in a control group, whose directory is the launcher's descriptor 6.
   var hasGroup = false
   /// Whether the node waits for the beginning of the job (`JobBeginning`).
-  var tellsBeginning = false
+  var reportsStart = false
   /// The wrapper's command line, which runs the inner launcher, and its environment; empty for none.
   var wrapper: [String] = []
   var wrapperEnvironment: [String] = []
@@ -48,7 +48,7 @@ struct LaunchOrder: Sendable {
 
   private var flags: UInt64 {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
-    if tellsBeginning { flags |= 128 }
+    if reportsStart { flags |= 128 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags
   }

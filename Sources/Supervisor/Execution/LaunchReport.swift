@@ -38,7 +38,7 @@ enum LaunchReport: Hashable, Sendable {
   /// `enum step` of launcher.h.
   private static func operation(_ step: UInt64, _ command: String) -> String {
     switch step {
-    case 1: "read the order of the node"
+    case 1: "read the launch order"
     case 2: "start a process"
     case 3: "make a session"
     case 4: "set limits"

@@ -24,9 +24,9 @@ struct OutputCapture {
     let first = min(chunk.count, limit - endLimit - head.count)
     head.append(contentsOf: chunk.prefix(first))
     guard first < chunk.count else { return }
-    let room = max(endLimit, Self.explanationBytes)
-    rest.append(contentsOf: chunk.dropFirst(first).suffix(room))
-    if rest.count > 2 * room { rest.removeFirst(rest.count - room) }
+    let capacity = max(endLimit, Self.explanationBytes)
+    rest.append(contentsOf: chunk.dropFirst(first).suffix(capacity))
+    if rest.count > 2 * capacity { rest.removeFirst(rest.count - capacity) }
   }
 
   /// How many bytes are not kept.

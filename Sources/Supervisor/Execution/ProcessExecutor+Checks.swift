@@ -17,23 +17,24 @@ extension ProcessExecutor {
       try Self.check("env_vars.\(name)", value, "an environment variable", named: name)
     }
     let words = command(for: job, payloadFile: nil)
-    guard words.allSatisfy({ $0.utf8.count < ArgumentRoom.stringBytes }) else {
+    guard words.allSatisfy({ $0.utf8.count < ArgumentLimit.stringBytes }) else {
       throw .invalidJob(
         field: "payload",
-        reason: "must be shorter: an argument with it would have more than \(ArgumentRoom.stringBytes - 1) bytes")
+        reason: "must be shorter: an argument with it would have more than \(ArgumentLimit.stringBytes - 1) bytes")
     }
-    let arguments = words.reduce(0) { $0 + ArgumentRoom.size($1) }
-    let all = variables.reduce(arguments) { $0 + ArgumentRoom.size($1.key.rawValue) + ArgumentRoom.size($1.value) }
-    let room = ArgumentRoom().bytes
-    guard all > room else { return }
+    let arguments = words.reduce(0) { $0 + ArgumentLimit.size($1) }
+    let all = variables.reduce(arguments) { $0 + ArgumentLimit.size($1.key.rawValue) + ArgumentLimit.size($1.value) }
+    let capacity = ArgumentLimit().bytes
+    guard all > capacity else { return }
     let shares = [
-      ("env_vars", job.environment.values.reduce(0) { $0 + ArgumentRoom.size($1) }),
+      ("env_vars", job.environment.values.reduce(0) { $0 + ArgumentLimit.size($1) }),
       ("caller_id", job.callerID.utf8.count), ("context_id", job.contextID.utf8.count),
       ("payload", configuration.payload == .argument ? arguments : 0),
     ]
     throw .invalidJob(
       field: shares.max { $0.1 < $1.1 }!.0,
-      reason: "must be smaller: a process can be given \(room) bytes of arguments and variables, and these are \(all)")
+      reason:
+        "must be smaller: a process can be given \(capacity) bytes of arguments and variables, and these are \(all)")
   }
 
   private static func check(
@@ -41,7 +42,7 @@ extension ProcessExecutor {
   ) throws(SupervisorError) {
     if text.utf8.contains(0) { throw .invalidJob(field: field, reason: "must not contain NUL, it becomes \(what)") }
     // `NAME=`, and the NUL at the end.
-    let longest = ArgumentRoom.stringBytes - 1 - (name.map { $0.rawValue.utf8.count + 1 } ?? 0)
+    let longest = ArgumentLimit.stringBytes - 1 - (name.map { $0.rawValue.utf8.count + 1 } ?? 0)
     if text.utf8.count > longest {
       throw .invalidJob(field: field, reason: "must be at most \(longest) bytes, it becomes \(what)")
     }

@@ -79,16 +79,16 @@ public actor ProcessGuard {
   /// replaces the deadline.
   /// - Parameter end: `nil` while nothing runs.
   func expectLife(until end: ContinuousClock.Instant?) {
-    let isNews = end != nil || lifeEnd != nil
+    let needsUpdate = end != nil || lifeEnd != nil
     lifeEnd = end
-    if isNews { tellLifeEnd() }
+    if needsUpdate { sendLifeEnd() }
   }
 
   /// Whether the deadline has passed. After a stall, the node may try to start a job before it learns of the lease
   /// loss.
   var isLifeOver: Bool { lifeEnd.map { $0 <= .now } ?? false }
 
-  private func tellLifeEnd() {
+  private func sendLifeEnd() {
     let milliseconds = lifeEnd.map {
       GuardProcess.nowMilliseconds + Int64(($0 - ContinuousClock.now) / .milliseconds(1))
     }
@@ -120,7 +120,7 @@ public actor ProcessGuard {
         stderr: .inherit, newSession: true), on: loop)
     guardian = child
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
-    if lifeEnd != nil { tellLifeEnd() }
+    if lifeEnd != nil { sendLifeEnd() }
     replacement = Task(executorPreference: loop) { await self.replaceGuardian(after: child) }
   }
 

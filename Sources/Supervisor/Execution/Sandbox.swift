@@ -56,7 +56,7 @@ struct Sandbox: Sendable {
           places.contains { Self.path(form, isIn: $0, orIs: true) || Self.path($0, isIn: form, orIs: true) }
         }
         guard isSeen else { continue }
-        throw refusal("jobs would see \(secret), which is the node's alone, since they may read \(path)")
+        throw refusal("jobs would see \(secret), which is private to the node, since they may read \(path)")
       }
     }
     self.settings = settings

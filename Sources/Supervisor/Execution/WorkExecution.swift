@@ -58,12 +58,12 @@ public actor WorkExecution {
   ) async throws(UVError) -> WorkOutcome? {
     noteStandstill()
     running[lease] = Work(end: end, isDoubtful: sweepEnd ?? .now > .now)
-    await tellGuard()
+    await updateGuard()
     let outcome: Result<WorkOutcome, UVError>
     do throws(UVError) { outcome = .success(try await run(job, by: lease, keep)) } catch { outcome = .failure(error) }
     noteStandstill()
     let isDoubtful = running.removeValue(forKey: lease)?.isDoubtful == true
-    await tellGuard()
+    await updateGuard()
     let ending = try outcome.get()
     return isDoubtful && !ending.isSuccess ? nil : ending
   }
@@ -147,7 +147,7 @@ public actor WorkExecution {
   public func extend(_ lease: WorkLease, until end: ContinuousClock.Instant) async {
     guard running[lease] != nil else { return }
     running[lease]!.end = end
-    await tellGuard()
+    await updateGuard()
   }
 
   /// Stops a job with SIGTERM, followed by SIGKILL after the grace period.
@@ -165,7 +165,7 @@ public actor WorkExecution {
   }
 
   /// Sends the earliest deadline to the guard, which then kills all jobs: a stalled process renews none of its leases.
-  private func tellGuard() async {
+  private func updateGuard() async {
     let end = running.values.map(\.end).min()
     await processes.expectLife(until: end)
     // The previous deadline may have passed in the meantime.

@@ -141,7 +141,7 @@ public actor Workspaces {
     if outcome.wasMissing && !stuck.contains(name) { hasStrays = true }
     guard !outcome.isGone else {
       if stuck.remove(name) != nil {
-        logger.info("removed what could not be removed before", metadata: ["path": "\(path)/\(name)"])
+        logger.info("removed a workspace on retry", metadata: ["path": "\(path)/\(name)"])
       }
       return
     }

@@ -72,7 +72,7 @@ public struct CronExpression: Hashable, Sendable {
         .map { String(Substring($0)) }
       let step = halves.count == 2 ? Int(halves[1]) ?? 0 : 1
       guard step > 0, step <= range.upperBound + 1 else {
-        throw Invalid(reason: "has a step in its \(what) that is no number from 1 to \(range.upperBound + 1)")
+        throw Invalid(reason: "has a step in its \(what) that is not a number from 1 to \(range.upperBound + 1)")
       }
       let ends = halves[0].utf8.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
         .map { String(Substring($0)) }

@@ -1,7 +1,7 @@
 import Glibc
 
 /// The size limits of execve(2) for arguments and environment variables, computed before a process is spawned.
-struct ArgumentRoom: Sendable {
+struct ArgumentLimit: Sendable {
   /// The longest string, with the NUL at its end: MAX_ARG_STRLEN, 32 pages.
   static let stringBytes = 32 * Int(getpagesize())
   /// The limit for all strings together, including their NULs and one pointer each.

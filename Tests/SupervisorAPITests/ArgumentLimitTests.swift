@@ -6,7 +6,7 @@ import Testing
 @testable import Supervisor
 
 @Suite("What a process can be given", .timeLimit(.minutes(5)))
-struct ArgumentRoomTests {
+struct ArgumentLimitTests {
   private static func text(_ count: Int) -> JSON { .string(String(repeating: "x", count: count)) }
 
   private var options: TestNode.Options {
@@ -54,7 +54,7 @@ struct ArgumentRoomTests {
   @Test("variables that are too much together are refused, and up to that bound they run")
   func sum() async throws {
     try await TestNode.run(options) { node async throws in
-      let room = ArgumentRoom().bytes
+      let room = ArgumentLimit().bytes
       func variables(_ count: Int) -> JSON {
         var members: [(key: String, value: JSON)] = []
         var rest = count
