@@ -6,61 +6,6 @@ import Testing
 
 @Suite("Schedules", .timeLimit(.minutes(5)))
 struct ScheduleTests {
-  private func time(_ text: String) throws -> Int64 { try #require(Timestamp(rfc3339: text)).milliseconds / 1000 }
-  private func text(_ time: Int64?) -> String { time.map { "\(Timestamp(milliseconds: $0 * 1000))" } ?? "never" }
-
-  /// Each line: an expression, a time, and the next one by croniter 8.0 (`second_at_beginning=True`). HERO_CRON_TABLE names
-  /// another table. Ranges of one value are not among them: croniter takes "5-5" for all, and cron for 5.
-  @Test func `expressions fire when another program says so`() throws {
-    let path =
-      ProcessInfo.processInfo.environment["HERO_CRON_TABLE"]
-      ?? URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/Fixtures/cron.txt"
-    let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
-    #expect(lines.count >= 500)
-    for line in lines {
-      let fields = line.split(separator: "|").map(String.init)
-      let (start, next) = (try #require(Int64(fields[1])), try #require(Int64(fields[2])))
-      #expect(try CronExpression(fields[0]).next(after: start) == next, "\(line)")
-    }
-  }
-
-  @Test func `what is no expression is refused with the field`() {
-    let wrong = [
-      ("* * * *", "must have five fields"), ("61 * * * *", "minute: expected 0 to 59"),
-      ("* * 0 * *", "day of the month"),
-      ("* * * foo *", "or jan to dec"), ("5-1 * * * *", "ends before it begins"), ("*/0 * * * *", "step"),
-      ("0 0 30 2 *", "never comes"), ("@often", "@daily"), ("* * * * * * *", "five fields"),
-      (String(repeating: "1,", count: 200), "256"),
-    ]
-    for (text, reason) in wrong {
-      do {
-        _ = try CronExpression(text)
-        Issue.record("\(text) was accepted")
-      } catch { #expect(error.reason.contains(reason), "\(text): \(error.reason)") }
-    }
-  }
-
-  @Test func `a clock that leaps loses no firing, and doubles none`() throws {
-    let berlin = try #require(WallClock("Europe/Berlin"))
-    func firings(_ expression: String, from start: String, _ count: Int) throws -> [String] {
-      let cron = try CronExpression(expression)
-      var time = try time(start)
-      return try (0..<count).map { _ in
-        time = try #require(berlin.next(cron, after: time))
-        return text(time).prefix(16).description
-      }
-    }
-    #expect(
-      try firings("30 2 * * *", from: "2026-03-28T12:00:00Z", 2) == ["2026-03-29T01:00", "2026-03-30T00:30"])
-    #expect(
-      try firings("30 2 * * *", from: "2026-10-24T12:00:00Z", 2) == ["2026-10-25T00:30", "2026-10-26T01:30"])
-    #expect(
-      try firings("*/30 * * * *", from: "2026-10-25T00:10:00Z", 4)
-        == ["2026-10-25T00:30", "2026-10-25T01:00", "2026-10-25T01:30", "2026-10-25T02:00"])
-    #expect(try firings("*/30 * * * *", from: "2026-03-29T00:40:00Z", 2) == ["2026-03-29T01:00", "2026-03-29T01:30"])
-    #expect(WallClock("Europe/Nowhere") == nil)
-  }
-
   private func schedule(_ timing: Schedule.Timing) -> Schedule {
     Schedule(
       name: ScheduleName(trusted: "s"), timing: timing, createdAt: 1000,

@@ -1,0 +1,20 @@
+import Testing
+
+@testable import Supervisor
+
+struct ClusterCursorTests {
+  @Test func `advancing takes the later position of each node, and the text preserves it`() throws {
+    let (a, b) = (NodeName(trusted: "a"), NodeName(trusted: "b"))
+    var (cursor, other) = (try ClusterCursor(nil), try ClusterCursor(nil))
+    (cursor[a], other[a], other[b]) = ("10", "9", "3")
+    #expect(!cursor.reaches(other))
+    cursor.advance(to: other)
+    let parsed = try ClusterCursor(cursor.text)
+    #expect(parsed.reaches(other))
+    #expect([parsed[a], parsed[b]] == ["10", "3"])
+  }
+
+  @Test func `malformed text is rejected`() {
+    for text in ["", "0", "zz"] { #expect(throws: SupervisorError.self) { try ClusterCursor(text) } }
+  }
+}

@@ -1,0 +1,29 @@
+import Testing
+
+@testable import Supervisor
+
+struct WallClockTests {
+  private func time(_ text: String) throws -> Int64 { try #require(Timestamp(rfc3339: text)).milliseconds / 1000 }
+  private func text(_ time: Int64?) -> String { time.map { "\(Timestamp(milliseconds: $0 * 1000))" } ?? "never" }
+
+  @Test func `daylight saving time neither skips nor repeats a firing`() throws {
+    let berlin = try #require(WallClock("Europe/Berlin"))
+    func firings(_ expression: String, from start: String, _ count: Int) throws -> [String] {
+      let cron = try CronExpression(expression)
+      var time = try time(start)
+      return try (0..<count).map { _ in
+        time = try #require(berlin.next(cron, after: time))
+        return text(time).prefix(16).description
+      }
+    }
+    #expect(
+      try firings("30 2 * * *", from: "2026-03-28T12:00:00Z", 2) == ["2026-03-29T01:00", "2026-03-30T00:30"])
+    #expect(
+      try firings("30 2 * * *", from: "2026-10-24T12:00:00Z", 2) == ["2026-10-25T00:30", "2026-10-26T01:30"])
+    #expect(
+      try firings("*/30 * * * *", from: "2026-10-25T00:10:00Z", 4)
+        == ["2026-10-25T00:30", "2026-10-25T01:00", "2026-10-25T01:30", "2026-10-25T02:00"])
+    #expect(try firings("*/30 * * * *", from: "2026-03-29T00:40:00Z", 2) == ["2026-03-29T01:00", "2026-03-29T01:30"])
+    #expect(WallClock("Europe/Nowhere") == nil)
+  }
+}
