@@ -34,16 +34,18 @@ extension CommandFailure {
       for member in members.members { hints.append("\(member.key): \(member.value.cell)") }
     }
     switch code {
-    case -32001 where hasKey:
+    case ErrorCode.unauthorized where hasKey:
       hints.append("the key is not one that may do this; use another by --secret-file or HERO_SECRET")
-    case -32001:
+    case ErrorCode.unauthorized:
       hints.append(
         "give a key by --secret-file or HERO_SECRET; the local node's own goes to its socket only, unix:PATH")
-    case -32601: hints.append("`hero-supervisor rpc rpc.discover` lists the methods of this node")
-    case -32002 where data?["key"] != nil: hints.append("`hero-supervisor key list` shows the keys there are")
-    case -32002 where data?["job"] != nil: hints.append("`hero-supervisor job list` shows the jobs there are")
-    case -32002 where data?["node"] != nil, -32005: hints.append(Self.seeMembers)
-    case -32002: hints.append("`hero-supervisor runner list` shows the runners there are")
+    case ErrorCode.methodNotFound: hints.append("`hero-supervisor rpc rpc.discover` lists the methods of this node")
+    case ErrorCode.notFound where data?["key"] != nil:
+      hints.append("`hero-supervisor key list` shows the keys there are")
+    case ErrorCode.notFound where data?["job"] != nil:
+      hints.append("`hero-supervisor job list` shows the jobs there are")
+    case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
+    case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the runners there are")
     default: break
     }
     self.init(message: "\(method) was refused: \(message) (\(code))", hints: hints, status: .refused, code: code)

@@ -79,7 +79,7 @@ struct JobCalls {
         tally.done += 1
         StandardStreams.out(printsJSON ? result.pretty() : "\(action.done) \(id)\n")
       case .failure(let failure) where failure.status != .refused: lost = lost ?? failure
-      case .failure(let failure) where isChosen && [Self.notFound, Self.wrongState].contains(failure.code):
+      case .failure(let failure) where isChosen && [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code):
         tally.changed += 1
       case .failure(let failure):
         tally.refused += 1
@@ -91,9 +91,6 @@ struct JobCalls {
     if let lost { throw lost }
     if let failure = tally.failure(action, last: last) { throw failure }
   }
-
-  /// The API error codes for an unknown job, and for a job whose state forbids the call.
-  private static let (notFound, wrongState) = (-32002, -32003)
 
   /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
   ///   they would fail too.

@@ -22,7 +22,7 @@ struct JobWait {
     do throws(CommandFailure) { result = try await node.call(method, params) } catch {
       progress?.cancel()
       await progress?.value
-      if error.code == Self.responseTooBig {
+      if error.code == ErrorCode.responseTooBig {
         return try await printLongOutput(error, isPrinted: copy?.finish() == true)
       }
       await copy?.cancel()
@@ -68,9 +68,6 @@ struct JobWait {
       StandardStreams.out(bytes)
     }
   }
-
-  /// The error code for a response that exceeds `max_response_bytes`.
-  static let responseTooBig = -32008
 
   /// Prints, in chunks, output that is too long for one response.
   private func printLongOutput(_ refusal: CommandFailure, isPrinted: Bool) async throws {

@@ -48,7 +48,7 @@ struct JobWaitCommand: AsyncParsableCommand {
     do throws(CommandFailure) {
       if try await node.call("job.result", ["job_id": .string(id)])["success"] != nil { return "completed" }
     } catch {
-      guard error.code == JobWait.responseTooBig else { throw error }
+      guard error.code == ErrorCode.responseTooBig else { throw error }
     }
     return try await node.call("job.status", ["job_id": .string(id)])["status"]?.cell ?? "failed"
   }

@@ -14,8 +14,6 @@ struct RunnerLogs {
 
   /// The maximum number of jobs followed at once, each with two long polls. The others' output is printed later.
   private static let atATime = 32
-  /// The API error code for events that are no longer retained.
-  private static let eventsAreGone = -32003
 
   /// Prints the last lines of the jobs that were created last.
   func latest() async throws(CommandFailure) {
@@ -60,7 +58,8 @@ struct RunnerLogs {
             }
           }
         } catch {
-          guard error.code == Self.eventsAreGone else { throw error }
+          // The cursor has expired.
+          guard error.code == ErrorCode.wrongState else { throw error }
           copy.say("hero-supervisor: jobs may be missing: their events are not kept any more\n")
         }
       }

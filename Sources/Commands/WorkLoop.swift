@@ -232,7 +232,7 @@ actor WorkLoop {
       } catch {
         logger.warning(
           "cannot tell what became of a job", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-        if case .rpc(code: -32003, _, _) = error { return }
+        if case .rpc(code: ErrorCode.wrongState, _, _) = error { return }
         if !error.isPassing {
           guard params["success"] != nil else { return }
           // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
@@ -248,7 +248,7 @@ extension ClientError {
   /// Whether the error is transient: no node is reachable, or none can serve the request now.
   fileprivate var isPassing: Bool {
     switch self {
-    case .rpc(let code, _, _): code == -32005 || code == -32009
+    case .rpc(let code, _, _): code == ErrorCode.unreachable || code == ErrorCode.unavailable
     case .httpStatus(_, let status, _): status >= 500
     // A killed node may leave a truncated response.
     case .cannotConnect, .notSecured, .connectionLost, .invalidAnswer, .timedOut, .cancelled: true

@@ -172,7 +172,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       return refuse(requestID ?? .null, .invalidRequest("params must be an array or an object, got \(other.kind)"))
     }
     guard let method = methods[ExactText(name)] else {
-      observer?(nil, -32601, .zero)
+      observer?(nil, ErrorCode.methodNotFound, .zero)
       return .refused(requestID.map { Answer(JSONRPCError.methodNotFound(name).answer(to: $0)) })
     }
     do throws(JSONRPCError) {

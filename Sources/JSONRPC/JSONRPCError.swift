@@ -2,7 +2,7 @@ import ExactText
 
 /// An error object (JSON-RPC 2.0, section 5.1).
 public struct JSONRPCError: Error, Hashable, Sendable {
-  /// The number by which clients identify the kind of error.
+  /// The number by which clients identify the kind of error; see `ErrorCode`.
   public let code: Int
   /// A human-readable description that names what the error is about.
   public let message: String
@@ -18,25 +18,27 @@ public struct JSONRPCError: Error, Hashable, Sendable {
 
   // MARK: Standard errors
 
-  /// Error -32700: the body is not valid JSON.
+  /// The body is not valid JSON.
   public static func parseError(_ error: JSONParseError) -> JSONRPCError {
     JSONRPCError(
-      code: -32700, message: "Parse error: \(error.reason)",
+      code: ErrorCode.parseError, message: "Parse error: \(error.reason)",
       data: [
         "reason": .string(error.reason), "line": .int(Int64(error.line)), "column": .int(Int64(error.column)),
       ])
   }
-  /// Error -32600: the JSON is not a valid request or batch.
+  /// The JSON is not a valid request or batch.
   public static func invalidRequest(_ reason: String) -> JSONRPCError {
-    JSONRPCError(code: -32600, message: "Invalid Request: \(reason)", data: ["reason": .string(reason)])
+    JSONRPCError(
+      code: ErrorCode.invalidRequest, message: "Invalid Request: \(reason)", data: ["reason": .string(reason)])
   }
-  /// Error -32601: no method has this name.
+  /// No method has this name.
   public static func methodNotFound(_ method: String) -> JSONRPCError {
     // No real method has a long name; truncate it so that the response does not outgrow the request.
     let name = method.utf8.count > 128 ? method.shortened(toBytes: 32) : method
-    return JSONRPCError(code: -32601, message: "Method not found: \(name)", data: ["method": .string(name)])
+    return JSONRPCError(
+      code: ErrorCode.methodNotFound, message: "Method not found: \(name)", data: ["method": .string(name)])
   }
-  /// Error -32602: a parameter is missing, unknown or invalid.
+  /// A parameter is missing, unknown or invalid.
   /// - Parameters:
   ///   - field: its path, e.g. `params.job.timeout`.
   ///   - expected: completes "expected …", e.g. `a number from 0`.
@@ -45,80 +47,79 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     let field = field.shortened(toBytes: 256)
     let found = got.map { ", got \($0.kind)" } ?? ""
     return JSONRPCError(
-      code: -32602, message: "Invalid params: \(field): expected \(expected)\(found)",
+      code: ErrorCode.invalidParams, message: "Invalid params: \(field): expected \(expected)\(found)",
       data: ["field": .string(field), "expected": .string(expected)])
   }
-  /// Error -32603: the server failed unexpectedly.
+  /// The server failed unexpectedly.
   public static func internalError(_ reason: String) -> JSONRPCError {
-    JSONRPCError(code: -32603, message: "Internal error: \(reason)", data: ["reason": .string(reason)])
+    JSONRPCError(code: ErrorCode.internalError, message: "Internal error: \(reason)", data: ["reason": .string(reason)])
   }
 
-  // MARK: Server errors; -32007 to -32010 are numbered as in the Rust library jsonrpsee
+  // MARK: Server errors
 
-  /// The code of all authentication and authorization errors.
-  public static let unauthorizedCode = -32001
-  /// Error -32001: the key is missing or invalid, or does not permit the call.
+  /// The key is missing or invalid, or does not permit the call.
   public static func unauthorized(_ reason: String) -> JSONRPCError {
-    JSONRPCError(code: unauthorizedCode, message: "Unauthorized: \(reason)", data: ["reason": .string(reason)])
+    JSONRPCError(code: ErrorCode.unauthorized, message: "Unauthorized: \(reason)", data: ["reason": .string(reason)])
   }
-  /// Error -32001, with an explanation of why a key is required.
+  /// Like `unauthorized(_:)`, with an explanation of why a key is required.
   /// - Parameters:
   ///   - what: what was refused, for people.
   ///   - reason: why it needs a key at all, also in `data`.
   public static func unauthorized(_ what: String, since reason: String) -> JSONRPCError {
     JSONRPCError(
-      code: -32001, message: "Unauthorized: \(what), since \(reason)", data: ["reason": .string(reason)])
+      code: ErrorCode.unauthorized, message: "Unauthorized: \(what), since \(reason)", data: ["reason": .string(reason)]
+    )
   }
-  /// Error -32002: the named object does not exist.
+  /// The named object does not exist.
   /// - Parameter kind: `runner` or `job`, also the key under which `data` has the name.
   public static func notFound(_ kind: String, _ name: String) -> JSONRPCError {
-    JSONRPCError(code: -32002, message: "No \(kind) \"\(name)\"", data: [kind: .string(name)])
+    JSONRPCError(code: ErrorCode.notFound, message: "No \(kind) \"\(name)\"", data: [kind: .string(name)])
   }
-  /// Error -32003: the current state does not allow the operation.
+  /// The current state does not allow the operation.
   public static func wrongState(_ message: String, data: JSON) -> JSONRPCError {
-    JSONRPCError(code: -32003, message: message, data: data)
+    JSONRPCError(code: ErrorCode.wrongState, message: message, data: data)
   }
-  /// Error -32004: an id, name or unique key is already in use.
+  /// An id, name or unique key is already in use.
   public static func conflict(_ message: String, data: JSON) -> JSONRPCError {
-    JSONRPCError(code: -32004, message: message, data: data)
+    JSONRPCError(code: ErrorCode.conflict, message: message, data: data)
   }
-  /// Error -32007: the request exceeds `limit` bytes.
+  /// The request exceeds `limit` bytes.
   public static func requestTooBig(limit: Int) -> JSONRPCError {
     JSONRPCError(
-      code: -32007, message: "The request is bigger than max_request_bytes (\(limit))",
+      code: ErrorCode.requestTooBig, message: "The request is bigger than max_request_bytes (\(limit))",
       data: ["limit": .int(Int64(limit))])
   }
-  /// Error -32008: the response exceeds `limit` bytes. `hint` tells the client what to do instead.
+  /// The response exceeds `limit` bytes. `hint` tells the client what to do instead.
   public static func responseTooBig(limit: Int, hint: String) -> JSONRPCError {
     JSONRPCError(
-      code: -32008, message: "The response is bigger than max_response_bytes (\(limit)); \(hint)",
+      code: ErrorCode.responseTooBig, message: "The response is bigger than max_response_bytes (\(limit)); \(hint)",
       data: ["limit": .int(Int64(limit)), "hint": .string(hint)])
   }
-  /// Error -32008: the call was executed, but its response would take the batch over `limit` bytes.
+  /// The call was executed, but its response would take the batch over `limit` bytes.
   public static func batchResponseTooBig(limit: Int) -> JSONRPCError {
     let hint = "send smaller batches"
     return JSONRPCError(
-      code: -32008,
+      code: ErrorCode.responseTooBig,
       message: "The call was carried out; the batch's responses are bigger than max_response_bytes (\(limit)); \(hint)",
       data: ["limit": .int(Int64(limit)), "hint": .string(hint)])
   }
-  /// Error -32011: the job did not end within the caller's timeout.
+  /// The job did not end within the caller's timeout.
   /// - Parameter data: the job's state so far.
   public static func notFinished(_ message: String, data: JSON) -> JSONRPCError {
-    JSONRPCError(code: -32011, message: message, data: data)
+    JSONRPCError(code: ErrorCode.notFinished, message: message, data: data)
   }
-  /// Error -32009: the shared memory budget cannot cover the response or the work of building it.
+  /// The shared memory budget cannot cover the response or the work of building it.
   public static let noRoom = unavailable("too many bytes of answers are under way", retryAfterMilliseconds: 1000)
-  /// Error -32009: a temporary failure; the client may retry after the given delay.
+  /// A temporary failure; the client may retry after the given delay.
   public static func unavailable(_ reason: String, retryAfterMilliseconds: Int) -> JSONRPCError {
     JSONRPCError(
-      code: -32009, message: "Try again later: \(reason)",
+      code: ErrorCode.unavailable, message: "Try again later: \(reason)",
       data: ["reason": .string(reason), "retry_after_ms": .int(Int64(retryAfterMilliseconds))])
   }
-  /// Error -32010: the batch has more than `limit` requests.
+  /// The batch has more than `limit` requests.
   public static func batchTooBig(limit: Int, count: Int) -> JSONRPCError {
     JSONRPCError(
-      code: -32010, message: "The batch has \(count) requests, more than max_batch (\(limit))",
+      code: ErrorCode.batchTooBig, message: "The batch has \(count) requests, more than max_batch (\(limit))",
       data: ["limit": .int(Int64(limit)), "count": .int(Int64(count))])
   }
 

@@ -23,7 +23,7 @@ extension JSONRPCError {
         field: "params.job.executor", expected: "an executor of runner \"\(runner)\" (\(names))")
     case .invalidJob(let field, let reason):
       self = JSONRPCError(
-        code: -32602, message: "Invalid params: params.job.\(field) \(reason)",
+        code: ErrorCode.invalidParams, message: "Invalid params: params.job.\(field) \(reason)",
         data: ["field": .string("params.job.\(field)"), "expected": .string(reason)])
     case .draining: self = .unavailable("the node is stopping", retryAfterMilliseconds: 1000)
     case .joining: self = .unavailable("the node is joining its cluster", retryAfterMilliseconds: 500)
@@ -34,7 +34,7 @@ extension JSONRPCError {
       self = .unreachable([node], "job \(id) waits for the new owner of its runner", job: id)
     case .nodeUnavailable(let node?, let reason):
       self = JSONRPCError(
-        code: -32002, message: "No node \"\(node)\": \(reason)", data: ["node": .string(node.rawValue)])
+        code: ErrorCode.notFound, message: "No node \"\(node)\": \(reason)", data: ["node": .string(node.rawValue)])
     case .nodeUnavailable(nil, let reason):
       self = .wrongState("Not possible: \(reason)", data: ["reason": .string(reason)])
     case .leaseOver(let id):
@@ -58,7 +58,8 @@ extension JSONRPCError {
     if let outcome { data["outcome"] = .string(outcome) }
     if let job { data["job"] = .string(job.rawValue) }
     return JSONRPCError(
-      code: -32005, message: "Cannot reach \(names.joined(separator: ", ")): \(reason)", data: .object(data))
+      code: ErrorCode.unreachable, message: "Cannot reach \(names.joined(separator: ", ")): \(reason)",
+      data: .object(data))
   }
 
   private init(_ error: JobStoreError) {

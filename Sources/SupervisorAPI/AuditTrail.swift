@@ -99,7 +99,7 @@ public struct AuditTrail: Sendable {
     let places = Self.changes[name]
     let keepsChanges = places != nil && keeps(name)
     return method.witnessed { (params, call, error) in
-      if error?.code == JSONRPCError.unauthorizedCode {
+      if error?.code == ErrorCode.unauthorized {
         tell(.refusal, name, params, call, keys, code: error?.code)
       } else if keepsChanges, error != nil || !Self.lasting.contains(name) {
         tell(.change, name, params, call, keys, code: error?.code)
@@ -114,12 +114,12 @@ public struct AuditTrail: Sendable {
 
   /// Records that a call's key was rejected for some of its jobs.
   func refusedInPart(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
-    tell(.refusal, method, params, call, keys, code: JSONRPCError.unauthorizedCode)
+    tell(.refusal, method, params, call, keys, code: ErrorCode.unauthorized)
   }
 
   /// Records an unauthorized request that was rejected before parsing, or that is not JSON-RPC.
   func refused(_ method: String, key: Authenticator.Standing?, _ peer: HTTPPeer) {
-    let code = JSONRPCError.unauthorizedCode
+    let code = ErrorCode.unauthorized
     record(AuditEntry(kind: .refusal, key: name(of: key), peer: peer, method: method, subjects: [], code: code))
   }
 

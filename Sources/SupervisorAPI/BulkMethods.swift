@@ -31,7 +31,7 @@ extension SupervisorAPI {
             answers[place] = .refused(element["id"], error)
           }
         }
-        if answers.contains(where: { $0["error"]?["code"] == .int(Int64(JSONRPCError.unauthorizedCode)) }) {
+        if answers.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
           audit?.refusedInPart("jobs.submit", params, call, authenticator)
         }
         try authenticator.countCall(creating: jobs)

@@ -10,7 +10,7 @@ extension Params {
     let text = try string(field)
     do { return try N(text) } catch {
       throw JSONRPCError(
-        code: -32602, message: "Invalid params: \(self.field(field)) \(error.reason)",
+        code: ErrorCode.invalidParams, message: "Invalid params: \(self.field(field)) \(error.reason)",
         data: ["field": .string(self.field(field)), "expected": .string(error.reason)])
     }
   }

@@ -44,9 +44,9 @@ extension ClientError {
     case .cannotConnect, .notSecured: true
     case .connectionLost, .timedOut: isSafe
     // The node did not forward the call, so a retry is always safe.
-    case .rpc(code: -32005, _, let data) where data?["outcome"] == "not_done": true
+    case .rpc(code: ErrorCode.unreachable, _, let data) where data?["outcome"] == "not_done": true
     // The node cannot reach the owner, or is temporarily unavailable.
-    case .rpc(code: -32005, _, _), .rpc(code: -32009, _, _): isSafe
+    case .rpc(code: ErrorCode.unreachable, _, _), .rpc(code: ErrorCode.unavailable, _, _): isSafe
     // That node has too many connections, or a proxy has no node behind it, or lost it (RFC 9110, section 15.6).
     case .httpStatus(_, status: 502...504, _): isSafe
     default: false
@@ -64,7 +64,7 @@ extension ClientError {
   /// Whether the endpoint is lost or unavailable, so that the next request should start elsewhere.
   var isOfAway: Bool {
     switch self {
-    case .rpc(code: -32009, _, _), .httpStatus(_, status: 503, _): true
+    case .rpc(code: ErrorCode.unavailable, _, _), .httpStatus(_, status: 503, _): true
     default: isLoss
     }
   }

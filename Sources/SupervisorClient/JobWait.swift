@@ -59,22 +59,23 @@ struct JobWait: Sendable {
       if time >= Self.pause * Self.lonelyRounds { rounds = 0 }
       (mayHaveBegun, refusal) = (true, nil)
       return lonely(error)
-    case .rpc(code: -32005, let message, let data) where data?["outcome"] == "unknown":
+    case .rpc(code: ErrorCode.unreachable, let message, let data) where data?["outcome"] == "unknown":
       (mayHaveBegun, refusal, rounds) = (true, nil, 0)
       return away(message)
-    case .rpc(code: -32005, let message, let data) where method == Self.run && data?["outcome"] != "not_done":
+    case .rpc(code: ErrorCode.unreachable, let message, let data)
+    where method == Self.run && data?["outcome"] != "not_done":
       // Without `not_done`, the job may have started. Limit the retries in case every attempt fails this way.
       unsureRuns += 1
       guard unsureRuns <= Self.lonelyRounds else { return .fail(error) }
       (mayHaveBegun, refusal) = (true, nil)
       if data?["job"] != nil { sawJob() }
       return away(message)
-    case .rpc(code: -32005, let message, let data) where method == Self.result && mayHaveBegun:
+    case .rpc(code: ErrorCode.unreachable, let message, let data) where method == Self.result && mayHaveBegun:
       // If the error names the job, it exists and is waiting for its runner's new owner.
       if data?["job"] != nil { sawJob() }
       rounds = 0
       return away(message)
-    case .rpc(code: -32009, _, _), .httpStatus(_, status: 503, _):
+    case .rpc(code: ErrorCode.unavailable, _, _), .httpStatus(_, status: 503, _):
       rounds = 0
       if method == Self.run {
         // The node may have accepted the job before it began to shut down.
@@ -82,7 +83,7 @@ struct JobWait: Sendable {
         return again()
       }
       return mayHaveBegun ? again(after: Self.pause) : .fail(error)
-    case .rpc(code: -32002, _, _) where method == Self.result && creates && !hasSeenJob:
+    case .rpc(code: ErrorCode.notFound, _, _) where method == Self.result && creates && !hasSeenJob:
       // No reachable node has the job, and no unreachable node can have it.
       if let refusal {
         refusals += 1

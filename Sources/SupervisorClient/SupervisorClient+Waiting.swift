@@ -27,7 +27,7 @@ extension SupervisorClient {
         return try await ask(next, next == method ? params : .object(again), status: byID, sight, timeout: rest)
       } catch { failure = error }
       if sight.hasJob { wait.sawJob() }
-      if case .rpc(code: -32009, _, _) = failure { sight.isRefused.store(true, ordering: .relaxed) }
+      if case .rpc(code: ErrorCode.unavailable, _, _) = failure { sight.isRefused.store(true, ordering: .relaxed) }
       if let timeout, let deadline, SuspendingClock.now >= deadline {
         guard case .timedOut(let endpoint, _) = failure else { throw failure }
         throw .timedOut(endpoint: endpoint, after: timeout)
@@ -153,7 +153,9 @@ extension SupervisorClient {
       sight.sawJob()
       return ["completed", "failed", "timeout"].contains(status) ? .ended : .unfinished
     } catch {
-      if case .rpc(code: -32009, let reason, _) = error, let job = params["job_id"]?.stringValue, sight.tell() {
+      if case .rpc(code: ErrorCode.unavailable, let reason, _) = error, let job = params["job_id"]?.stringValue,
+        sight.tell()
+      {
         onNotice(.jobCannotBeSeen(job: job, reason: reason))
       }
       return error.isAnswer ? .unfinished : .silent
