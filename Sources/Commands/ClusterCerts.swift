@@ -1,6 +1,7 @@
 import ArgumentParser
 import Configuration
 import EventLoop
+import ExactText
 import JSONRPC
 import TLS
 import Terminal
@@ -65,15 +66,14 @@ struct ClusterCertsInit: ParsableCommand {
   func run() throws {
     let directory = AuthorityDirectory(path: out)
     // Keep authority names unique, because a certificate's issuer is looked up by name.
-    let digits = ClusterKey.random().written().prefix(8)
+    let digits = [UInt8].random(count: 4).hexadecimal
     let authority = try directory.create(named: name ?? "Hero Supervisor authority \(digits)", days: days)
     let end = CertificateValidity.date(authority.notAfter)
     if json {
-      let answer: JSON = [
+      return StandardStreams.out(json: [
         "certificate": .string(directory.certificatePath), "revocations": .string(directory.revocationsPath),
         "expires": .string(end),
-      ]
-      return StandardStreams.out(answer.pretty())
+      ])
     }
     StandardStreams.out("made an authority in \(out), valid until \(end)\n")
   }
@@ -139,11 +139,10 @@ struct ClusterCertsIssue: ParsableCommand {
       name, for: purpose, days: days, to: out ?? authority, replaces: replace)
     let end = CertificateValidity.date(issue.notAfter)
     if json {
-      let answer: JSON = [
+      return StandardStreams.out(json: [
         "certificate": .string(issue.certificatePath), "key": .string(issue.keyPath), "serial": .string(issue.serial),
         "expires": .string(end),
-      ]
-      return StandardStreams.out(answer.pretty())
+      ])
     }
     let whose = purpose == .client ? "the client" : "the node"
     StandardStreams.out(
@@ -177,10 +176,9 @@ struct ClusterCertsRevoke: ParsableCommand {
     let directory = AuthorityDirectory(path: authority)
     let (all, new) = try directory.revoke(name)
     if json {
-      let answer: JSON = [
+      return StandardStreams.out(json: [
         "revocations": .string(directory.revocationsPath), "certificates": .int(Int64(all)), "new": .int(Int64(new)),
-      ]
-      return StandardStreams.out(answer.pretty())
+      ])
     }
     let count = all == 1 ? "the certificate" : "all \(all) certificates"
     StandardStreams.out("revoked \(count) of \(name) in \(directory.revocationsPath)\n")

@@ -98,10 +98,9 @@ struct ClusterDrain: AsyncParsableCommand {
   @Flag(help: "Let it take runners again.") var undo = false
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call(
-      "node.drain", ["node": .string(node), "undo": .bool(undo)])
-    if client.json { return StandardStreams.out(result.pretty()) }
-    StandardStreams.out(undo ? "\(node) takes runners again\n" : "drained \(node)\n")
+    try await client.perform(
+      "node.drain", ["node": .string(node), "undo": .bool(undo)],
+      confirmation: undo ? "\(node) takes runners again" : "drained \(node)")
   }
 }
 
@@ -122,8 +121,6 @@ struct ClusterForget: AsyncParsableCommand {
   @Argument(help: "The node.", completion: .nodeName) var node: String
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("cluster.forget", ["node": .string(node)])
-    if client.json { return StandardStreams.out(result.pretty()) }
-    StandardStreams.out("forgot \(node)\n")
+    try await client.perform("cluster.forget", ["node": .string(node)], confirmation: "forgot \(node)")
   }
 }

@@ -34,10 +34,7 @@ struct ClusterKeygen: ParsableCommand {
     do throws(ClusterKeyFile.Failure) { count = try ClusterKeyFile.add(key, to: file) } catch {
       throw CommandFailure(message: "\(file): \(error.reason)", status: error.isOfUsage ? .usage : .failed)
     }
-    if json {
-      let answer: JSON = ["file": .string(file), "keys": .int(Int64(count))]
-      return StandardStreams.out(answer.pretty())
-    }
+    if json { return StandardStreams.out(json: ["file": .string(file), "keys": .int(Int64(count))]) }
     StandardStreams.out(count == 1 ? "wrote a key to \(file)\n" : "added a key to \(file), which has \(count) now\n")
   }
 }

@@ -19,8 +19,8 @@ struct ClusterStatus: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
 
   func run() async throws {
-    let status = try await NodeConnection.open(client).call("cluster.status", .array([]))
-    if client.json { return StandardStreams.out(status.pretty()) }
+    let status = try await client.call("cluster.status", .array([]))
+    if client.json { return StandardStreams.out(json: status) }
     var table = Table([("ABOUT", .left), ("VALUE", .left)])
     for (key, value) in Self.rows(status) { table.add([key, value]) }
     StandardStreams.out(table: table.rendered)

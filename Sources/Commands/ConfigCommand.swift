@@ -51,8 +51,9 @@ struct ConfigCommand: ParsableCommand {
       if strict { (problems, warnings) = (problems + warnings, []) }
 
       if json {
-        StandardStreams.out(
-          JSON.object(["ok": .bool(problems.isEmpty), "problems": list(problems), "warnings": list(warnings)]).pretty())
+        StandardStreams.out(json: [
+          "ok": .bool(problems.isEmpty), "problems": list(problems), "warnings": list(warnings),
+        ])
         if !problems.isEmpty { throw ExitCode(ExitStatus.usage.rawValue) }
         return
       }

@@ -1,4 +1,5 @@
 import JSONRPC
+import Terminal
 
 /// Lenient accessors for responses: a missing value or an unexpected type never traps.
 extension JSON {
@@ -13,4 +14,9 @@ extension JSON {
     default: text
     }
   }
+}
+
+extension StandardStreams {
+  /// Pretty-prints a value to standard output.
+  static func out(json: JSON) { out(json.pretty()) }
 }

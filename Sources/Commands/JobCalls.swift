@@ -105,12 +105,9 @@ struct JobCalls {
           let (index, id) = (started, ids[started])
           started += 1
           group.addTask {
-            do throws(CommandFailure) {
-              let params = JSONObject(members: [("job_id", .string(id))] + fields.members)
-              return (index, .success(try await node.call(method, .object(params))))
-            } catch {
-              return (index, .failure(error))
-            }
+            let params = JSON.object(JSONObject(members: [("job_id", .string(id))] + fields.members))
+            let answer = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
+            return (index, answer)
           }
         }
         guard let (index, answer) = await group.next() else { break }

@@ -34,7 +34,7 @@ struct JobCreate: AsyncParsableCommand {
 
   func run() async throws {
     let result = try await NodeConnection.open(client).call("jobs.create", ["job": try fields.job().json])
-    if client.json { StandardStreams.out(result.pretty()) } else { StandardStreams.out(name: result.cell) }
+    client.print(id: result)
   }
 }
 
@@ -112,8 +112,8 @@ struct JobStatusCommand: AsyncParsableCommand {
   @Argument(help: "The job.", completion: .jobID) var id: String
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("job.status", ["job_id": .string(id)])
-    if client.json { return StandardStreams.out(result.pretty()) }
+    let result = try await client.call("job.status", ["job_id": .string(id)])
+    if client.json { return StandardStreams.out(json: result) }
     var table = Table([("JOB", .left), ("STATUS", .left), ("CREATED", .left), ("STARTED", .left), ("COMPLETED", .left)])
     table.add(["job_id", "status", "created_at", "started_at", "completed_at"].map { result[$0]?.cell ?? "-" })
     StandardStreams.out(table: table.rendered(dropping: ["CREATED", "STARTED"]))

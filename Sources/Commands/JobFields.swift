@@ -1,5 +1,6 @@
 import ArgumentParser
 import Configuration
+import ExactText
 import Glibc
 import JSONRPC
 import Supervisor
@@ -103,15 +104,10 @@ struct JobFields: ParsableArguments {
 
   /// 122 random bits as a UUID of version 4 (RFC 9562).
   static func randomID() -> String {
-    var random = SystemRandomNumberGenerator()
-    let digits = Array("0123456789abcdef")
-    var text = ""
-    for index in 0..<32 {
-      if index == 8 || index == 12 || index == 16 || index == 20 { text += "-" }
-      let nibble = Int(random.next() & 15)
-      text.append(index == 12 ? "4" : digits[index == 16 ? 8 | nibble & 3 : nibble])
-    }
-    return text
+    var bytes = [UInt8].random(count: 16)
+    bytes[6] = 0x40 | (bytes[6] & 0x0F)
+    bytes[8] = 0x80 | (bytes[8] & 0x3F)
+    return [0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { bytes[$0].hexadecimal }.joined(separator: "-")
   }
 
   private static func userName() -> String {

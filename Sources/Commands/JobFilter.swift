@@ -35,15 +35,9 @@ struct JobFilter: ParsableArguments {
       let hint = suggestion(for: status, among: words).map { "did you mean \"\($0)\"?" }
       throw ValidationError("no job is ever \(quoted(status)); \(hint ?? words.joined(separator: ", "))")
     }
-    if let olderThan, age(olderThan) == nil {
+    if let olderThan, TimeSpan(argument: olderThan)?.milliseconds == nil {
       throw ValidationError("--older-than: expected \(TimeSpan.expectation), got \(quoted(olderThan))")
     }
-  }
-
-  /// Parses a duration into milliseconds; returns `nil` if it is invalid or longer than a century.
-  private func age(_ text: String) -> Int64? {
-    guard let seconds = TimeSpan(argument: text)?.seconds, seconds <= 36_525 * 86_400 else { return nil }
-    return Int64((seconds * 1000).rounded())
   }
 
   /// Returns the equivalent `jobs.query` parameters.
@@ -54,7 +48,7 @@ struct JobFilter: ParsableArguments {
       if let value { members.append((key, .string(value))) }
     }
     if let minAttempts { members.append(("min_attempts", .int(Int64(minAttempts)))) }
-    if let age = olderThan.flatMap(age) {
+    if let age = olderThan.flatMap(TimeSpan.init(argument:))?.milliseconds {
       members.append(("created_before", .string("\(Timestamp(milliseconds: now.milliseconds - age))")))
     }
     return members

@@ -15,14 +15,6 @@ struct JobLogCopy: Sendable {
   let printsJSON: Bool
   private let output = LogOutput()
 
-  init(node: NodeConnection, streams: [String], follows: Bool, showsTimes: Bool, printsJSON: Bool) {
-    self.node = node
-    self.streams = streams
-    self.follows = follows
-    self.showsTimes = showsTimes
-    self.printsJSON = printsJSON
-  }
-
   /// - Parameters:
   ///   - label: the prefix of each line when several jobs are followed.
   ///   - tail: the number of trailing lines to start with.

@@ -58,7 +58,7 @@ struct JobLogs: AsyncParsableCommand {
     if let attempt, attempt < 1 { throw ValidationError("--attempt is from 1 on") }
     guard let since else { return }
     if runner == nil { throw ValidationError("--since is for --runner: nodes keep no time for a line") }
-    guard let seconds = TimeSpan(argument: since)?.seconds, seconds <= 36_525 * 86_400 else {
+    guard TimeSpan(argument: since)?.milliseconds != nil else {
       throw ValidationError("--since: expected \(TimeSpan.expectation), got \(quoted(since))")
     }
   }

@@ -76,7 +76,7 @@ extension JobFields {
         throw error
       }
     }
-    if client.json { StandardStreams.out(JSON.string(id).pretty()) } else { StandardStreams.out(name: id) }
+    client.print(id: .string(id))
   }
 }
 

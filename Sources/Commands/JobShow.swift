@@ -16,8 +16,8 @@ struct JobShow: AsyncParsableCommand {
   @Argument(help: "The job.", completion: .jobID) var id: String
 
   func run() async throws {
-    let job = try await NodeConnection.open(client).call("job.get", ["job_id": .string(id)])
-    if client.json { return StandardStreams.out(job.pretty()) }
+    let job = try await client.call("job.get", ["job_id": .string(id)])
+    if client.json { return StandardStreams.out(json: job) }
     StandardStreams.out(table: Self.text(job))
   }
 

@@ -18,19 +18,18 @@ struct JobWait {
     await interrupt.install()
     let copy = printsJSON ? nil : LiveCopy(id, from: node.silent) { ProgressLine.wipeTerminal() }
     let progress = StandardStreams.errorIsTerminal ? Task { [id, node] in await Self.showProgress(of: id, node) } : nil
-    let result: JSON
-    do throws(CommandFailure) { result = try await node.call(method, params) } catch {
-      progress?.cancel()
-      await progress?.value
+    let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
+    progress?.cancel()
+    await progress?.value
+    switch outcome {
+    case .success(let result): try await end(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
+    case .failure(let error):
       if error.code == ErrorCode.responseTooBig {
         return try await printLongOutput(error, isPrinted: copy?.finish() == true)
       }
       await copy?.cancel()
       throw error.status == .unreachable ? withWayBack(error) : error
     }
-    progress?.cancel()
-    await progress?.value
-    try await end(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
   }
 
   /// - Parameters:
@@ -46,8 +45,7 @@ struct JobWait {
       return
     }
     guard case .string(let error)? = result["error"] else { throw CommandFailure.unexpected("the job", result) }
-    let answer: JSON? = try? await node.call("job.status", ["job_id": .string(id)])
-    let status = answer?["status"]?.cell ?? "failed"
+    let status = (try? await node.status(ofJob: id)) ?? "failed"
     if printsJSON {
       printJSON(status: status, key: "error", error)
     } else {
@@ -71,7 +69,7 @@ struct JobWait {
 
   /// Prints, in chunks, output that is too long for one response.
   private func printLongOutput(_ refusal: CommandFailure, isPrinted: Bool) async throws {
-    let status = try await node.call("job.status", ["job_id": .string(id)])["status"]
+    let status = try await node.status(ofJob: id)
     guard status == "completed", !printsJSON else { throw refusal }
     if isPrinted { return }
     var log = JobLogStream(job: id, name: "stdout")
@@ -102,8 +100,7 @@ struct JobWait {
   }
 
   private func printJSON(status: String, key: String, _ value: String) {
-    StandardStreams.out(
-      JSON.object(["job_id": .string(id), "status": .string(status), key: .string(value)]).pretty())
+    StandardStreams.out(json: ["job_id": .string(id), "status": .string(status), key: .string(value)])
   }
 
   /// Redraws the line ten times a second and asks for the job's status once a second.
@@ -118,8 +115,7 @@ struct JobWait {
     while !Task.isCancelled {
       if status == "starting" || asked.duration(to: clock.now) > .seconds(1) {
         asked = clock.now
-        let answer: JSON? = try? await node.call("job.status", ["job_id": .string(id)], timeout: .seconds(2))
-        status = answer?["status"]?.cell ?? status
+        status = (try? await node.status(ofJob: id, timeout: .seconds(2))) ?? status
         if Task.isCancelled { break }
       }
       line.show("job \(id): \(status), \(ProgressLine.elapsed(start.duration(to: clock.now)))")
@@ -157,7 +153,7 @@ private final class Interrupt: Sendable {
 
   private func interrupted(_ signal: Int32) {
     let isFirst = first.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
-    if StandardStreams.errorIsTerminal { StandardStreams.error(Array("\r\(ProgressLine.wipe)".utf8)) }
+    ProgressLine.wipeTerminal()
     guard isFirst, stopsJob else {
       StandardStreams.error(
         CommandFailure(
@@ -171,9 +167,7 @@ private final class Interrupt: Sendable {
       exit(128 + signal)
     }
     StandardStreams.error("hero-supervisor: stopping the job; Ctrl-C again to stop waiting\n")
-    let job = job
-    let node = node
-    Task {
+    Task { [job, node] in
       do throws(CommandFailure) { _ = try await node.call("job.stop", ["job_id": .string(job)]) } catch {
         StandardStreams.error(error.rendered)
         exit(128 + signal)

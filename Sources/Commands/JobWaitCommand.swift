@@ -30,7 +30,11 @@ struct JobWaitCommand: AsyncParsableCommand {
     try await withThrowingTaskGroup(of: (id: String, status: String).self) { group in
       var rest = ids[...]
       func begin() {
-        if let id = rest.popFirst() { group.addTask { (id, try await Self.end(of: id, node)) } }
+        guard let id = rest.popFirst() else { return }
+        group.addTask {
+          let status = try await Self.end(of: id, node)
+          return (id, status)
+        }
       }
       for _ in 0..<Self.atATime { begin() }
       while let (id, status) = try await group.next() {
@@ -50,6 +54,6 @@ struct JobWaitCommand: AsyncParsableCommand {
     } catch {
       guard error.code == ErrorCode.responseTooBig else { throw error }
     }
-    return try await node.call("job.status", ["job_id": .string(id)])["status"]?.cell ?? "failed"
+    return try await node.status(ofJob: id) ?? "failed"
   }
 }

@@ -63,9 +63,9 @@ struct KeyCreate: AsyncParsableCommand {
   static func milliseconds(_ duration: String) -> Int64? {
     // Require a unit: a bare number could be meant as days or as seconds.
     guard let last = duration.utf8.last, !(UInt8(ascii: "0")...UInt8(ascii: "9")).contains(last),
-      let seconds = TimeSpan(argument: duration)?.seconds, seconds > 0, seconds <= 36_525 * 86_400
+      let span = TimeSpan(argument: duration), span.seconds > 0
     else { return nil }
-    return Int64((seconds * 1000).rounded())
+    return span.milliseconds
   }
 
   func run() async throws {
@@ -76,8 +76,8 @@ struct KeyCreate: AsyncParsableCommand {
     if let time = expiresIn.flatMap(Self.milliseconds) {
       params["expires_at"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + time))")
     }
-    let answer = try await NodeConnection.open(client).call("key.create", .object(params))
-    if client.json { return StandardStreams.out(answer.pretty()) }
+    let answer = try await client.call("key.create", .object(params))
+    if client.json { return StandardStreams.out(json: answer) }
     guard let key = answer["key"]?.stringValue else { throw CommandFailure.unexpected("key.create", .null) }
     StandardStreams.error("created the key \(name.printable()); it is shown this once:\n")
     StandardStreams.out("\(key)\n")
@@ -100,7 +100,7 @@ struct KeyList: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("key.list", .object([:]))
+    let result = try await client.call("key.list", .object([:]))
     if lists.print(result, client) { return }
     func list(_ value: JSON?, none: String) -> String {
       value?.arrayValue.map { $0.map(\.cell).joined(separator: ",") } ?? none
@@ -130,9 +130,5 @@ struct KeyRevoke: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The key's name.", completion: .keyName) var name: String
 
-  func run() async throws {
-    let result = try await NodeConnection.open(client).call("key.revoke", ["name": .string(name)])
-    if client.json { return StandardStreams.out(result.pretty()) }
-    StandardStreams.out("revoked \(name)\n")
-  }
+  func run() async throws { try await client.change(name, by: "key.revoke", "revoked") }
 }

@@ -32,7 +32,7 @@ struct ListOptions: ParsableArguments {
     } else if form == .jsonl {
       for element in list.elements { StandardStreams.out(element.text + "\n") }
     } else if isJSON(client) {
-      StandardStreams.out(list.pretty())
+      StandardStreams.out(json: list)
     } else {
       return false
     }

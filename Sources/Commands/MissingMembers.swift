@@ -7,6 +7,9 @@ struct MissingMembers {
   private var names: [String] = []
   var isEmpty: Bool { names.isEmpty }
 
+  init() {}
+  init(_ answer: SupervisorClient.Answer) { add(answer) }
+
   /// Records the response's unreachable members, without duplicates.
   mutating func add(_ answer: SupervisorClient.Answer) {
     for name in answer.unreachable where !names.contains(name) { names.append(name) }
@@ -30,9 +33,7 @@ struct MissingMembers {
 extension SupervisorClient.Answer {
   /// Warns about unreachable members and returns the response unchanged.
   func warningOfMissing() -> SupervisorClient.Answer {
-    var missing = MissingMembers()
-    missing.add(self)
-    missing.warn()
+    MissingMembers(self).warn()
     return self
   }
 }

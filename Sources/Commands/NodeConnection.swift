@@ -70,6 +70,11 @@ struct NodeConnection: Sendable {
     }
   }
 
+  /// Returns the `status` field of a job.
+  func status(ofJob id: String, timeout: Duration? = nil) async throws(CommandFailure) -> String? {
+    try await call("job.status", ["job_id": .string(id)], timeout: timeout)["status"]?.cell
+  }
+
   /// Translates a client error into a message for the user.
   func failure(_ error: ClientError, calling method: String) -> CommandFailure {
     CommandFailure(error, calling: method, endpoints: endpoints.map { "\($0)" }, hasKey: hasKey)
@@ -95,9 +100,24 @@ struct NodeConnection: Sendable {
 }
 
 extension ClientOptions {
+  /// Opens a connection and makes one call.
+  func call(_ method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
+    try await NodeConnection.open(self).call(method, params)
+  }
+
+  /// Makes one call and prints `confirmation`, or the result with `--json`.
+  func perform(_ method: String, _ params: JSON, confirmation: String) async throws(CommandFailure) {
+    let result = try await call(method, params)
+    StandardStreams.out(json ? result.pretty() : "\(confirmation)\n")
+  }
+
   /// Calls a method whose only parameter is `name`, and prints a confirmation.
   func change(_ name: String, by method: String, _ done: String) async throws {
-    let answer = try await NodeConnection.open(self).call(method, ["name": .string(name)])
-    StandardStreams.out(json ? answer.pretty() : "\(done) \(name)\n")
+    try await perform(method, ["name": .string(name)], confirmation: "\(done) \(name)")
+  }
+
+  /// Prints a job's id on its own line, or as a JSON string with `--json`.
+  func print(id: JSON) {
+    if json { StandardStreams.out(json: id) } else { StandardStreams.out(name: id.cell) }
   }
 }

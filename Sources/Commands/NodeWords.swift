@@ -41,15 +41,8 @@ enum NodeWords {
   /// - Returns: `nil` on failure or timeout.
   static func ask(_ method: String, _ params: JSON, as words: [String]) async -> JSON? {
     guard let node = try? NodeConnection.open(options(in: words)).silent else { return nil }
-    return await withTaskGroup(of: JSON?.self) { group in
-      group.addTask { try? await node.call(method, params, timeout: patience) }
-      group.addTask {
-        try? await Task.sleep(for: patience)
-        return nil
-      }
-      defer { group.cancelAll() }
-      return await group.next() ?? nil
-    }
+    return await node.loop.withTimeout(patience) { try? await node.call(method, params, timeout: patience) }.flatMap(
+      \.self)
   }
 
   /// Extracts the endpoint and credential options from a partial command line.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Configuration
+import ExactText
 import Glibc
 import Terminal
 
@@ -45,7 +46,7 @@ package enum ProgramArguments {
       switch byte {
       case UInt8(ascii: "'"), UInt8(ascii: "\\"): "\\" + String(UnicodeScalar(byte))
       case 0x20..<0x7F: String(UnicodeScalar(byte))
-      default: "\\x\(byte < 16 ? "0" : "")\(String(byte, radix: 16))"
+      default: "\\x\([byte].hexadecimal)"
       }
     }
     return "$'\(text.joined())'" + (bytes.count > 60 ? "…" : "")

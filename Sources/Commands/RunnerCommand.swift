@@ -39,8 +39,7 @@ struct RunnerRegister: AsyncParsableCommand {
   func run() async throws {
     var params: JSONObject = ["name": .string(name), "queue": .string(queue ?? name)]
     settings.add(to: &params)
-    let result = try await NodeConnection.open(client).call("register_runner", .object(params))
-    if client.json { StandardStreams.out(result.pretty()) } else { StandardStreams.out("registered \(name)\n") }
+    try await client.perform("register_runner", .object(params), confirmation: "registered \(name)")
   }
 }
 
@@ -65,9 +64,7 @@ struct RunnerList: AsyncParsableCommand {
     if redraw.watch {
       return try await Watch(node: node).run { (_) throws(CommandFailure) in
         let answer = try await node.silent.answer(to: "get_all_status", .array([]))
-        var missing = MissingMembers()
-        missing.add(answer)
-        return (missing.text() ?? "") + Self.table(answer.result)
+        return (MissingMembers(answer).text() ?? "") + Self.table(answer.result)
       }
     }
     let result = try await node.answer(to: lists.isOfNames ? "list_runners" : "get_all_status", .array([]))
@@ -110,7 +107,7 @@ struct RunnerStatus: AsyncParsableCommand {
       if let name { try await node.call("get_runner_status", ["actor_id": .string(name)]) } else {
         try await node.answer(to: "get_all_runner_status", .array([])).warningOfMissing().result
       }
-    if client.json || lists.form == .json { return StandardStreams.out(result.pretty()) }
+    if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
     if lists.print(statuses, client) { return }
     var table = Table(Self.columns.map { ($0.key.uppercased(), $0.alignment) })
@@ -141,9 +138,8 @@ struct RunnerMove: AsyncParsableCommand {
   @Argument(help: "The node that is to own it.", completion: .nodeName) var node: String
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call(
-      "runner.move", ["name": .string(name), "node": .string(node)])
-    StandardStreams.out(client.json ? result.pretty() : "moved \(name) to \(node)\n")
+    try await client.perform(
+      "runner.move", ["name": .string(name), "node": .string(node)], confirmation: "moved \(name) to \(node)")
   }
 }
 
@@ -159,7 +155,6 @@ struct RunnerRemove: AsyncParsableCommand {
   @Argument(help: "The runner.", completion: .runnerName) var name: String
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("remove_runner", ["actor_id": .string(name)])
-    if client.json { StandardStreams.out(result.pretty()) } else { StandardStreams.out("removed \(name)\n") }
+    try await client.perform("remove_runner", ["actor_id": .string(name)], confirmation: "removed \(name)")
   }
 }

@@ -66,7 +66,7 @@ struct RunnerSet: AsyncParsableCommand {
       params.members.count > 1
       ? try await node.call("runner.update", .object(params))
       : try await node.call("runner.get", ["name": .string(name)])
-    if client.json { return StandardStreams.out(settings.pretty()) }
+    if client.json { return StandardStreams.out(json: settings) }
     for (key, value) in settings.objectValue?.members ?? [] {
       StandardStreams.out("\(key): \(value.cell)\n")
     }

@@ -56,14 +56,12 @@ struct WhichRunners: ParsableArguments {
     if let extra { members.append((extra.key, extra.value)) }
     let answer = try await node.answer(to: name == nil ? method : one, .object(JSONObject(members: members)))
     let result = answer.result
-    var missing = MissingMembers()
-    missing.add(answer)
-    missing.warn(one: "its runners stay as they are", several: "their runners stay as they are")
+    MissingMembers(answer).warn(one: "its runners stay as they are", several: "their runners stay as they are")
     let outcomes: [(name: String, outcome: String)] =
       if let name { [(name, "success")] } else {
         result.elements.filter { $0.elements.count == 2 }.map { ($0.elements[0].cell, $0.elements[1].cell) }
       }
-    if client.json { StandardStreams.out(result.pretty()) }
+    if client.json { StandardStreams.out(json: result) }
     var failures = 0
     for (name, outcome) in outcomes {
       if outcome == "success" {

@@ -76,7 +76,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
 
   func run() async throws {
     // The method replaces the job as a whole.
-    let present = try await NodeConnection.open(client).call("schedule.get", ["name": .string(name)])
+    let present = try await client.call("schedule.get", ["name": .string(name)])
     var job = present["job"]?.objectValue ?? [:]
     if let payload { job["payload"] = .string(payload) }
     if let runner { job["runner"] = .string(runner) }
@@ -96,7 +96,7 @@ struct ScheduleList: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
 
   func run() async throws {
-    let schedules = try await NodeConnection.open(client).call("schedule.list", .array([]))
+    let schedules = try await client.call("schedule.list", .array([]))
     if lists.print(schedules, client) { return }
     var table = Table([("SCHEDULE", .left), ("RUNNER", .left), ("WHEN", .left), ("NEXT", .left)])
     for schedule in schedules.elements {
@@ -120,8 +120,8 @@ struct ScheduleShow: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    let schedule = try await NodeConnection.open(client).call("schedule.get", ["name": .string(name)])
-    StandardStreams.out(schedule.pretty())
+    let schedule = try await client.call("schedule.get", ["name": .string(name)])
+    StandardStreams.out(json: schedule)
   }
 }
 
@@ -172,7 +172,7 @@ struct ScheduleTrigger: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    let id = try await NodeConnection.open(client).call("schedule.trigger", ["name": .string(name)])
-    if client.json { StandardStreams.out(id.pretty()) } else { StandardStreams.out(name: id.cell) }
+    let id = try await client.call("schedule.trigger", ["name": .string(name)])
+    client.print(id: id)
   }
 }

@@ -30,8 +30,8 @@ struct ScheduleOptions: ParsableArguments {
     if let jitter { params["jitter_seconds"] = .int(Int64(jitter.seconds.rounded())) }
     if let overlap { params["overlap"] = .string(overlap) }
     if let catchUp { params["catch_up"] = .string(catchUp) }
-    let schedule = try await NodeConnection.open(client).call(method, .object(params))
-    if client.json { return StandardStreams.out(schedule.pretty()) }
+    let schedule = try await client.call(method, .object(params))
+    if client.json { return StandardStreams.out(json: schedule) }
     StandardStreams.out("\(name) fires next at \(schedule["next"]?[0]?.cell ?? "-")\n")
   }
 }

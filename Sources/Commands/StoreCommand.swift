@@ -61,14 +61,11 @@ struct StoreOptions: ParsableArguments {
     let logger = Logger(label: "store") { [log] in LineLogHandler(label: $0, configuration: log) }
     let loop = try EventLoop(name: "hero-store")
     loop.start()
-    let result: Result<Value, any Error>
-    do {
+    let result = await Result<Value, any Error>.of {
       let store = try await open(configuration, loop, logger)
-      do { result = .success(try await body(store)) } catch { result = .failure(error) }
+      let result = await Result<Value, any Error>.of { try await body(store) }
       await store.close()
-    } catch {
-      await loop.stop()
-      throw error
+      return try result.get()
     }
     await loop.stop()
     return try result.get()

@@ -19,8 +19,8 @@ struct StoreConfirmClock: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("store.confirm_clock", [:])
-    if client.json { return StandardStreams.out(result.pretty()) }
+    let result = try await client.call("store.confirm_clock", [:])
+    if client.json { return StandardStreams.out(json: result) }
     let seconds = result["confirmed_seconds"]?.intValue ?? 0
     StandardStreams.out(seconds == 0 ? "the clock was not in doubt\n" : "confirmed a leap of \(seconds) s\n")
   }

@@ -58,10 +58,9 @@ struct StoreExport: AsyncParsableCommand {
 
   private func report(_ run: ExportRun, wasComplete: Bool) {
     if json {
-      let answer: JSON = [
+      return StandardStreams.out(json: [
         "file": .string(output ?? "-"), "runners": .int(Int64(run.runnerCount)), "jobs": .int(Int64(run.jobCount)),
-      ]
-      return StandardStreams.out(answer.pretty())
+      ])
     }
     let count = "\(counted(run.jobCount, "job")) and \(counted(run.runnerCount, "runner"))"
     guard let output else { return StandardStreams.error("exported \(count)\n") }

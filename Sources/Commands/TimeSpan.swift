@@ -11,7 +11,8 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
 
   let seconds: Double
 
-  init(seconds: Double) { self.seconds = seconds }
+  /// The duration in milliseconds; `nil` if it is longer than a century, too long to add to or subtract from a date.
+  var milliseconds: Int64? { seconds <= 36_525 * 86_400 ? Int64((seconds * 1000).rounded()) : nil }
 
   init?(argument: String) {
     guard let seconds = Self.number(argument[...]) ?? Self.sum(argument[...]), seconds <= Self.longest else {

@@ -28,7 +28,7 @@ struct WebhookList: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
 
   func run() async throws {
-    let webhooks = try await NodeConnection.open(client).call("webhook.list", .array([]))
+    let webhooks = try await client.call("webhook.list", .array([]))
     if lists.print(webhooks, client) { return }
     var table = Table([
       ("WEBHOOK", .left), ("NODE", .left), ("SERVER", .left), ("DELIVERED", .right), ("WAITING", .right),

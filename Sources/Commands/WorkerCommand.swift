@@ -1,6 +1,7 @@
 import ArgumentParser
 import Configuration
 import EventLoop
+import ExactText
 import Glibc
 import Logging
 import Node
@@ -66,8 +67,7 @@ struct WorkerCommand: AsyncParsableCommand {
     let concurrency = self.concurrency
     try await Task(executorPreference: node.loop) {
       let executors = try configuration.makeExecutors(logger)
-      var random = SystemRandomNumberGenerator()
-      let instance = String(random.next(), radix: 16) + String(random.next(), radix: 16)
+      let instance = [UInt8].random(count: 16).hexadecimal
       let processes = ProcessGuard(
         loop: node.loop, command: ["/proc/self/exe", GuardProcess.argument, instance], logger: logger)
       do throws(UVError) { try await processes.start() } catch {

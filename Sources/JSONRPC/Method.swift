@@ -45,34 +45,28 @@ public struct Method<Context: Sendable>: Sendable {
     parameters: [String] = [], byName: [String] = [], alone: String? = nil, tooBigHint: String = "ask for less",
     handler: @escaping Handler
   ) {
-    self.parameters = parameters
-    wrapsObject = parameters == ["params"]
-    self.alone = alone
-    names = parameters + byName
-    self.tooBigHint = tooBigHint
-    body = .makes(handler)
+    self.init(.makes(handler), parameters, byName, alone: alone, tooBigHint)
   }
 
   /// Creates a method that writes a possibly large result directly into the response, without building a JSON tree.
   public init(
     parameters: [String] = [], byName: [String] = [], tooBigHint: String, writer: @escaping Writer
   ) {
-    self.parameters = parameters
-    wrapsObject = parameters == ["params"]
-    alone = nil
-    names = parameters + byName
-    self.tooBigHint = tooBigHint
-    body = .writes(writer)
+    self.init(.writes(writer), parameters, byName, tooBigHint)
   }
 
   /// Creates a method that streams its result. In a batch, the result is buffered and the response size limit applies.
   public init(parameters: [String] = [], byName: [String] = [], tooBigHint: String, opener: @escaping Opener) {
+    self.init(.opens(opener), parameters, byName, tooBigHint)
+  }
+
+  private init(_ body: Body, _ parameters: [String], _ byName: [String], alone: String? = nil, _ tooBigHint: String) {
+    self.body = body
     self.parameters = parameters
-    wrapsObject = parameters == ["params"]
-    alone = nil
-    names = parameters + byName
+    self.alone = alone
     self.tooBigHint = tooBigHint
-    body = .opens(opener)
+    wrapsObject = parameters == ["params"]
+    names = parameters + byName
   }
 
   /// Whether the result is streamed, and so has no size limit outside a batch.

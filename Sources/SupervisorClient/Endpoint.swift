@@ -54,7 +54,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     var rest = Substring(text)
     socket = nil
     var scheme = "http"
-    if let separator = rest.range(ofFirst: "://") {
+    if let separator = rest.firstRange(of: "://") {
       scheme = rest[..<separator.lowerBound].lowercased()
       guard scheme == "http" || scheme == "https" else {
         throw EndpointError(text: text, reason: "only http:// and https:// are spoken")
@@ -124,16 +124,5 @@ public struct EndpointError: Error, Hashable, Sendable, CustomStringConvertible 
   public let reason: String
   public var description: String {
     "\"\(text)\" is not an endpoint (HOST:PORT, http://HOST:PORT/, https://HOST:PORT/ or unix:PATH): \(reason)"
-  }
-}
-
-extension Substring {
-  fileprivate func range(ofFirst word: String) -> Range<Index>? {
-    var start = startIndex
-    while start < endIndex {
-      if self[start...].hasPrefix(word) { return start..<index(start, offsetBy: word.count) }
-      start = index(after: start)
-    }
-    return nil
   }
 }

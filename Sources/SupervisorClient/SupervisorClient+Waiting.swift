@@ -99,7 +99,7 @@ extension SupervisorClient {
       pause = limits.waitCheck
       guard let index = place.current else { continue }
       let (start, moved) = (SuspendingClock.now, await place.movedBytes)
-      async let own = jobStatus(params, sight, from: index)
+      async let own = view(params, sight) { $0.only = index }
       async let other = jobStatus(params, sight, besides: index)
       let (here, there) = (await own, await other)
       if Task.isCancelled { return false }
@@ -133,10 +133,6 @@ extension SupervisorClient {
   }
 
   private enum JobView: Sendable { case silent, unfinished, ended }
-
-  private func jobStatus(_ params: JSON, _ sight: Sight, from index: Int) async -> JobView {
-    await view(params, sight) { $0.only = index }
-  }
 
   private func jobStatus(_ params: JSON, _ sight: Sight, besides index: Int) async -> JobView {
     guard transport.endpointCount > 1 else { return .silent }
