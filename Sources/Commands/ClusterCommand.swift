@@ -17,7 +17,7 @@ struct ClusterCommand: ParsableCommand {
         hero-supervisor cluster certs init --out authority
       """,
     subcommands: [
-      ClusterMembers.self, ClusterStatus.self, ClusterTop.self, ClusterDrain.self, ClusterForget.self,
+      ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterForget.self,
       ClusterKeygen.self,
       ClusterCerts.self,
     ])
@@ -48,7 +48,7 @@ struct ClusterMembers: AsyncParsableCommand {
     ("runners", .right), ("since", .left),
   ]
 
-  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isOfNames) }
+  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly) }
 
   func run() async throws {
     let node = try NodeConnection.open(client)

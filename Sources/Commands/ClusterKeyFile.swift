@@ -7,7 +7,7 @@ enum ClusterKeyFile {
   struct Failure: Error {
     let reason: String
     /// Whether this is a usage error: the given file is unreadable or not a key file.
-    var isOfUsage = false
+    var isUsageError = false
   }
 
   /// Appends a key, creating the file if needed, and syncs it to disk. An existing file keeps its owner and mode,
@@ -16,7 +16,7 @@ enum ClusterKeyFile {
   static func add(_ key: ClusterKey, to path: String) throws(Failure) -> Int {
     let present: FileBytes?
     do throws(FileBytes.Failure) { present = try FileBytes.read(path, limit: 1 << 20) } catch {
-      guard error.code == ENOENT else { throw Failure(reason: error.reason, isOfUsage: true) }
+      guard error.code == ENOENT else { throw Failure(reason: error.reason, isUsageError: true) }
       present = nil
     }
     guard let present else {
@@ -27,7 +27,7 @@ enum ClusterKeyFile {
     do throws(ClusterKeys.InvalidKeys) {
       count = try ClusterKeys.parse(String(decoding: present.bytes, as: UTF8.self)).count
     } catch {
-      throw Failure(reason: "it is no file of keys: \(error.reasons.joined(separator: "; "))", isOfUsage: true)
+      throw Failure(reason: "it is no file of keys: \(error.reasons.joined(separator: "; "))", isUsageError: true)
     }
     let separator = present.bytes.isEmpty || present.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
     try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: present.bytes.count)

@@ -32,7 +32,7 @@ struct ClusterKeygen: ParsableCommand {
     }
     let count: Int
     do throws(ClusterKeyFile.Failure) { count = try ClusterKeyFile.add(key, to: file) } catch {
-      throw CommandFailure(message: "\(file): \(error.reason)", status: error.isOfUsage ? .usage : .failed)
+      throw CommandFailure(message: "\(file): \(error.reason)", status: error.isUsageError ? .usage : .failed)
     }
     if json { return StandardStreams.out(json: ["file": .string(file), "keys": .int(Int64(count))]) }
     StandardStreams.out(count == 1 ? "wrote a key to \(file)\n" : "added a key to \(file), which has \(count) now\n")

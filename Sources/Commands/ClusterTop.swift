@@ -22,7 +22,7 @@ struct ClusterTop: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    guard Screen.isThere, !client.json else {
+    guard Screen.isTerminal, !client.json else {
       let events = try await node.call("events.list", ["limit": 1000, "kinds": ["job.failed", "job.timeout"]])
       var failures = RecentFailures()
       failures.add(events["events"]?.elements ?? [])
@@ -99,13 +99,13 @@ struct NodeLoad: Equatable {
     }
     for (name, count) in failures { nodes[name]?.failures = count }
     return nodes.values.sorted { a, b in
-      if a.isThere != b.isThere { return b.isThere }
+      if a.isAlive != b.isAlive { return b.isAlive }
       if a.load != b.load { return a.load > b.load }
       return a.queued == b.queued ? a.node < b.node : a.queued > b.queued
     }
   }
 
-  private var isThere: Bool { state == "alive" || state == "draining" }
+  private var isAlive: Bool { state == "alive" || state == "draining" }
 
   var json: JSON {
     [

@@ -98,10 +98,10 @@ struct JobCalls {
     _ ids: [String], _ method: String, _ body: (String, Result<JSON, CommandFailure>) -> Void
   ) async {
     var answers: [Int: Result<JSON, CommandFailure>] = [:]
-    var (started, told, isLost) = (0, 0, false)
+    var (started, reported, isLost) = (0, 0, false)
     await withTaskGroup(of: (Int, Result<JSON, CommandFailure>).self) { group in
       while true {
-        while !isLost, started < ids.count, started - told < Self.atATime {
+        while !isLost, started < ids.count, started - reported < Self.atATime {
           let (index, id) = (started, ids[started])
           started += 1
           group.addTask {
@@ -113,9 +113,9 @@ struct JobCalls {
         guard let (index, answer) = await group.next() else { break }
         if case .failure(let failure) = answer, failure.status != .refused { isLost = true }
         answers[index] = answer
-        while let next = answers.removeValue(forKey: told) {
-          body(ids[told], next)
-          told += 1
+        while let next = answers.removeValue(forKey: reported) {
+          body(ids[reported], next)
+          reported += 1
         }
       }
     }

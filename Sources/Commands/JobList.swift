@@ -27,7 +27,7 @@ struct JobList: AsyncParsableCommand {
   func validate() throws {
     if full, !lists.isJSON(client) { throw ValidationError("--full is for --json; the table has no place for it") }
     if limit < 1 { throw ValidationError("--limit must be at least 1") }
-    try redraw.check(besides: lists.isJSON(client) || lists.isOfNames)
+    try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly)
   }
 
   func run() async throws {

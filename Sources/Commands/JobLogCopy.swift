@@ -52,22 +52,22 @@ struct JobLogCopy: Sendable {
     while !stream.isAtEnd {
       let bytes = try await stream.next(from: node, waits: follows && !isCatchingUp)
       if bytes.isEmpty { isCatchingUp = false }
-      if attempts.isNew(stream.attempt) { sayAgain(stream) }
-      if stream.leap > 0 {
+      if attempts.isNew(stream.attempt) { reportNewAttempt(stream) }
+      if stream.gap > 0 {
         let start = printer.label.map { "\($0)  " } ?? "\n"
-        output.say("\(start)(\(stream.leap) bytes of \(stream.name) were not kept here: jobs.max_output_bytes)\n")
+        output.notice("\(start)(\(stream.gap) bytes of \(stream.name) were not kept here: jobs.max_output_bytes)\n")
       }
       if !bytes.isEmpty { printer.print(bytes, at: isCatchingUp ? nil : .now) } else if !follows { break }
     }
     printer.end()
   }
 
-  private func sayAgain(_ stream: JobLogStream) {
+  private func reportNewAttempt(_ stream: JobLogStream) {
     if printsJSON {
       let job: JSONObject = ["job": .string(stream.job), "attempt": .int(stream.attempt)]
       output.write(Array((JSON.object(job).text + "\n").utf8), toError: false)
     } else {
-      output.say(
+      output.notice(
         "hero-supervisor: job \(stream.job) was started again (attempt \(stream.attempt)); its output begins anew\n")
     }
   }
@@ -80,7 +80,7 @@ struct JobLogCopy: Sendable {
   }
 
   /// Prints one of the program's own messages to standard error.
-  func say(_ text: String) { output.say(text) }
+  func notice(_ text: String) { output.notice(text) }
 
   /// Tracks the latest attempt seen on any of a job's streams.
   private final class Attempts: Sendable {
@@ -107,7 +107,7 @@ struct JobLogStream {
   /// Which attempt of the job wrote it; 0 before the first.
   private(set) var attempt: Int64 = 0
   /// The number of bytes that the node dropped just before the latest chunk.
-  private(set) var leap: Int64 = 0
+  private(set) var gap: Int64 = 0
   /// The total number of dropped bytes so far.
   private(set) var missing: Int64 = 0
   /// The number of trailing lines to start with.
@@ -139,8 +139,8 @@ struct JobLogStream {
     let isEncoded = answer["encoding"] == .string("base64")
     guard let bytes = isEncoded ? Base64.decode(data) : Array(data.utf8) else { throw .unexpected("job.logs", answer) }
     let end = answer["offset"]?.intValue ?? offset + Int64(bytes.count)
-    leap = tail == nil ? max(0, end - Int64(bytes.count) - offset) : 0
-    missing += leap
+    gap = tail == nil ? max(0, end - Int64(bytes.count) - offset) : 0
+    missing += gap
     (offset, tail) = (end, nil)
     isAtEnd = answer["eof"] == .bool(true)
     return bytes

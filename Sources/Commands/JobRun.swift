@@ -42,7 +42,7 @@ struct JobRun: AsyncParsableCommand {
   func run() async throws {
     if detach { return try await fields.submit(client) }
     let (id, job) = try fields.job()
-    let wait = JobWait(
+    let wait = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
     try await wait.run("job.run", ["job": job])
   }
@@ -96,7 +96,7 @@ struct JobResultCommand: AsyncParsableCommand {
   @Argument(help: "The job.", completion: .jobID) var id: String
 
   func run() async throws {
-    let wait = JobWait(
+    let wait = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
     try await wait.run("job.result", ["job_id": .string(id)])
   }

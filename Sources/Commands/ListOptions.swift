@@ -17,7 +17,7 @@ struct ListOptions: ParsableArguments {
   }
 
   var isWide: Bool { form == .wide }
-  var isOfNames: Bool { quiet || form == .name }
+  var isNamesOnly: Bool { quiet || form == .name }
   /// Whether JSON is wanted.
   func isJSON(_ client: ClientOptions) -> Bool { client.json || form == .json || form == .jsonl }
 
@@ -27,7 +27,7 @@ struct ListOptions: ParsableArguments {
   func print(
     _ list: JSON, _ client: ClientOptions, name: (JSON) -> JSON? = { $0["name"] }
   ) -> Bool {
-    if isOfNames, !client.json {
+    if isNamesOnly, !client.json {
       for element in list.elements { StandardStreams.out(name: name(element)?.cell ?? "") }
     } else if form == .jsonl {
       for element in list.elements { StandardStreams.out(element.text + "\n") }

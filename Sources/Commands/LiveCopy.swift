@@ -15,7 +15,7 @@ struct LiveCopy {
       var printed: JobLogStream?
       try? await Task.sleep(for: .milliseconds(300))
       while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node, waits: true) {
-        guard !bytes.isEmpty || log.leap > 0 else { continue }
+        guard !bytes.isEmpty || log.gap > 0 else { continue }
         willPrint()
         Self.print(bytes, of: log)
         printed = log
@@ -44,7 +44,7 @@ struct LiveCopy {
   }
 
   private static func print(_ bytes: [UInt8], of log: JobLogStream) {
-    if log.leap > 0 { StandardStreams.error("\n(\(log.leap) bytes were not kept here: jobs.max_output_bytes)\n") }
+    if log.gap > 0 { StandardStreams.error("\n(\(log.gap) bytes were not kept here: jobs.max_output_bytes)\n") }
     StandardStreams.out(bytes)
   }
 }

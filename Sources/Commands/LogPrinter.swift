@@ -93,5 +93,5 @@ final class LogOutput: Sendable {
   }
 
   /// Prints one of the program's own messages to standard error.
-  func say(_ text: String) { turn.withLock { _ in StandardStreams.error(text) } }
+  func notice(_ text: String) { turn.withLock { _ in StandardStreams.error(text) } }
 }

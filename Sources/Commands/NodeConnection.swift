@@ -11,7 +11,7 @@ struct NodeConnection: Sendable {
   let loop: EventLoop
   let client: SupervisorClient
   /// A client for auxiliary calls; it prints no warnings, which would duplicate those of `client`.
-  private let aside: SupervisorClient
+  private let quietClient: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
 
@@ -26,7 +26,7 @@ struct NodeConnection: Sendable {
     }
     let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
     let provesNode = endpoints.allSatisfy { endpoint in
-      endpoint.socket.map { isOfKeysOwner($0, in: directory) } ?? false
+      endpoint.socket.map { sharesOwnerWithKey($0, in: directory) } ?? false
     }
     let secret = try options.secret(environment, provesNode: provesNode)
     let tls = try options.tls(environment, endpoints)
@@ -35,17 +35,18 @@ struct NodeConnection: Sendable {
       throw CommandFailure(message: "cannot make an event loop: \(error.message)", status: .failed)
     }
     loop.start()
-    let aside = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop)
+    let quietClient = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop)
     let client = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop) { notice in
       let start = StandardStreams.errorIsTerminal ? "\r\(ProgressLine.wipe)" : ""
       StandardStreams.error(Array("\(start)warning: \("\(notice)".printable())\n".utf8))
     }
-    return NodeConnection(loop: loop, client: client, aside: aside, endpoints: endpoints, hasKey: secret != nil)
+    return NodeConnection(
+      loop: loop, client: client, quietClient: quietClient, endpoints: endpoints, hasKey: secret != nil)
   }
 
   /// Whether the socket's directory and the local key have the same owner: root's key must not reach another user's
   /// node.
-  private static func isOfKeysOwner(_ socket: String, in dataDirectory: String) -> Bool {
+  private static func sharesOwnerWithKey(_ socket: String, in dataDirectory: String) -> Bool {
     var key = stat()
     return stat(AdminSecretFile.path(in: dataDirectory), &key) == 0
       && key.st_uid == SocketOwner.owner(ofDirectoryOf: socket)
@@ -53,7 +54,7 @@ struct NodeConnection: Sendable {
 
   /// The same nodes, without warnings.
   var silent: NodeConnection {
-    NodeConnection(loop: loop, client: aside, aside: aside, endpoints: endpoints, hasKey: hasKey)
+    NodeConnection(loop: loop, client: quietClient, quietClient: quietClient, endpoints: endpoints, hasKey: hasKey)
   }
 
   /// Calls a method; several calls may be under way. Without a timeout it waits as long as it takes.

@@ -13,7 +13,8 @@ struct RunnerCommand: ParsableCommand {
         hero-supervisor runner stop default --force
       """,
     subcommands: [
-      RunnerRegister.self, RunnerList.self, RunnerStatus.self, RunnerStart.self, RunnerStop.self, RunnerMove.self,
+      RunnerRegister.self, RunnerList.self, RunnerStatusCommand.self, RunnerStart.self, RunnerStop.self,
+      RunnerMove.self,
       RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRemove.self,
     ])
 }
@@ -57,7 +58,7 @@ struct RunnerList: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
   @OptionGroup var redraw: WatchFlag
 
-  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isOfNames) }
+  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly) }
 
   func run() async throws {
     let node = try NodeConnection.open(client)
@@ -67,7 +68,7 @@ struct RunnerList: AsyncParsableCommand {
         return (MissingMembers(answer).text() ?? "") + Self.table(answer.result)
       }
     }
-    let result = try await node.answer(to: lists.isOfNames ? "list_runners" : "get_all_status", .array([]))
+    let result = try await node.answer(to: lists.isNamesOnly ? "list_runners" : "get_all_status", .array([]))
       .warningOfMissing().result
     if lists.print(result, client, name: { $0 }) { return }
     StandardStreams.out(table: Self.table(result))
@@ -80,7 +81,7 @@ struct RunnerList: AsyncParsableCommand {
   }
 }
 
-struct RunnerStatus: AsyncParsableCommand {
+struct RunnerStatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "status", abstract: "Show runners with their node and their numbers of jobs.",
     discussion: """

@@ -60,7 +60,7 @@ struct RunnerLogs {
         } catch {
           // The cursor has expired.
           guard error.code == ErrorCode.wrongState else { throw error }
-          copy.say("hero-supervisor: jobs may be missing: their events are not kept any more\n")
+          copy.notice("hero-supervisor: jobs may be missing: their events are not kept any more\n")
         }
       }
     }
@@ -102,7 +102,7 @@ struct RunnerLogs {
       let attempt = try await copy.run(job, label: label, tail: tail)
       return attempt > 0 ? attempt : nil
     } catch let error as CommandFailure where error.status == .refused {
-      copy.say("\(label)  (\(error.message))\n")
+      copy.notice("\(label)  (\(error.message))\n")
       return nil
     }
   }
@@ -114,7 +114,7 @@ final class FollowedJobs: Sendable {
     /// The last attempt that is known to have started.
     var attempt: Int64
     /// The last attempt reported by an event.
-    var told: Int64
+    var reported: Int64
   }
 
   private struct State {
@@ -140,11 +140,11 @@ final class FollowedJobs: Sendable {
         if attempt <= printed { return false }
       }
       if let known = state.active[job] {
-        state.active[job] = Job(attempt: max(known.attempt, attempt), told: byEvent ? attempt : known.told)
+        state.active[job] = Job(attempt: max(known.attempt, attempt), reported: byEvent ? attempt : known.reported)
         return false
       }
       let isFree = state.active.count - state.waiting.count < atATime
-      state.active[job] = Job(attempt: attempt, told: byEvent ? attempt : 0)
+      state.active[job] = Job(attempt: attempt, reported: byEvent ? attempt : 0)
       if !isFree { state.waiting.append(job) }
       return isFree
     }
@@ -158,7 +158,7 @@ final class FollowedJobs: Sendable {
       guard let known = state.active[job] else { return nil }
       let printed = attempt ?? known.attempt
       if known.attempt > printed { return job }
-      if known.told < printed { state.printed[job] = printed }
+      if known.reported < printed { state.printed[job] = printed }
       state.active[job] = nil
       state.labels = state.labels.filter { $0.value != job }
       return state.waiting.isEmpty ? nil : state.waiting.removeFirst()

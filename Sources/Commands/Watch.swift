@@ -23,10 +23,10 @@ struct Watch {
   /// The minimum interval between redraws, which batches the events of a busy cluster.
   private static let pause = Duration.milliseconds(500)
 
-  /// - Parameter picture: renders a frame from the events since the last one (initially, the most recent events). If a
+  /// - Parameter render: renders a frame from the events since the last one (initially, the most recent events). If a
   ///   redraw throws, the error is shown above the previous frame, and the call is retried.
-  func run(_ picture: (_ events: [JSON]) async throws(CommandFailure) -> String) async throws {
-    guard Screen.isThere else {
+  func run(_ render: (_ events: [JSON]) async throws(CommandFailure) -> String) async throws {
+    guard Screen.isTerminal else {
       throw CommandFailure(
         message: "--watch draws on a terminal, and standard output is none",
         hints: ["`hero-supervisor events --follow` is for scripts"], status: .usage)
@@ -34,7 +34,7 @@ struct Watch {
     let silent = node.silent
     var cursor: JSON?
     // Render once before switching screens, so that an initial error is reported normally.
-    var text = try await picture(events(silent, after: &cursor))
+    var text = try await render(events(silent, after: &cursor))
     let screen = Screen()
     for signal in [SIGINT, SIGTERM, SIGHUP] {
       await node.onSignal(signal) {
@@ -42,13 +42,15 @@ struct Watch {
         exit(128 + signal)
       }
     }
-    var trouble: String?
+    var lastError: String?
     while true {
       let time = "\(Timestamp.now)".dropFirst(11).prefix(8)
-      screen.draw("\(time) UTC, Ctrl-C ends\(trouble.map { "; \($0)" } ?? "")\n\(text)")
+      screen.draw("\(time) UTC, Ctrl-C ends\(lastError.map { "; \($0)" } ?? "")\n\(text)")
       try await Task.sleep(for: Self.pause)
       let events = await events(silent, after: &cursor)
-      do throws(CommandFailure) { (text, trouble) = (try await picture(events), nil) } catch { trouble = error.message }
+      do throws(CommandFailure) { (text, lastError) = (try await render(events), nil) } catch {
+        lastError = error.message
+      }
     }
   }
 

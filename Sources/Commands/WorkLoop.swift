@@ -22,7 +22,7 @@ actor WorkLoop {
   private var leases: [WorkLease: Lease] = [:]
   private var stopRequests = 0
   /// Whether a job could not start for lack of resources, which pauses fetching briefly.
-  private var isShort = false
+  private var lacksResources = false
   /// The tasks waiting for a job to end or for a stop request.
   private let changes: Waiters
 
@@ -39,7 +39,7 @@ actor WorkLoop {
   }
 
   /// The long-poll timeout of `work.fetch`, in seconds. A stopping worker awaits the response, which may contain jobs.
-  private static let patience = 5
+  private static let pollSeconds = 5
   /// The delay before retrying a failed request.
   private static var pause: Duration { .seconds(1) }
 
@@ -82,26 +82,26 @@ actor WorkLoop {
         "executors": "\(executors.map(\.rawValue).joined(separator: ", "))",
       ])
     var refusal: CommandFailure?
-    var hasTold = false
+    var hasWarned = false
     while stopRequests == 0, refusal == nil {
-      if isShort {
+      if lacksResources {
         await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.pause)
-        isShort = false
+        lacksResources = false
       }
       await changes.wait(while: { leases.count >= concurrency && stopRequests == 0 })
       if stopRequests > 0 { break }
       let since = ContinuousClock.now
       do throws(ClientError) {
         let answer = try await node.client.call("work.fetch", request)
-        hasTold = false
+        hasWarned = false
         for item in answer.arrayValue ?? [] { begin(item, since: since) }
       } catch {
-        guard error.isPassing else {
+        guard error.isTransient else {
           refusal = node.failure(error, calling: "work.fetch")
           break
         }
-        if !hasTold { logger.warning("cannot fetch jobs, trying again", metadata: ["reason": "\(error)"]) }
-        hasTold = true
+        if !hasWarned { logger.warning("cannot fetch jobs, trying again", metadata: ["reason": "\(error)"]) }
+        hasWarned = true
         await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.pause)
       }
     }
@@ -114,7 +114,7 @@ actor WorkLoop {
     [
       "runner": .string(runner.rawValue), "worker": .string(worker.rawValue),
       "executors": .array(executors.map { .string($0.rawValue) }),
-      "max": .int(Int64(min(concurrency - leases.count, 100))), "wait_seconds": .int(Int64(Self.patience)),
+      "max": .int(Int64(min(concurrency - leases.count, 100))), "wait_seconds": .int(Int64(Self.pollSeconds)),
     ]
   }
 
@@ -126,8 +126,8 @@ actor WorkLoop {
     else { return logger.error("a node gave a job that this worker does not understand: are their versions the same?") }
     leases[lease] = Lease(length: .seconds(seconds), since: since)
     Task(executorPreference: loop) {
-      let keeper = Task(executorPreference: self.loop) { await self.keep(lease) }
-      await self.carryOut(job, lease)
+      let keeper = Task(executorPreference: self.loop) { await self.keepRenewing(lease) }
+      await self.execute(job, lease)
       keeper.cancel()
       await keeper.value
       await self.forget(lease)
@@ -139,11 +139,11 @@ actor WorkLoop {
     changes.resumeAll()
   }
 
-  private func carryOut(_ job: Job, _ lease: WorkLease) async {
+  private func execute(_ job: Job, _ lease: WorkLease) async {
     // The fetch took so long that the lease must be renewed before the job starts.
     if leases[lease]!.end <= .now { await renew(lease) }
     guard let held = leases[lease], !held.isLost else { return }
-    if stopRequests > 0 { return await tell("work.release", lease, [:]) }
+    if stopRequests > 0 { return await report("work.release", lease, [:]) }
     logger.debug("job started", metadata: ["job": "\(job.id)"])
     do throws(UVError) {
       let outcome = try await execution.run(job, by: lease, until: held.lastEnd) {
@@ -154,18 +154,18 @@ actor WorkLoop {
         leases[lease]!.isLost = true
         return logger.warning("a job was ended, as this worker stood still", metadata: ["job": "\(job.id)"])
       }
-      if case .error = outcome.result, stopRequests > 1 { return await tell("work.release", lease, [:]) }
-      await tell("work.finish", lease, outcome.members)
+      if case .error = outcome.result, stopRequests > 1 { return await report("work.release", lease, [:]) }
+      await report("work.finish", lease, outcome.members)
       logger.info("job ended", metadata: ["job": "\(job.id)", "outcome": outcome.isSuccess ? "completed" : "failed"])
     } catch {
       logger.error("cannot start a job, giving it back", metadata: ["job": "\(job.id)", "reason": "\(error)"])
-      isShort = true
-      await tell("work.release", lease, [:])
+      lacksResources = true
+      await report("work.release", lease, [:])
     }
   }
 
   /// Renews a lease at a third of its time, until it is lost or its job has ended.
-  private func keep(_ lease: WorkLease) async {
+  private func keepRenewing(_ lease: WorkLease) async {
     while !Task.isCancelled, let held = leases[lease], !held.isLost {
       let rest = ContinuousClock.now.duration(to: held.since + held.length / 3)
       if rest > .zero {
@@ -222,7 +222,7 @@ actor WorkLoop {
   }
 
   /// Reports a job's outcome, retrying transient errors while this worker holds the lease.
-  private func tell(_ method: String, _ lease: WorkLease, _ members: JSONObject) async {
+  private func report(_ method: String, _ lease: WorkLease, _ members: JSONObject) async {
     var params = members
     params["lease"] = .string(lease.text)
     while leases[lease]?.isLost == false {
@@ -233,7 +233,7 @@ actor WorkLoop {
         logger.warning(
           "cannot tell what became of a job", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         if case .rpc(code: ErrorCode.wrongState, _, _) = error { return }
-        if !error.isPassing {
+        if !error.isTransient {
           guard params["success"] != nil else { return }
           // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
           params = ["lease": .string(lease.text), "error": .string("its result was refused: \(error)")]
@@ -246,7 +246,7 @@ actor WorkLoop {
 
 extension ClientError {
   /// Whether the error is transient: no node is reachable, or none can serve the request now.
-  fileprivate var isPassing: Bool {
+  fileprivate var isTransient: Bool {
     switch self {
     case .rpc(let code, _, _): code == ErrorCode.unreachable || code == ErrorCode.unavailable
     case .httpStatus(_, let status, _): status >= 500

@@ -11,7 +11,7 @@ struct BatchScan {
   }
 
   private static func count(_ bytes: UnsafeRawBufferPointer) -> (calls: Int?, values: Int) {
-    guard let start = bytes.firstIndex(where: { !$0.isJSONBlank }) else { return (nil, 0) }
+    guard let start = bytes.firstIndex(where: { !$0.isJSONWhitespace }) else { return (nil, 0) }
     let isArray = bytes[start] == UInt8(ascii: "[")
     guard isArray || bytes[start] == UInt8(ascii: "{") && bytes.count > Cost.free else { return (nil, 0) }
     var place = start + 1
@@ -35,7 +35,7 @@ struct BatchScan {
         hasElement = true
         values += 1
         if depth == 1 { commas += 1 }
-      default: hasElement = hasElement || !byte.isJSONBlank
+      default: hasElement = hasElement || !byte.isJSONWhitespace
       }
     }
     return (isArray ? (hasElement ? commas + 1 : 0) : nil, values)

@@ -17,7 +17,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   private let maximumResponseBytes: Int
   /// The concurrency within a batch: high enough for the store's group commit, low enough to bound memory and let the
   /// loop do other work.
-  private var callsOfBatchAtATime: Int { 16 }
+  private var batchConcurrency: Int { 16 }
   private let observer: Observer?
 
   /// Creates a dispatcher for a fixed set of methods.
@@ -101,7 +101,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     await withTaskGroup(of: [UInt8]?.self) { group in
       var running = 0
       while true {
-        while started < requests.count, running < callsOfBatchAtATime, !Task.isCancelled {
+        while started < requests.count, running < batchConcurrency, !Task.isCancelled {
           // One call may always run, even if the budget is exhausted.
           guard running == 0 || room.take(Cost.call) else { break }
           let request = requests[started]
@@ -262,7 +262,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     _ bytes: inout [UInt8], counted: Int, _ method: Method<Context>, _ room: any AnswerRoom, _ budget: BatchBudget?
   ) throws(JSONRPCError) {
     bytes.append(UInt8(ascii: "}"))
-    guard bytes.count <= maximumResponseBytes || method.isInPieces && budget == nil else {
+    guard bytes.count <= maximumResponseBytes || method.isStreamed && budget == nil else {
       throw .responseTooBig(limit: maximumResponseBytes, hint: method.tooBigHint)
     }
     let isFree = (budget?.spent ?? 0) + bytes.count <= Cost.free

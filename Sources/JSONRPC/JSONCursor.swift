@@ -14,20 +14,20 @@ struct JSONCursor {
 
   init(_ bytes: UnsafeRawBufferPointer) {
     self.bytes = bytes
-    skipBlanks()
+    skipWhitespace()
   }
 
   /// The current byte; `nil` at the end.
   var next: UInt8? { place < bytes.count ? bytes[place] : nil }
 
-  private mutating func skipBlanks() {
-    while place < bytes.count, bytes[place].isJSONBlank { place += 1 }
+  private mutating func skipWhitespace() {
+    while place < bytes.count, bytes[place].isJSONWhitespace { place += 1 }
   }
 
   /// Steps past the opening bracket of an array or object.
   mutating func enter() {
     place += 1
-    skipBlanks()
+    skipWhitespace()
   }
 
   /// Advances to the next array element and returns `true`, or steps out of the array and returns `false`.
@@ -36,7 +36,7 @@ struct JSONCursor {
       skipComma()
       guard let next, next != UInt8(ascii: "]") else {
         place = min(place + 1, bytes.count)
-        skipBlanks()
+        skipWhitespace()
         return false
       }
       return true
@@ -44,10 +44,10 @@ struct JSONCursor {
   }
 
   private mutating func skipComma() {
-    skipBlanks()
+    skipWhitespace()
     guard next == UInt8(ascii: ",") else { return }
     place += 1
-    skipBlanks()
+    skipWhitespace()
   }
 
   /// Returns the range of the next member's name, without quotes, and advances to its value. At the end of the object,
@@ -57,19 +57,19 @@ struct JSONCursor {
     isAtEndOfObject = next == UInt8(ascii: "}")
     guard next == UInt8(ascii: "\"") else {
       place = isAtEndOfObject ? place + 1 : bytes.count
-      skipBlanks()
+      skipWhitespace()
       return nil
     }
     let start = place + 1
     skipString()
     let name = start..<max(start, place - 1)
-    skipBlanks()
+    skipWhitespace()
     guard next == UInt8(ascii: ":") else {
       place = bytes.count
       return nil
     }
     place += 1
-    skipBlanks()
+    skipWhitespace()
     return name
   }
 
@@ -89,7 +89,7 @@ struct JSONCursor {
       case UInt8(ascii: ","), UInt8(ascii: ":"): place += 1
       default: skipWord()
       }
-      if depth > 0 { skipBlanks() }
+      if depth > 0 { skipWhitespace() }
     } while depth > 0
     if depth < 0 { place = bytes.count }
   }
@@ -111,7 +111,7 @@ struct JSONCursor {
     case UInt8(ascii: ","), UInt8(ascii: ":"), UInt8(ascii: "]"), UInt8(ascii: "}"), UInt8(ascii: "["),
       UInt8(ascii: "{"), UInt8(ascii: "\""):
       true
-    default: byte.isJSONBlank
+    default: byte.isJSONWhitespace
     }
   }
 

@@ -19,5 +19,5 @@ extension UnsafeRawBufferPointer {
 
 extension UInt8 {
   /// White space of RFC 8259, section 2.
-  var isJSONBlank: Bool { self == 0x20 || self == 0x0A || self == 0x0D || self == 0x09 }
+  var isJSONWhitespace: Bool { self == 0x20 || self == 0x0A || self == 0x0D || self == 0x09 }
 }

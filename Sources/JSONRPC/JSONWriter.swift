@@ -52,7 +52,7 @@ extension JSON {
   public static func write(_ string: String, into bytes: inout [UInt8]) {
     var string = string
     string.withUTF8 { utf8 in
-      bytes.reserveRoom(for: utf8.count + 2)
+      bytes.reserveAdditionalCapacity(for: utf8.count + 2)
       bytes.append(UInt8(ascii: "\""))
       var rest = UnsafeRawBufferPointer(utf8)
       while true {
@@ -141,7 +141,7 @@ extension [UInt8] {
 
   /// Grows the capacity geometrically, unlike `reserveCapacity` alone.
   @inline(__always)
-  mutating func reserveRoom(for more: Int) {
+  mutating func reserveAdditionalCapacity(for more: Int) {
     if capacity - count < more { reserveCapacity(Swift.max(count + more, 2 * capacity)) }
   }
 }

@@ -70,7 +70,7 @@ public struct Method<Context: Sendable>: Sendable {
   }
 
   /// Whether the result is streamed, and so has no size limit outside a batch.
-  var isInPieces: Bool { if case .opens = body { true } else { false } }
+  var isStreamed: Bool { if case .opens = body { true } else { false } }
 
   /// Returns a copy with a separate handler for notifications. Use it for a method that waits, so that a notification
   /// does not delay later responses.

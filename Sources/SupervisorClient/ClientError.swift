@@ -39,7 +39,7 @@ public enum ClientError: Error, Hashable, Sendable, CustomStringConvertible {
 extension ClientError {
   /// Whether the next endpoint may be tried after this.
   /// - Parameter isSafe: whether the request is idempotent.
-  func letsAnotherNodeTry(isSafe: Bool) -> Bool {
+  func allowsFailover(isSafe: Bool) -> Bool {
     switch self {
     case .cannotConnect, .notSecured: true
     case .connectionLost, .timedOut: isSafe
@@ -62,7 +62,7 @@ extension ClientError {
   }
 
   /// Whether the endpoint is lost or unavailable, so that the next request should start elsewhere.
-  var isOfAway: Bool {
+  var isEndpointDown: Bool {
     switch self {
     case .rpc(code: ErrorCode.unavailable, _, _), .httpStatus(_, status: 503, _): true
     default: isLoss

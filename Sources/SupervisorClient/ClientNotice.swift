@@ -4,19 +4,19 @@ public enum ClientNotice: Hashable, Sendable, CustomStringConvertible {
   /// - Parameter next: the endpoint that is now tried in parallel, if any.
   case silent(Endpoint, after: Duration, next: Endpoint?)
   /// The node handling a wait stopped responding; the client now asks for the job by id.
-  case waitGoesOn(job: String, reason: String)
+  case waitResumed(job: String, reason: String)
   /// The job is on unreachable nodes; the client waits for them to return.
-  case jobIsAway(job: String, reason: String)
+  case jobUnreachable(job: String, reason: String)
   /// No node can report on the job, for example during a database outage; the client keeps waiting.
-  case jobCannotBeSeen(job: String, reason: String)
+  case jobStatusUnavailable(job: String, reason: String)
 
   public var description: String {
     switch self {
     case .silent(let endpoint, let time, let next):
       "\(endpoint) has been silent for \(time)" + (next.map { ", asking \($0)" } ?? ", still waiting for it")
-    case .waitGoesOn(let job, let reason): "\(reason); waiting for job \(job) by its id"
-    case .jobIsAway(let job, let reason): "\(reason); waiting for job \(job) until it is back"
-    case .jobCannotBeSeen(let job, let reason): "\(reason); still waiting for job \(job)"
+    case .waitResumed(let job, let reason): "\(reason); waiting for job \(job) by its id"
+    case .jobUnreachable(let job, let reason): "\(reason); waiting for job \(job) until it is back"
+    case .jobStatusUnavailable(let job, let reason): "\(reason); still waiting for job \(job)"
     }
   }
 }

@@ -42,9 +42,9 @@ actor HTTPClientConnection {
   /// Sends a request and waits for its answer.
   /// - Parameters:
   ///   - timeout: the limit for the whole response; `nil` waits forever, as a call that waits for a job must.
-  ///   - silence: the idle timeout.
+  ///   - idleTimeout: the longest time without any bytes transferred.
   func exchange(
-    _ request: [UInt8], timeout: Duration?, silence: Duration? = nil
+    _ request: [UInt8], timeout: Duration?, idleTimeout: Duration? = nil
   ) async -> Result<HTTPAnswer, HTTPClientFailure> {
     if let early {
       self.early = nil
@@ -59,11 +59,11 @@ actor HTTPClientConnection {
     while true {
       let moved = movedBytes
       let rest = deadline.map { SuspendingClock.now.duration(to: $0) }
-      let time = [rest, silence].compactMap(\.self).min()
+      let time = [rest, idleTimeout].compactMap(\.self).min()
       if let outcome = await outcome.valueUnlessCancelled(atMost: time) { return outcome }
       if Task.isCancelled { return failed(.cancelled) }
       if let deadline, SuspendingClock.now >= deadline { return failed(.timedOut) }
-      if silence != nil, movedBytes == moved { return failed(.silent) }
+      if idleTimeout != nil, movedBytes == moved { return failed(.silent) }
     }
   }
 

@@ -16,7 +16,7 @@ struct JobWait: Sendable {
   /// The pause between two rounds over all endpoints.
   private static let pause = Duration.seconds(1)
   /// How many rounds to try while no node is reachable, for example while the only node restarts.
-  private static let lonelyRounds = 10
+  private static let maximumRounds = 10
 
   let job: String
   private let endpoints: Int
@@ -33,7 +33,7 @@ struct JobWait: Sendable {
   private var rounds = 0
   /// How many times `job.run` failed with -32005 without stating an outcome.
   private var unsureRuns = 0
-  private var hasToldAway = false
+  private var hasReportedUnreachable = false
   /// The first loss of a node. It is reported as a notice, and becomes the error if all nodes stay unreachable.
   private var loss: ClientError?
 
@@ -53,28 +53,28 @@ struct JobWait: Sendable {
     switch error {
     case .cannotConnect, .notSecured:
       guard mayHaveBegun else { return .fail(error) }
-      return lonely(error)
+      return afterSilentRound(error)
     case _ where error.isLoss:
       // A request that stayed open this long had reached a live node, so reset the count.
-      if time >= Self.pause * Self.lonelyRounds { rounds = 0 }
+      if time >= Self.pause * Self.maximumRounds { rounds = 0 }
       (mayHaveBegun, refusal) = (true, nil)
-      return lonely(error)
+      return afterSilentRound(error)
     case .rpc(code: ErrorCode.unreachable, let message, let data) where data?["outcome"] == "unknown":
       (mayHaveBegun, refusal, rounds) = (true, nil, 0)
-      return away(message)
+      return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unreachable, let message, let data)
     where method == Self.run && data?["outcome"] != "not_done":
       // Without `not_done`, the job may have started. Limit the retries in case every attempt fails this way.
       unsureRuns += 1
-      guard unsureRuns <= Self.lonelyRounds else { return .fail(error) }
+      guard unsureRuns <= Self.maximumRounds else { return .fail(error) }
       (mayHaveBegun, refusal) = (true, nil)
       if data?["job"] != nil { sawJob() }
-      return away(message)
+      return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unreachable, let message, let data) where method == Self.result && mayHaveBegun:
       // If the error names the job, it exists and is waiting for its runner's new owner.
       if data?["job"] != nil { sawJob() }
       rounds = 0
-      return away(message)
+      return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unavailable, _, _), .httpStatus(_, status: 503, _):
       rounds = 0
       if method == Self.run {
@@ -96,18 +96,18 @@ struct JobWait: Sendable {
     }
   }
 
-  private mutating func away(_ reason: String) -> Step {
-    defer { hasToldAway = true }
-    return again(after: Self.pause, hasToldAway ? nil : .jobIsAway(job: job, reason: reason))
+  private mutating func afterUnreachableJob(_ reason: String) -> Step {
+    defer { hasReportedUnreachable = true }
+    return again(after: Self.pause, hasReportedUnreachable ? nil : .jobUnreachable(job: job, reason: reason))
   }
 
   /// Handles a round in which no node responded. Only the first loss produces a notice.
-  private mutating func lonely(_ error: ClientError) -> Step {
+  private mutating func afterSilentRound(_ error: ClientError) -> Step {
     rounds += 1
-    guard rounds <= Self.lonelyRounds else { return .fail(loss ?? error) }
+    guard rounds <= Self.maximumRounds else { return .fail(loss ?? error) }
     guard loss == nil else { return again(after: Self.pause) }
     loss = error
-    return again(.waitGoesOn(job: job, reason: "\(error)"))
+    return again(.waitResumed(job: job, reason: "\(error)"))
   }
 
   private mutating func again(after pause: Duration = .zero, _ notice: ClientNotice? = nil) -> Step {

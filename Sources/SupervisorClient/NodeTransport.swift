@@ -18,8 +18,8 @@ actor NodeTransport {
     /// The overall timeout, across all endpoints.
     var timeout: Duration?
     /// The idle timeout; `nil` for a request that waits for a job.
-    var silence: Duration?
-    /// The long-poll duration, during which silence is expected. It is included in `silence`.
+    var idleTimeout: Duration?
+    /// The long-poll duration, during which silence is expected. It is included in `idleTimeout`.
     var wait = Duration.zero
     /// Whether the request is idempotent, so that two nodes may receive it.
     var isSafe = false
@@ -28,11 +28,11 @@ actor NodeTransport {
     /// The index of the only endpoint to try.
     var only: Int?
     /// Tracks the current endpoint. A caller that sets this handles the loss of that endpoint itself.
-    var place: Place?
+    var tracker: Tracker?
   }
 
   /// Exposes a request's current endpoint and progress to the task that monitors it.
-  final class Place: Sendable {
+  final class Tracker: Sendable {
     private let attempt = Mutex<(number: Int, progress: Progress)?>(nil)
     /// The number of the endpoint that was asked last.
     var current: Int? { attempt.withLock { $0?.number } }
@@ -72,8 +72,8 @@ actor NodeTransport {
 
   /// Makes later requests start at the endpoint after the one where this request is waiting.
   /// - Returns: the abandoned endpoint; `nil` if the request has not been assigned one.
-  func leave(_ place: Place) -> Endpoint? {
-    guard let number = place.current else { return nil }
+  func leave(_ tracker: Tracker) -> Endpoint? {
+    guard let number = tracker.current else { return nil }
     preferred = (number + 1) % endpoints.count
     return endpoints[number]
   }
@@ -88,22 +88,22 @@ actor NodeTransport {
     let deadline = request.timeout.map { SuspendingClock.now + $0 }
     let result = await withTaskGroup(of: Event<Answer>.self) { group -> Result<Answer, ClientError> in
       defer { group.cancelAll() }
-      var (failures, latest, underWay) = (Failures(), -1, 0)
-      var (begun, isSaidToBeSilent) = (SuspendingClock.now, false)
-      func saySilent(_ hasNext: Bool) {
-        guard !isSaidToBeSilent else { return }
-        isSaidToBeSilent = true
+      var (failures, latest, inFlight) = (Failures(), -1, 0)
+      var (begun, hasReportedSilence) = (SuspendingClock.now, false)
+      func reportSilence(_ hasNext: Bool) {
+        guard !hasReportedSilence else { return }
+        hasReportedSilence = true
         onNotice(
           .silent(
-            endpoints[order[latest]], after: min(limits.patience, limits.connectTimeout),
+            endpoints[order[latest]], after: min(limits.hedgeDelay, limits.connectTimeout),
             next: hasNext ? endpoints[order[latest + 1]] : nil))
       }
       func askNext() {
         latest += 1
-        underWay += 1
-        (begun, isSaidToBeSilent) = (.now, false)
+        inFlight += 1
+        (begun, hasReportedSilence) = (.now, false)
         let (position, number, progress) = (latest, order[latest], Progress())
-        request.place?.move(to: number, progress)
+        request.tracker?.move(to: number, progress)
         group.addTask {
           do throws(ClientError) {
             let rest = deadline.map { SuspendingClock.now.duration(to: $0) }
@@ -113,9 +113,11 @@ actor NodeTransport {
             return .ended(position, .failure(error))
           }
         }
-        let mayRest = request.silence == nil
+        let expectsSilence = request.idleTimeout == nil
         let wait = request.wait
-        group.addTask { await self.isSilent(progress, mayRest: mayRest, wait) ? .silent(position) : .spoke }
+        group.addTask {
+          await self.isSilent(progress, expectsSilence: expectsSilence, wait) ? .silent(position) : .responsive
+        }
       }
       askNext()
       for await event in group {
@@ -124,11 +126,11 @@ actor NodeTransport {
           if request.only == nil { preferred = order[position] }
           return .success(answer)
         case .ended(let position, .failure(let error)):
-          underWay -= 1
+          inFlight -= 1
           failures.add(error)
-          if !error.letsAnotherNodeTry(isSafe: request.isSafe) || error.isLoss && request.place != nil {
+          if !error.allowsFailover(isSafe: request.isSafe) || error.isLoss && request.tracker != nil {
             // The monitoring caller will retry, so point it at the next endpoint.
-            if request.place != nil, error.isOfAway {
+            if request.tracker != nil, error.isEndpointDown {
               preferred = (order[position] + 1) % endpoints.count
             } else if error.isAnswer, request.only == nil {
               preferred = order[position]
@@ -138,16 +140,16 @@ actor NodeTransport {
           let hasTime = deadline.map { SuspendingClock.now < $0 } ?? true
           if position == latest, latest + 1 < order.count, hasTime {
             // On an overloaded machine the connect timeout may arrive before the `silent` event.
-            if case .cannotConnect = error, begun.duration(to: .now) >= limits.connectTimeout { saySilent(true) }
+            if case .cannotConnect = error, begun.duration(to: .now) >= limits.connectTimeout { reportSilence(true) }
             askNext()
           }
-          if underWay == 0 { return .failure(failures.summary) }
+          if inFlight == 0 { return .failure(failures.summary) }
         case .silent(let position):
           guard position == latest else { break }
           let hasNext = request.isSafe && latest + 1 < order.count
-          saySilent(hasNext)
+          reportSilence(hasNext)
           if hasNext { askNext() }
-        case .spoke: break
+        case .responsive: break
         }
       }
       return .failure(.cancelled)
@@ -159,7 +161,7 @@ actor NodeTransport {
     /// The attempt at this position in the endpoint order has ended.
     case ended(Int, Result<Answer, ClientError>)
     case silent(Int)
-    case spoke
+    case responsive
   }
 
   /// The connection of an attempt, once there is one.
@@ -170,14 +172,14 @@ actor NodeTransport {
     var movedBytes: Int { get async { await connection.withLock(\.self)?.movedBytes ?? 0 } }
   }
 
-  /// Returns `true` once no bytes have been transferred for `Limits.patience`, or `false` if cancelled first.
+  /// Returns `true` once no bytes have been transferred for `Limits.hedgeDelay`, or `false` if cancelled first.
   /// - Parameters:
-  ///   - mayRest: whether silence is expected after sending; if so, only checks that the connection was established.
+  ///   - expectsSilence: if true, only checks that the connection was established.
   ///   - wait: the additional silence to allow for a long poll.
-  private func isSilent(_ progress: Progress, mayRest: Bool, _ wait: Duration) async -> Bool {
+  private func isSilent(_ progress: Progress, expectsSilence: Bool, _ wait: Duration) async -> Bool {
     var (seen, wasConnected) = (await progress.movedBytes, progress.isConnected)
-    while (try? await loop.sleep(for: limits.patience + (wasConnected ? wait : .zero))) != nil {
-      if mayRest { return !progress.isConnected }
+    while (try? await loop.sleep(for: limits.hedgeDelay + (wasConnected ? wait : .zero))) != nil {
+      if expectsSilence { return !progress.isConnected }
       let moved = await progress.movedBytes
       // The wait begins when there is a connection.
       let mayWait = wait > .zero && !wasConnected && progress.isConnected
@@ -198,7 +200,7 @@ actor NodeTransport {
       case .notSecured(let endpoint, let reason): refusals.append("\(endpoint): \(reason)")
       default: break
       }
-      failure = NodeTransport.moreTelling(failure, error)
+      failure = NodeTransport.moreInformative(failure, error)
     }
 
     var summary: ClientError {
@@ -212,7 +214,7 @@ actor NodeTransport {
 
   /// Picks the more informative error. A node's response outranks a lost connection, which outranks a failure to
   /// connect because the call may have been executed.
-  private static func moreTelling(_ earlier: ClientError?, _ later: ClientError) -> ClientError {
+  private static func moreInformative(_ earlier: ClientError?, _ later: ClientError) -> ClientError {
     func weight(_ error: ClientError) -> Int {
       switch error {
       case .cannotConnect: 0
@@ -240,7 +242,7 @@ actor NodeTransport {
     let connection = try await connection(to: endpoint, within: time)
     progress.use(connection)
     let outcome = await connection.exchange(
-      bytes(of: request, for: endpoint), timeout: time, silence: request.silence)
+      bytes(of: request, for: endpoint), timeout: time, idleTimeout: request.idleTimeout)
     if await connection.isUsable, !isClosed {
       pool[endpoint, default: []].append(connection)
     } else {
@@ -253,7 +255,7 @@ actor NodeTransport {
     case .failure(.notSecured(let reason)): throw .notSecured(endpoint: endpoint, reason: reason)
     case .failure(.malformed(let reason)): throw .invalidAnswer(endpoint: endpoint, reason: reason)
     case .failure(.timedOut): throw .timedOut(endpoint: endpoint, after: request.timeout ?? .zero)
-    case .failure(.silent): throw .timedOut(endpoint: endpoint, after: request.silence ?? .zero)
+    case .failure(.silent): throw .timedOut(endpoint: endpoint, after: request.idleTimeout ?? .zero)
     case .failure(.cancelled): throw .cancelled
     }
   }

@@ -17,7 +17,7 @@ enum SafeCalls {
     /// It changes nothing.
     case reads
     /// The call identifies what it creates, so a retry finds it and returns the same result.
-    case namesWhatItMakes
+    case idempotent
     /// A retry could do harm, or could fail although the first attempt succeeded.
     case once
 
@@ -34,11 +34,11 @@ enum SafeCalls {
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,
     "schedule.get": .reads, "schedule.list": .reads,
 
-    "jobs.create": .namesWhatItMakes,  // The job's id: the same job again answers its id.
+    "jobs.create": .idempotent,  // The job's id: the same job again answers its id.
     // A queued or running job is unaffected, and a finished one is rejected, never run again.
-    "job.start": .namesWhatItMakes,
-    "jobs.submit": .namesWhatItMakes, "jobs.start": .namesWhatItMakes,
-    "register_runner": .namesWhatItMakes,  // The runner's name: with the same queue it changes nothing.
+    "job.start": .idempotent,
+    "jobs.submit": .idempotent, "jobs.start": .idempotent,
+    "register_runner": .idempotent,  // The runner's name: with the same queue it changes nothing.
 
     // A new owner may not know that the job is already running, so `JobWait` looks it up by id instead.
     "job.run": .once,
@@ -62,10 +62,10 @@ enum SafeCalls {
     "cluster.forget": .once,
     // Ending or renewing a lease twice is harmless. If a fetch response is lost, its jobs come back when their leases
     // expire.
-    "work.fetch": .namesWhatItMakes, "work.renew": .namesWhatItMakes, "work.finish": .namesWhatItMakes,
-    "work.release": .namesWhatItMakes,
+    "work.fetch": .idempotent, "work.renew": .idempotent, "work.finish": .idempotent,
+    "work.release": .idempotent,
     // Pieces are numbered, so duplicates are detected.
-    "work.output": .namesWhatItMakes,
+    "work.output": .idempotent,
     // A retry is rejected, and the secret in the first response is lost.
     "key.create": .once,
     // Over HTTP they are refused.

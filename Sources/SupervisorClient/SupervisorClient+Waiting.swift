@@ -17,17 +17,17 @@ extension SupervisorClient {
     again["wait_seconds"] = params.callFields["wait_seconds"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
     var wait = JobWait(method, job: job, endpoints: transport.endpointCount)
-    let sight = Sight()
+    let state = WaitState()
     var next = method
     while true {
       let failure: ClientError
       let start = SuspendingClock.now
       do throws(ClientError) {
         let rest = deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) }
-        return try await ask(next, next == method ? params : .object(again), status: byID, sight, timeout: rest)
+        return try await ask(next, next == method ? params : .object(again), status: byID, state, timeout: rest)
       } catch { failure = error }
-      if sight.hasJob { wait.sawJob() }
-      if case .rpc(code: ErrorCode.unavailable, _, _) = failure { sight.isRefused.store(true, ordering: .relaxed) }
+      if state.hasJob { wait.sawJob() }
+      if case .rpc(code: ErrorCode.unavailable, _, _) = failure { state.isRefused.store(true, ordering: .relaxed) }
       if let timeout, let deadline, SuspendingClock.now >= deadline {
         guard case .timedOut(let endpoint, _) = failure else { throw failure }
         throw .timedOut(endpoint: endpoint, after: timeout)
@@ -43,13 +43,13 @@ extension SupervisorClient {
   }
 
   /// The state that a wait shares with its status checks, chiefly whether any node has reported the job.
-  private final class Sight: Sendable {
+  private final class WaitState: Sendable {
     private let seen = Atomic(false)
     /// Whether a node rejected the call as temporarily unavailable, which brings the first status check forward.
     let isRefused = Atomic(false)
-    private let hasTold = Atomic(false)
+    private let hasNotified = Atomic(false)
     /// Returns `true` on the first call only, so that the notice is sent once.
-    func tell() -> Bool { !hasTold.exchange(true, ordering: .relaxed) }
+    func claimNotice() -> Bool { !hasNotified.exchange(true, ordering: .relaxed) }
     var hasJob: Bool { seen.load(ordering: .relaxed) }
     func sawJob() { seen.store(true, ordering: .relaxed) }
   }
@@ -63,24 +63,24 @@ extension SupervisorClient {
 
   /// Makes one waiting call while monitoring its node.
   private func ask(
-    _ method: String, _ params: JSON, status: JSON, _ sight: Sight, timeout: Duration?
+    _ method: String, _ params: JSON, status: JSON, _ state: WaitState, timeout: Duration?
   ) async throws(ClientError) -> Answer {
-    let place = NodeTransport.Place()
+    let tracker = NodeTransport.Tracker()
     let result = await withTaskGroup(of: Event.self) { group -> Result<Answer, ClientError> in
       defer { group.cancelAll() }
       group.addTask {
         do throws(ClientError) {
-          return .ended(.success(try await self.plainAnswer(to: method, params, timeout: timeout, at: place)))
+          return .ended(.success(try await self.plainAnswer(to: method, params, timeout: timeout, at: tracker)))
         } catch {
           return .ended(.failure(error))
         }
       }
-      group.addTask { await self.watch(place, status, sight) ? .moves : .stays }
+      group.addTask { await self.watch(tracker, status, state) ? .moves : .stays }
       for await event in group {
         switch event {
         case .ended(let result): return result
         case .moves:
-          guard let endpoint = await self.transport.leave(place) else { continue }
+          guard let endpoint = await self.transport.leave(tracker) else { continue }
           return .failure(.timedOut(endpoint: endpoint, after: self.limits.waitCheck))
         case .stays: continue
         }
@@ -92,28 +92,28 @@ extension SupervisorClient {
 
   /// Checks the call's node every `Limits.waitCheck`, or sooner if no node responded.
   /// - Returns: `true` if the wait should fail over; `false` if cancelled.
-  private func watch(_ place: NodeTransport.Place, _ params: JSON, _ sight: Sight) async -> Bool {
-    var hasTold = false
-    var pause = sight.isRefused.load(ordering: .relaxed) ? min(limits.patience, limits.waitCheck) : limits.waitCheck
+  private func watch(_ tracker: NodeTransport.Tracker, _ params: JSON, _ state: WaitState) async -> Bool {
+    var hasNotified = false
+    var pause = state.isRefused.load(ordering: .relaxed) ? min(limits.hedgeDelay, limits.waitCheck) : limits.waitCheck
     while (try? await loop.sleep(for: pause)) != nil {
       pause = limits.waitCheck
-      guard let index = place.current else { continue }
-      let (start, moved) = (SuspendingClock.now, await place.movedBytes)
-      async let own = view(params, sight) { $0.only = index }
-      async let other = jobStatus(params, sight, besides: index)
+      guard let index = tracker.current else { continue }
+      let (start, moved) = (SuspendingClock.now, await tracker.movedBytes)
+      async let own = view(params, state) { $0.only = index }
+      async let other = jobStatus(params, state, besides: index)
       let (here, there) = (await own, await other)
       if Task.isCancelled { return false }
       switch (here, there) {
       case (.silent, .silent):
-        if !hasTold { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
-        hasTold = true
+        if !hasNotified { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
+        hasNotified = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
       case (.silent, _), (.ended, _), (_, .ended):
         // A check that timed out has shown already that nothing arrives.
-        if here == .silent, .now - start >= .seconds(1), place.current == index, await place.movedBytes == moved {
+        if here == .silent, .now - start >= .seconds(1), tracker.current == index, await tracker.movedBytes == moved {
           return true
         }
-        if await isStill(place, at: index) { return true }
+        if await isStalled(tracker, at: index) { return true }
       case (.unfinished, _): break
       }
     }
@@ -122,10 +122,10 @@ extension SupervisorClient {
 
   /// Waits while a response is still arriving, however large it is or slow the link.
   /// - Returns: `true` after a second without progress; `false` if the call moved to another endpoint or was cancelled.
-  private func isStill(_ place: NodeTransport.Place, at index: Int) async -> Bool {
-    var seen = await place.movedBytes
-    while (try? await loop.sleep(for: .seconds(1))) != nil, place.current == index {
-      let moved = await place.movedBytes
+  private func isStalled(_ tracker: NodeTransport.Tracker, at index: Int) async -> Bool {
+    var seen = await tracker.movedBytes
+    while (try? await loop.sleep(for: .seconds(1))) != nil, tracker.current == index {
+      let moved = await tracker.movedBytes
       if moved == seen { return true }
       seen = moved
     }
@@ -134,25 +134,25 @@ extension SupervisorClient {
 
   private enum JobView: Sendable { case silent, unfinished, ended }
 
-  private func jobStatus(_ params: JSON, _ sight: Sight, besides index: Int) async -> JobView {
+  private func jobStatus(_ params: JSON, _ state: WaitState, besides index: Int) async -> JobView {
     guard transport.endpointCount > 1 else { return .silent }
-    return await view(params, sight) { $0.first = index + 1 }
+    return await view(params, state) { $0.first = index + 1 }
   }
 
   /// Queries the job's status. An error response, such as "not found", still shows that the node is alive.
   private func view(
-    _ params: JSON, _ sight: Sight, _ change: (inout NodeTransport.Request) -> Void
+    _ params: JSON, _ state: WaitState, _ change: (inout NodeTransport.Request) -> Void
   ) async -> JobView {
     do throws(ClientError) {
       let answer = try await plainAnswer(to: "job.status", params, timeout: limits.checkTime, change)
       guard case .string(let status)? = answer.result["status"] else { return .unfinished }
-      sight.sawJob()
+      state.sawJob()
       return ["completed", "failed", "timeout"].contains(status) ? .ended : .unfinished
     } catch {
       if case .rpc(code: ErrorCode.unavailable, let reason, _) = error, let job = params["job_id"]?.stringValue,
-        sight.tell()
+        state.claimNotice()
       {
-        onNotice(.jobCannotBeSeen(job: job, reason: reason))
+        onNotice(.jobStatusUnavailable(job: job, reason: reason))
       }
       return error.isAnswer ? .unfinished : .silent
     }

@@ -16,15 +16,15 @@ public actor SupervisorClient {
   public struct Limits: Sendable {
     /// The maximum size of a response body, in bytes.
     public var maxAnswerBytes = 64 * 1024 * 1024
-    /// The timeout for resolving and connecting, after which the next endpoint is tried. Longer than `patience`, so
+    /// The timeout for resolving and connecting, after which the next endpoint is tried. Longer than `hedgeDelay`, so
     /// that the silent endpoint is reported first.
     public var connectTimeout: Duration = .seconds(6)
     /// How long an endpoint may be silent before an idempotent call is also sent to the next one. Longer than the three
     /// seconds that nodes need to find a runner's new owner.
-    public var patience: Duration = .seconds(5)
+    public var hedgeDelay: Duration = .seconds(5)
     /// The idle timeout of calls that do not wait for a job, doubled for non-idempotent ones. Longer than the ten
     /// seconds that nodes wait for each other.
-    public var silence: Duration = .seconds(15)
+    public var idleTimeout: Duration = .seconds(15)
     /// The interval between status checks while waiting for a job.
     public var waitCheck: Duration = .seconds(10)
     /// The shorter interval after a check that no node answered, since another node may only have been slow.
@@ -78,14 +78,14 @@ public actor SupervisorClient {
   /// If connecting or the TLS handshake fails, the client tries the next endpoint at once. Only idempotent methods
   /// (`SafeCalls`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
   /// unavailable (-32005, -32009, status 503), or a proxy fails (502, 504). They are also sent to the next endpoint
-  /// after `Limits.patience` of silence; the first response wins. Each endpoint is tried once.
+  /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once.
   ///
   /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`). A `wait_seconds`
   /// parameter extends the idle timeout by that much.
   /// - Parameters:
   ///   - params: an array or an object; `.null` sends none.
-  ///   - timeout: the limit from sending to the complete response. With `nil`, only `Limits.silence` applies, and calls
-  ///     that wait for jobs have no limit.
+  ///   - timeout: the limit from sending to the complete response. With `nil`, only `Limits.idleTimeout` applies, and
+  ///     calls that wait for jobs have no limit.
   public func call(
     _ method: String, _ params: JSON = .null, timeout: Duration? = nil
   ) async throws(ClientError) -> JSON {
@@ -104,19 +104,20 @@ public actor SupervisorClient {
 
   /// Calls a method with the failover that `SafeCalls` allows, without following a job.
   /// - Parameters:
-  ///   - place: tracks which endpoint has the request.
+  ///   - tracker: tracks which endpoint has the request.
   ///   - change: adjusts the request before it is sent.
   func plainAnswer(
-    to method: String, _ params: JSON, timeout: Duration?, at place: NodeTransport.Place? = nil,
+    to method: String, _ params: JSON, timeout: Duration?, at tracker: NodeTransport.Tracker? = nil,
     _ change: (inout NodeTransport.Request) -> Void = { _ in }
   ) async throws(ClientError) -> Answer {
     let id = nextID()
     var request = request(envelope(method, params, id: id), [method], timeout)
-    if let seconds = params.callFields["wait_seconds"]?.doubleValue, seconds > 0, let silence = request.silence {
+    if let seconds = params.callFields["wait_seconds"]?.doubleValue, seconds > 0, let idleTimeout = request.idleTimeout
+    {
       request.wait = .seconds(min(seconds, 3600))
-      request.silence = silence + request.wait
+      request.idleTimeout = idleTimeout + request.wait
     }
-    request.place = place
+    request.tracker = tracker
     change(&request)
     return try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       let json = try RPCAnswer.json(answer, from: endpoint)
@@ -155,7 +156,7 @@ public actor SupervisorClient {
     _ path: String, timeout: Duration? = nil
   ) async throws(ClientError) -> (status: Int, body: [UInt8]) {
     let request = NodeTransport.Request(
-      method: "GET", path: path, timeout: timeout, silence: limits.silence, isSafe: true)
+      method: "GET", path: path, timeout: timeout, idleTimeout: limits.idleTimeout, isSafe: true)
     return try await transport.send(request) { (answer, _) in (answer.status, answer.body) }
   }
 
@@ -167,8 +168,9 @@ public actor SupervisorClient {
   private func request(_ body: JSON, _ methods: [String], _ timeout: Duration?) -> NodeTransport.Request {
     let isSafe = methods.allSatisfy(SafeCalls.contains)
     // A timeout leaves the outcome of a non-idempotent call unknown, so allow it more time.
-    let silence = methods.contains(where: SafeCalls.waits) ? nil : isSafe ? limits.silence : limits.silence * 2
-    return NodeTransport.Request(body: body.serialized(), timeout: timeout, silence: silence, isSafe: isSafe)
+    let idleTimeout =
+      methods.contains(where: SafeCalls.waits) ? nil : isSafe ? limits.idleTimeout : limits.idleTimeout * 2
+    return NodeTransport.Request(body: body.serialized(), timeout: timeout, idleTimeout: idleTimeout, isSafe: isSafe)
   }
 
   private func nextID() -> Int64 {

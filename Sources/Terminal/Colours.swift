@@ -11,7 +11,7 @@ package enum Colours {
 
   static var areWanted: Bool {
     func value(_ name: String) -> String { getenv(name).map { String(cString: $0) } ?? "" }
-    return Screen.isThere && value("NO_COLOR").isEmpty && value("TERM") != "dumb"
+    return Screen.isTerminal && value("NO_COLOR").isEmpty && value("TERM") != "dumb"
   }
 
   /// - Parameter text: table rows whose cells are separated by two spaces.

@@ -6,7 +6,7 @@ package final class Screen: Sendable {
   private let isOpen = Mutex(true)
 
   /// Whether standard output is a terminal.
-  package static var isThere: Bool { isatty(STDOUT_FILENO) == 1 }
+  package static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
   /// The terminal's current size, or 80 by 24 if it is unknown.
   package static var size: (columns: Int, rows: Int) {

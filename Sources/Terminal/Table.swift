@@ -23,7 +23,7 @@ package struct Table {
   /// Renders the table for standard output, omitting columns only if that is a terminal and too narrow.
   /// - Parameter titles: the optional columns, in the order in which to drop them.
   package func rendered(dropping titles: [String]) -> String {
-    rendered(in: Screen.isThere ? Screen.size.columns : nil, dropping: titles)
+    rendered(in: Screen.isTerminal ? Screen.size.columns : nil, dropping: titles)
   }
 
   /// - Parameter columns: the terminal's width; `nil` for no limit.

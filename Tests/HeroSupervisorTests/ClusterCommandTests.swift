@@ -86,9 +86,9 @@ struct ClusterCommandTests {
     let json = try await CommandLineTool.run("cluster", "status", "--json", "--endpoint", node.endpoint)
     #expect(try JSON.parse(json.output) == Self.status)
     // A node that knows less is no reason to fail.
-    let rows = ClusterStatus.rows(["ready": true, "unreachable": []])
+    let rows = ClusterStatusCommand.rows(["ready": true, "unreachable": []])
     #expect(rows.map(\.1).contains("yes") && rows.contains { $0 == ("unreachable", "-") })
-    let shared = ClusterStatus.rows(["store": ["shared": true, "lease_remaining_seconds": 11.4, "schema": 1]])
+    let shared = ClusterStatusCommand.rows(["store": ["shared": true, "lease_remaining_seconds": 11.4, "schema": 1]])
     #expect(shared.contains { $0 == ("store", "shared, lease for 11.4 s, schema 1") })
     await node.stop()
   }

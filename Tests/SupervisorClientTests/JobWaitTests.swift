@@ -71,7 +71,7 @@ struct JobWaitTests {
     var wait = JobWait("job.run", job: "j", endpoints: 1)
     #expect(
       wait.after(lost, lasting: .zero)
-        == .ask("job.result", after: .zero, .waitGoesOn(job: "j", reason: "\(lost)")))
+        == .ask("job.result", after: .zero, .waitResumed(job: "j", reason: "\(lost)")))
     for _ in 1..<10 { #expect(wait.after(away, lasting: .zero) == .ask("job.result", after: .seconds(1), nil)) }
     #expect(wait.after(away, lasting: .zero) == .fail(lost))
     // Also at a node that dies over each call, but not over the losses of years.
@@ -106,14 +106,14 @@ struct JobWaitTests {
       let failure = ClientError.httpStatus(endpoint: endpoint, status: status, reason: "Bad Gateway")
       #expect(steps("job.run", failure, failure, notFound) == ["job.result", "pause job.result", "job.run"])
       #expect(steps("job.result", failure) == ["job.result"])
-      #expect(failure.isLoss && failure.isOfAway && !failure.isAnswer)
+      #expect(failure.isLoss && failure.isEndpointDown && !failure.isAnswer)
     }
   }
 
   @Test("that a job is away is said once")
   func notices() {
     var wait = JobWait("job.run", job: "j", endpoints: 2)
-    let told = ClientNotice.jobIsAway(job: "j", reason: "Cannot reach n3")
+    let told = ClientNotice.jobUnreachable(job: "j", reason: "Cannot reach n3")
     #expect(wait.after(unreachable("unknown"), lasting: .zero) == .ask("job.result", after: .seconds(1), told))
     #expect(wait.after(unreachable(nil), lasting: .zero) == .ask("job.result", after: .seconds(1), nil))
     #expect("\(told)" == "Cannot reach n3; waiting for job j until it is back")

@@ -26,8 +26,8 @@ struct SilenceTests {
 
   private static var limits: SupervisorClient.Limits {
     var limits = SupervisorClient.Limits()
-    limits.patience = .milliseconds(50)
-    limits.silence = .milliseconds(200)
+    limits.hedgeDelay = .milliseconds(50)
+    limits.idleTimeout = .milliseconds(200)
     limits.waitCheck = .milliseconds(50)
     limits.checkTime = .milliseconds(50)
     return limits
@@ -104,7 +104,7 @@ struct SilenceTests {
     } _: { fixture in
       try await Self.withSilentEndpoint(of: fixture) { silent in
         var limits = Self.limits
-        limits.silence = .seconds(100)
+        limits.idleTimeout = .seconds(100)
         let client = SupervisorClient(
           endpoints: [fixture.endpoint, silent], loop: fixture.loop, limits: limits
         ) { notice in isNextAsked.withLock { $0 = true } }
@@ -128,8 +128,8 @@ struct SilenceTests {
       let notices = Mutex(0)
       var limits = Self.limits
       // Time to connect on a busy machine.
-      limits.patience = .seconds(3)
-      limits.silence = .milliseconds(3100)
+      limits.hedgeDelay = .seconds(3)
+      limits.idleTimeout = .milliseconds(3100)
       let client = SupervisorClient(
         endpoints: [fixture.endpoint], loop: fixture.loop, limits: limits
       ) { _ in notices.withLock { $0 += 1 } }
@@ -167,8 +167,8 @@ struct SilenceTests {
       let notices = Mutex(0)
       var limits = Self.limits
       // Far below the time that the whole answer takes, far above that between two of its pieces.
-      limits.patience = .seconds(3)
-      limits.silence = .milliseconds(3100)
+      limits.hedgeDelay = .seconds(3)
+      limits.idleTimeout = .milliseconds(3100)
       let client = SupervisorClient(
         endpoints: [endpoint, fixture.endpoint], loop: loop, limits: limits
       ) { _ in notices.withLock { $0 += 1 } }
@@ -209,7 +209,7 @@ struct SilenceTests {
         // On a busy machine the other is silent for a moment as well, which is said too.
         #expect(
           notices.withLock(\.self).last
-            == .waitGoesOn(job: "j1", reason: "no answer from \(silent) within \(Duration.milliseconds(50))"))
+            == .waitResumed(job: "j1", reason: "no answer from \(silent) within \(Duration.milliseconds(50))"))
         await client.close()
       }
     }
@@ -240,7 +240,7 @@ struct SilenceTests {
       }
       let result = try await client.call("job.run", ["job": ["id": "j1"]])
       #expect(result == ["success": "done"])
-      #expect(notices.withLock(\.self) == [.jobCannotBeSeen(job: "j1", reason: "no database")])
+      #expect(notices.withLock(\.self) == [.jobStatusUnavailable(job: "j1", reason: "no database")])
       await client.close()
     }
   }

@@ -6,7 +6,7 @@ import Synchronization
 import Terminal
 
 /// Waits for a job's result while showing progress and handling Ctrl-C, then maps the outcome to an exit status.
-struct JobWait {
+struct ForegroundJob {
   let node: NodeConnection
   let id: String
   let printsJSON: Bool
@@ -28,7 +28,7 @@ struct JobWait {
         return try await printLongOutput(error, isPrinted: copy?.finish() == true)
       }
       await copy?.cancel()
-      throw error.status == .unreachable ? withWayBack(error) : error
+      throw error.status == .unreachable ? withResumeHint(error) : error
     }
   }
 
@@ -77,7 +77,7 @@ struct JobWait {
   }
 
   /// Adds a hint on how to resume waiting, because the user may not know the generated job id.
-  private func withWayBack(_ failure: CommandFailure) -> CommandFailure {
+  private func withResumeHint(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
     if !failure.message.hasPrefix("cannot reach") {
       failure.hints.append("once a node is back, `hero-supervisor job result \(id)` waits for the job again")

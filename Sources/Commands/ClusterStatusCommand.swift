@@ -3,7 +3,7 @@ import JSONRPC
 import Terminal
 
 /// `hero-supervisor cluster status`: the state of the cluster, as one node sees it.
-struct ClusterStatus: AsyncParsableCommand {
+struct ClusterStatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "status", abstract: "Show how the cluster is, as one node sees it.",
     discussion: """

@@ -20,7 +20,7 @@ extension CompletionKind {
   /// The executors that every node has, and those of the latest jobs: no method lists the configured ones.
   static var executorName: CompletionKind {
     .custom { words, _, _ in
-      let page = await NodeWords.ask("jobs.query", ["limit": 100, "fields": ["executor"]], as: words)
+      let page = await NodeCompletions.ask("jobs.query", ["limit": 100, "fields": ["executor"]], as: words)
       let used = (page?["jobs"]?.elements ?? []).compactMap { $0["executor"]?.cell }
       return Set(["shell", "python", "echo"] + used).sorted()
     }
@@ -29,20 +29,20 @@ extension CompletionKind {
   private static func words(
     of method: String, _ params: JSON = [], _ read: @escaping @Sendable (JSON) -> [String]
   ) -> CompletionKind {
-    .custom { words, _, _ in await NodeWords.ask(method, params, as: words).map(read) ?? [] }
+    .custom { words, _, _ in await NodeCompletions.ask(method, params, as: words).map(read) ?? [] }
   }
 }
 
 /// Asks the node that the command line will call.
-enum NodeWords {
-  private static let patience = Duration.seconds(1)
+enum NodeCompletions {
+  private static let timeout = Duration.seconds(1)
 
   /// - Parameter words: the command line as far as it was typed.
   /// - Returns: `nil` on failure or timeout.
   static func ask(_ method: String, _ params: JSON, as words: [String]) async -> JSON? {
     guard let node = try? NodeConnection.open(options(in: words)).silent else { return nil }
-    return await node.loop.withTimeout(patience) { try? await node.call(method, params, timeout: patience) }.flatMap(
-      \.self)
+    let result = await node.loop.withTimeout(timeout) { try? await node.call(method, params, timeout: timeout) }
+    return result ?? .none
   }
 
   /// Extracts the endpoint and credential options from a partial command line.
