@@ -47,7 +47,7 @@ struct AuthorityDirectory {
     guard access(certificatePath, F_OK) != 0, access(keyPath, F_OK) != 0 else {
       throw CommandFailure(
         message: "there is an authority in \(path) already",
-        hints: ["name another directory; a new authority in its place would make all its certificates worthless"],
+        hints: ["choose another directory; replacing the authority would invalidate all its certificates"],
         status: .usage)
     }
     let authority = CertificateAuthority(named: name, days: days)
@@ -74,7 +74,7 @@ struct AuthorityDirectory {
     let (certificatePath, keyPath) = ("\(directory)/\(name).pem", "\(directory)/\(name).key")
     for present in [certificatePath, keyPath] where !replaces && access(present, F_OK) == 0 {
       throw CommandFailure(
-        message: "\(present) is there already", hints: ["--replace puts the new one in its place"], status: .usage)
+        message: "\(present) already exists", hints: ["--replace overwrites it"], status: .usage)
     }
     let issued: CertificateAuthority.Issued
     do throws(CertificateAuthority.Refusal) {

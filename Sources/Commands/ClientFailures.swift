@@ -20,7 +20,8 @@ extension CommandFailure {
     // 502 and 504 mean that a proxy could not reach a node, or lost its connection.
     case .connectionLost, .timedOut, .httpStatus(_, status: 502, _), .httpStatus(_, status: 504, _):
       self.init(
-        message: "\(method): \(error)", hints: ["the node may have carried it out, or still be at it"],
+        message: "\(method): \(error)",
+        hints: ["outcome unknown: the node may have executed the call, or may still be executing it"],
         status: .unreachable)
     case .httpStatus: self.init(message: "\(method): \(error)", status: .refused)
     case .invalidAnswer, .cancelled: self.init(message: "\(method): \(error)", status: .unreachable)
@@ -35,17 +36,17 @@ extension CommandFailure {
     }
     switch code {
     case ErrorCode.unauthorized where hasKey:
-      hints.append("the key is not one that may do this; use another by --secret-file or HERO_SECRET")
+      hints.append("the key does not permit this call; pass another with --secret-file or HERO_SECRET")
     case ErrorCode.unauthorized:
       hints.append(
-        "give a key by --secret-file or HERO_SECRET; the local node's own goes to its socket only, unix:PATH")
+        "pass a key with --secret-file or HERO_SECRET; the local node's key is sent only to its socket, unix:PATH")
     case ErrorCode.methodNotFound: hints.append("`hero-supervisor rpc rpc.discover` lists the methods of this node")
     case ErrorCode.notFound where data?["key"] != nil:
-      hints.append("`hero-supervisor key list` shows the keys there are")
+      hints.append("`hero-supervisor key list` shows the existing keys")
     case ErrorCode.notFound where data?["job"] != nil:
-      hints.append("`hero-supervisor job list` shows the jobs there are")
+      hints.append("`hero-supervisor job list` shows the existing jobs")
     case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
-    case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the runners there are")
+    case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the existing runners")
     default: break
     }
     self.init(message: "\(method) was refused: \(message) (\(code))", hints: hints, status: .refused, code: code)

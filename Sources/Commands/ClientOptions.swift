@@ -8,7 +8,7 @@ struct ClientOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "A node to call, HOST:PORT, https://HOST:PORT with TLS, or unix:PATH; may be repeated, the next is tried when one is "
-        + "away. (default: $HERO_ENDPOINTS, or the local node)", valueName: "node"))
+        + "unreachable. (default: $HERO_ENDPOINTS, or the local node)", valueName: "node"))
   var endpoint: [String] = []
 
   @Option(
@@ -19,7 +19,7 @@ struct ClientOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "The authorities whose certificates are believed at https:// endpoints, as PEM. (default: $HERO_CA_FILE, or the "
+      "The certificate authorities to trust for https:// endpoints, as PEM. (default: $HERO_CA_FILE, or the "
         + "system's)", valueName: "file"),
     completion: .file())
   var caFile: String?

@@ -56,14 +56,14 @@ extension TLSError {
   var hints: [String] {
     switch self {
     case .untrusted(.wrongName):
-      ["call the node by one of its certificate's names, or give it one with the name that you call"]
+      ["call the node by one of its certificate's names, or issue it a certificate for this name"]
     case .untrusted(.unknownAuthority):
       ["name the file of the authority that signed it by --ca-file or HERO_CA_FILE"]
     case .untrusted(.expired), .untrusted(.notYetValid):
       ["give the node a new certificate; is the clock of this machine right?"]
     case .untrusted(.revoked), .untrusted(.other): ["give the node a new certificate"]
     case .refused where isRefusedCertificate:
-      ["give a certificate that the node believes by --tls-certificate and --tls-key"]
+      ["pass a certificate that the node trusts with --tls-certificate and --tls-key"]
     case .notTLS, .plainHTTP, .truncated: ["does it speak TLS there? without TLS it is http:// in place of https://"]
     default: []
     }

@@ -9,13 +9,14 @@ import Terminal
 /// `hero-supervisor cluster certs …`: manages a private certificate authority, without contacting a node.
 struct ClusterCerts: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "certs", abstract: "Make an authority, and certificates for nodes and clients.",
+    commandName: "certs", abstract: "Create a certificate authority, and certificates for nodes and clients.",
     discussion: """
       All files are PEM: ca.pem is for api.tls.client_ca, cluster.tls.ca and
       --ca-file, revoked.pem for api.tls.client_crl and cluster.tls.crl, NAME.pem
       and NAME.key for api.tls.certificate and api.tls.key, or cluster.tls.certificate
       and cluster.tls.private_key. Keep the directory of the authority on a
-      machine of its own: whoever can read ca.key can be every node and client.
+      machine of its own: whoever can read ca.key can impersonate any node or
+      client.
 
       EXAMPLES
         hero-supervisor cluster certs init --out authority
@@ -36,7 +37,7 @@ struct ClusterCerts: ParsableCommand {
 
 struct ClusterCertsInit: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "init", abstract: "Make an authority.",
+    commandName: "init", abstract: "Create a certificate authority.",
     discussion: """
       Writes ca.pem (its certificate), ca.key (its key, mode 0600) and revoked.pem
       (its revocation list, empty). Keys are ECDSA on P-256.
@@ -47,11 +48,11 @@ struct ClusterCertsInit: ParsableCommand {
       """)
 
   @Option(
-    help: ArgumentHelp("The directory of the authority; it is made if it is missing.", valueName: "directory"),
+    help: ArgumentHelp("The directory of the authority; created if missing.", valueName: "directory"),
     completion: .directory)
   var out: String
 
-  @Option(help: ArgumentHelp("Its name, for people. (default: with random digits)"))
+  @Option(help: ArgumentHelp("Its display name. (default: with random digits)"))
   var name: String?
 
   @Option(help: ArgumentHelp("How long it is valid.")) var days = 3650
@@ -83,10 +84,10 @@ struct ClusterCertsIssue: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "issue", abstract: "Issue a certificate for a node or a client.",
     discussion: """
-      With --dns or --ip it is one of a node, which must be called by one of these
-      names or addresses; without, one of a client. For cluster.tls, one --dns must
-      be the node's name. Writes NAME.pem and NAME.key
-      (mode 0600). A node takes new files on SIGHUP.
+      With --dns or --ip, issues a node certificate that is valid for those names and
+      addresses; otherwise a client certificate. For cluster.tls, one --dns must be
+      the node's name. Writes NAME.pem and NAME.key (mode 0600). A node reloads the
+      files on SIGHUP.
 
       EXAMPLES
         hero-supervisor cluster certs issue node-1 --authority authority \\
@@ -103,10 +104,10 @@ struct ClusterCertsIssue: ParsableCommand {
     help: ArgumentHelp("The directory of the authority.", valueName: "directory"), completion: .directory)
   var authority: String
 
-  @Option(help: ArgumentHelp("A name by which the node is called; may be repeated.", valueName: "name"))
+  @Option(help: ArgumentHelp("A DNS name of the node; may be repeated.", valueName: "name"))
   var dns: [String] = []
 
-  @Option(help: ArgumentHelp("An address by which it is called; may be repeated.", valueName: "address"))
+  @Option(help: ArgumentHelp("An IP address of the node; may be repeated.", valueName: "address"))
   var ip: [String] = []
 
   @Option(
@@ -152,13 +153,12 @@ struct ClusterCertsIssue: ParsableCommand {
 
 struct ClusterCertsRevoke: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "revoke", abstract: "Take back the certificates of a node or a client.",
+    commandName: "revoke", abstract: "Revoke the certificates of a node or a client.",
     discussion: """
-      All certificates that were issued for NAME so far are put on revoked.pem; one
-      that is issued later is a new one. Bring the file to the nodes, where
-      api.tls.client_crl or cluster.tls.crl names it, and send them SIGHUP: new
-      connections with such a certificate are refused then, and links to the node
-      that has it end.
+      Adds all certificates issued for NAME so far to revoked.pem; later ones are not
+      affected. Copy the file to each node's api.tls.client_crl or cluster.tls.crl
+      and send the node SIGHUP. It then refuses new connections with a revoked
+      certificate, and closes peer links that use one.
 
       EXAMPLES
         hero-supervisor cluster certs revoke deployer --authority authority

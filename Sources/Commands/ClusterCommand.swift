@@ -5,7 +5,7 @@ import Terminal
 /// `hero-supervisor cluster …`: inspects and manages the cluster through any of its nodes.
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Look at the nodes, empty one, make keys and certificates.",
+    commandName: "cluster", abstract: "Inspect and drain nodes; create keys and certificates.",
     discussion: """
       EXAMPLES
         hero-supervisor cluster members
@@ -28,9 +28,9 @@ struct ClusterMembers: AsyncParsableCommand {
     commandName: "members", abstract: "List the members of the cluster, as one node sees them.",
     discussion: """
       STATE is alive, suspect, failed or left; "alive,draining" is a node that
-      takes no runners. SINCE is when that state began. "alive, no link from n3" is
-      one that n3 cannot call, nor it n3; "no UDP" one whose packets do not arrive.
-      A narrow terminal shows fewer columns.
+      accepts no runners. SINCE is when that state began. "no link from n3" means
+      that the node and n3 cannot call each other; "no UDP" means that its datagrams
+      do not arrive. A narrow terminal shows fewer columns.
 
       EXAMPLES
         hero-supervisor cluster members
@@ -82,11 +82,11 @@ struct ClusterMembers: AsyncParsableCommand {
 
 struct ClusterDrain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "drain", abstract: "Move a node's runners to its peers; it takes no more.",
+    commandName: "drain", abstract: "Move a node's runners to its peers, and place no new ones on it.",
     discussion: """
-      The jobs that wait move with their runners, and jobs that run end where they
-      are. The node stays a member and answers calls; --undo lets it take runners
-      again. Needs an admin key.
+      Queued jobs move with their runners; running jobs finish where they are. The
+      node stays a member and answers calls; --undo lets it accept runners again.
+      Needs an admin key.
 
       EXAMPLES
         hero-supervisor cluster drain node-2
@@ -108,10 +108,10 @@ struct ClusterForget: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "forget", abstract: "Have all nodes forget one that failed or left for good.",
     discussion: """
-      Without this they remember it for 72 hours: it is listed, and an unknown job
-      may be one that only it has. Afterwards such a job is unknown. A node that
-      takes part is refused; one that comes back is a member again. Needs an admin
-      key.
+      Otherwise nodes remember it for 72 hours: they list it, and assume that it may
+      hold any job that they cannot find. Afterwards such a job is reported as not
+      found. An active member cannot be forgotten; a forgotten node that returns
+      becomes a member again. Needs an admin key.
 
       EXAMPLES
         hero-supervisor cluster forget node-9

@@ -27,7 +27,7 @@ enum ClusterKeyFile {
     do throws(ClusterKeys.InvalidKeys) {
       count = try ClusterKeys.parse(String(decoding: present.bytes, as: UTF8.self)).count
     } catch {
-      throw Failure(reason: "it is no file of keys: \(error.reasons.joined(separator: "; "))", isUsageError: true)
+      throw Failure(reason: "it is not a key file: \(error.reasons.joined(separator: "; "))", isUsageError: true)
     }
     let separator = present.bytes.isEmpty || present.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
     try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: present.bytes.count)

@@ -8,10 +8,10 @@ struct ClusterKeygen: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "keygen", abstract: "Make a key for cluster.keys.",
     discussion: """
-      Prints 256 random bits as 64 hexadecimal digits, or puts them at the end of
-      a file of keys. The first key of a file seals what a node sends, all of them
-      open what it gets; so a key that only this file has must not be the first
-      yet. Changing a key without a pause: docs/operations.md.
+      Prints 256 random bits as 64 hexadecimal digits, or appends them to a key file.
+      A node encrypts with the first key of its file and decrypts with any, so move a
+      key to the top only once every node has it. For key rotation without downtime,
+      see docs/operations.md.
 
       EXAMPLES
         hero-supervisor cluster keygen
@@ -19,7 +19,7 @@ struct ClusterKeygen: ParsableCommand {
       """)
 
   @Option(
-    help: ArgumentHelp("A file of keys: made for its owner alone (0600), or added to.", valueName: "file"),
+    help: ArgumentHelp("The key file to append to; created with mode 0600 if missing.", valueName: "file"),
     completion: .file())
   var file: String?
 

@@ -5,11 +5,11 @@ import Terminal
 /// `hero-supervisor cluster status`: the state of the cluster, as one node sees it.
 struct ClusterStatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show how the cluster is, as one node sees it.",
+    commandName: "status", abstract: "Show the state of the cluster, as one node sees it.",
     discussion: """
-      "unreachable" names the members whose part is missing in lists. "health" is
-      how well the node itself keeps up: 0 is healthy, more makes it more patient
-      with others.
+      "unreachable" names the members whose data is missing from lists. "health" is
+      the node's local health score: 0 is healthy, and higher values lengthen its
+      probe timeouts.
 
       EXAMPLES
         hero-supervisor cluster status

@@ -6,12 +6,12 @@ import Terminal
 /// `hero-supervisor cluster top`: the load of each node.
 struct ClusterTop: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "top", abstract: "Show the nodes by how busy they are, again and again.",
+    commandName: "top", abstract: "Show a live view of the nodes, sorted by load.",
     discussion: """
-      LOAD is the share of slots in which a job runs, QUEUED what waits there, and
-      FAILED the jobs that failed or ran into their timeout in the last minute.
-      Nodes that are not there come first, then the busiest. Ctrl-C ends it; where
-      standard output is no terminal it prints once.
+      LOAD is the share of busy slots, QUEUED the backlog, and FAILED the jobs that
+      failed or timed out in the last minute. Nodes that are not alive come first,
+      then the busiest. Ctrl-C exits. If standard output is not a terminal, it prints
+      once.
 
       EXAMPLES
         hero-supervisor cluster top

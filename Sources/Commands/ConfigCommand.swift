@@ -6,7 +6,7 @@ import Terminal
 /// `hero-supervisor config …`: looks at a configuration without starting anything.
 struct ConfigCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "config", abstract: "Check a configuration, or show what is in force.",
+    commandName: "config", abstract: "Check a configuration, or show the effective settings.",
     discussion: """
       EXAMPLES
         hero-supervisor config check cluster.json
@@ -72,7 +72,7 @@ struct ConfigCommand: ParsableCommand {
 
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show every setting as it is in force, and where it comes from.",
+      abstract: "Show the effective value and the source of every setting.",
       discussion: """
         Takes the flags of `hero-supervisor node` and reads the same layers.
         Secrets are shown as ***, references (env:NAME, file:PATH) as they are.

@@ -5,10 +5,10 @@ import Terminal
 /// `hero-supervisor events`: what happens to the jobs of the whole cluster.
 struct EventsCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "events", abstract: "Show what happened to jobs, and what happens.",
+    commandName: "events", abstract: "Show or follow job events.",
     discussion: """
-      Goes on at another node when one is lost. Events of a node that is away come
-      when it is back; a line on standard error names it.
+      Fails over to another node when one is lost. The events of an unreachable node
+      arrive when it returns; a line on standard error names it.
 
       EXAMPLES
         hero-supervisor events
@@ -17,7 +17,7 @@ struct EventsCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Flag(name: .shortAndLong, help: "Go on with what happens from now on.") var follow = false
+  @Flag(name: .shortAndLong, help: "Keep printing new events.") var follow = false
   @Option(name: .shortAndLong, help: "Only events of this runner.", completion: .runnerName) var runner: String?
   @Option(help: "Only events of this job.", completion: .jobID) var job: String?
   @Option(
@@ -25,10 +25,10 @@ struct EventsCommand: AsyncParsableCommand {
     completion: .list(
       ["created", "queued", "started", "requeued", "completed", "failed", "timeout"].map { "job.\($0)" }))
   var kind: [String] = []
-  @Option(name: .shortAndLong, help: ArgumentHelp("How many to begin with.", valueName: "events")) var limit = 20
+  @Option(name: .shortAndLong, help: ArgumentHelp("How many past events to print.", valueName: "events")) var limit = 20
 
   func validate() throws {
-    if !(1...1000).contains(limit) { throw ValidationError("--limit is from 1 to 1000") }
+    if !(1...1000).contains(limit) { throw ValidationError("--limit must be from 1 to 1000") }
   }
 
   func run() async throws {
@@ -43,7 +43,7 @@ struct EventsCommand: AsyncParsableCommand {
       }
       let gaps = page["gaps"]?.elements ?? []
       if gaps != missing, !gaps.isEmpty {
-        StandardStreams.error("hero-supervisor: events are missing of \(gaps.map(\.cell).joined(separator: ", "))\n")
+        StandardStreams.error("hero-supervisor: events are missing from \(gaps.map(\.cell).joined(separator: ", "))\n")
       }
       (cursor, missing) = (page["cursor"], gaps)
     } while follow

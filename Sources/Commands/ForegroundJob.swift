@@ -157,7 +157,7 @@ private final class Interrupt: Sendable {
     guard isFirst, stopsJob else {
       StandardStreams.error(
         CommandFailure(
-          message: "stopped waiting; the job goes on",
+          message: "stopped waiting; the job continues",
           hints: [
             "look at it with `hero-supervisor job status \(job)`",
             "wait for it with `hero-supervisor job result \(job)`",

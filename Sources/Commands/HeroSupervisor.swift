@@ -7,8 +7,8 @@ package struct HeroSupervisor: AsyncParsableCommand {
     commandName: "hero-supervisor",
     abstract: "Runs jobs on runners, and survives the machines it runs on.",
     discussion: """
-      A node is started by `hero-supervisor node`; all other commands talk to a
-      running node, but `store` and `config`, which read what a node would.
+      `hero-supervisor node` starts a node. The other commands call a running node,
+      except `store` and `config`, which read its data directly.
 
       EXAMPLES
         hero-supervisor node
@@ -35,7 +35,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
       COMPLETION
         hero-supervisor --generate-completion-script bash|zsh|fish
 
-      Names of runners, nodes, executors and jobs are asked of the node.
+      Completion fetches runner, node, executor and job names from the node.
       """,
     version: Program.version,
     subcommands: [

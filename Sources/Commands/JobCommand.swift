@@ -5,7 +5,7 @@ import Terminal
 /// `hero-supervisor job …`
 struct JobCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "job", abstract: "Run jobs and look after them.",
+    commandName: "job", abstract: "Run and manage jobs.",
     discussion: """
       EXAMPLES
         hero-supervisor job run --runner default 'echo hello'
@@ -62,8 +62,8 @@ struct JobStop: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "stop", abstract: "Stop unfinished jobs; they fail with the error \"stopped\".",
     discussion: """
-      Filters choose the jobs that wait or run. Without --all it asks first, and
-      where nobody can be asked it refuses.
+      Filters select queued and running jobs. Without --all, the command asks for
+      confirmation, and fails if there is no terminal.
 
       EXAMPLES
         hero-supervisor job stop backup-1
@@ -79,10 +79,10 @@ struct JobStop: AsyncParsableCommand {
 
 struct JobDelete: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "delete", abstract: "Forget jobs that are not running.",
+    commandName: "delete", abstract: "Delete jobs that are not running.",
     discussion: """
-      Filters choose jobs that have ended; those that wait only with --status.
-      Without --all it asks first, and where nobody can be asked it refuses.
+      Filters select ended jobs; use --status for created or queued ones. Without
+      --all, the command asks for confirmation, and fails if there is no terminal.
 
       EXAMPLES
         hero-supervisor job delete backup-1
@@ -98,10 +98,10 @@ struct JobDelete: AsyncParsableCommand {
 
 struct JobStatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show where a job is in its life.",
+    commandName: "status", abstract: "Show a job's status.",
     discussion: """
-      While its queue starts nothing, since the machine is short of something or
-      the store cannot be written, a line on standard error says so.
+      A line on standard error reports if the job's queue is on hold because the
+      machine lacks resources or the store is not writable.
 
       EXAMPLES
         hero-supervisor job status backup-1

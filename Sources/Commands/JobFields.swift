@@ -8,7 +8,7 @@ import Terminal
 
 /// The options that make a job; `job run` and `job create` take the same.
 struct JobFields: ParsableArguments {
-  @Option(name: .shortAndLong, help: "The runner that is to run it.", completion: .runnerName)
+  @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName)
   var runner: String
 
   @Option(
@@ -19,7 +19,7 @@ struct JobFields: ParsableArguments {
   @Option(
     name: .shortAndLong,
     help: ArgumentHelp(
-      "After how long it is stopped, in seconds or as 5m, 1h30m; 0 is the runner's default. (default: 0)",
+      "The job's time limit, in seconds or as 5m, 1h30m; 0 is the runner's default. (default: 0)",
       valueName: "time"))
   var timeout: String?
 
@@ -29,10 +29,10 @@ struct JobFields: ParsableArguments {
   @Option(help: "Its id; creating the same job again is harmless. (default: a random one)")
   var id: String?
 
-  @Option(help: "Who asks. (default: cli:USER)")
+  @Option(help: "The job's caller_id. (default: cli:USER)")
   var callerID: String?
 
-  @Option(help: "What it belongs to. (default: cli)")
+  @Option(help: "The job's context_id. (default: cli)")
   var contextID: String?
 
   @Option(help: ArgumentHelp("Read the payload from a file.", valueName: "file"), completion: .file())

@@ -18,12 +18,12 @@ struct JobFilter: ParsableArguments {
   var contextID: String?
 
   @Option(
-    help: ArgumentHelp("Only jobs that were created longer ago, such as 90s, 1h or 7d.", valueName: "time"))
+    help: ArgumentHelp("Only jobs older than this, such as 90s, 1h or 7d.", valueName: "time"))
   var olderThan: String?
 
   @Option(
     help:
-      "Only jobs that were started at least so often: with --status failed, those that further attempts did not help.")
+      "Only jobs with at least this many attempts.")
   var minAttempts: Int?
 
   /// Whether no filter is set, so that every job matches.
@@ -33,7 +33,7 @@ struct JobFilter: ParsableArguments {
     if let status, JobStatus(rawValue: status) == nil {
       let words = JobStatus.allCases.map(\.rawValue)
       let hint = suggestion(for: status, among: words).map { "did you mean \"\($0)\"?" }
-      throw ValidationError("no job is ever \(quoted(status)); \(hint ?? words.joined(separator: ", "))")
+      throw ValidationError("unknown status \(quoted(status)); \(hint ?? words.joined(separator: ", "))")
     }
     if let olderThan, TimeSpan(argument: olderThan)?.milliseconds == nil {
       throw ValidationError("--older-than: expected \(TimeSpan.expectation), got \(quoted(olderThan))")

@@ -17,15 +17,16 @@ struct JobList: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var filter: JobFilter
-  @Option(name: .shortAndLong, help: ArgumentHelp("How many.", valueName: "jobs")) var limit = 50
+  @Option(name: .shortAndLong, help: ArgumentHelp("The maximum number of jobs.", valueName: "jobs")) var limit = 50
   @OptionGroup var lists: ListOptions
-  @Flag(name: .shortAndLong, help: "Print executors, attempts and whole times, too, as -o wide does.") var wide = false
+  @Flag(name: .shortAndLong, help: "Print executors, attempts and full timestamps too, as -o wide does.") var wide =
+    false
 
   @OptionGroup var redraw: WatchFlag
   @Flag(help: "With --json: payload, variables and result of each job too.") var full = false
 
   func validate() throws {
-    if full, !lists.isJSON(client) { throw ValidationError("--full is for --json; the table has no place for it") }
+    if full, !lists.isJSON(client) { throw ValidationError("--full requires --json") }
     if limit < 1 { throw ValidationError("--limit must be at least 1") }
     try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly)
   }

@@ -68,7 +68,7 @@ struct JobLogCopy: Sendable {
       output.write(Array((JSON.object(job).text + "\n").utf8), toError: false)
     } else {
       output.notice(
-        "hero-supervisor: job \(stream.job) was started again (attempt \(stream.attempt)); its output begins anew\n")
+        "hero-supervisor: job \(stream.job) was started again (attempt \(stream.attempt)); its output restarts\n")
     }
   }
 

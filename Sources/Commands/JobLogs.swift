@@ -12,8 +12,8 @@ struct JobLogs: AsyncParsableCommand {
       a job has its own output: the last one's is printed, unless --attempt says
       otherwise. With --follow a line on standard error tells of a new attempt.
 
-      Nodes keep no time for a line. --timestamps shows when a line came here, and
-      a dash before what was there already.
+      Nodes do not timestamp lines. --timestamps shows when this command received a
+      line, and a dash for earlier output.
 
       EXAMPLES
         hero-supervisor job logs backup-1
@@ -30,16 +30,17 @@ struct JobLogs: AsyncParsableCommand {
     help: "The last lines of this runner's jobs; with --follow all jobs, those that start later too.",
     completion: .runnerName)
   var runner: String?
-  @Flag(name: .shortAndLong, help: "Go on until the job has ended; with --runner until Ctrl-C.") var follow = false
+  @Flag(name: .shortAndLong, help: "Follow the output until the job ends; with --runner until Ctrl-C.") var follow =
+    false
 
   @Option(help: "Only stdout or only stderr.", completion: .list(["stdout", "stderr"]))
   var stream: String?
 
   @Option(
-    help: ArgumentHelp("Begin with so many last lines. (default: all; with --follow 10)", valueName: "lines"))
+    help: ArgumentHelp("Start with this many trailing lines. (default: all; with --follow 10)", valueName: "lines"))
   var tail: Int?
-  @Flag(help: "With --follow: show when each line came.") var timestamps = false
-  @Option(help: ArgumentHelp("The output of this attempt, from 1 on.", valueName: "number")) var attempt: Int64?
+  @Flag(help: "With --follow: show when each line was received.") var timestamps = false
+  @Option(help: ArgumentHelp("The output of this attempt, counted from 1.", valueName: "number")) var attempt: Int64?
   @Option(
     help: ArgumentHelp(
       "With --runner: begin with the jobs that were created in this time, such as 5m, the ended ones too.",
@@ -47,17 +48,17 @@ struct JobLogs: AsyncParsableCommand {
   var since: String?
 
   func validate() throws {
-    if let tail, !(0...1_000_000).contains(tail) { throw ValidationError("--tail is from 0 to 1000000") }
-    if let stream, stream != "stdout", stream != "stderr" { throw ValidationError("--stream is stdout or stderr") }
+    if let tail, !(0...1_000_000).contains(tail) { throw ValidationError("--tail must be from 0 to 1000000") }
+    if let stream, stream != "stdout", stream != "stderr" { throw ValidationError("--stream must be stdout or stderr") }
     if (id == nil) == (runner == nil) { throw ValidationError("name a job, or a runner by --runner") }
     if runner != nil, !follow, since != nil || stream != nil {
       throw ValidationError("--since and --stream are for one job, or for --runner with --follow")
     }
     if runner != nil, attempt != nil { throw ValidationError("--attempt is for one job") }
-    if timestamps, !follow { throw ValidationError("--timestamps is for --follow: nodes keep no time for a line") }
-    if let attempt, attempt < 1 { throw ValidationError("--attempt is from 1 on") }
+    if timestamps, !follow { throw ValidationError("--timestamps requires --follow: nodes do not timestamp lines") }
+    if let attempt, attempt < 1 { throw ValidationError("--attempt must be at least 1") }
     guard let since else { return }
-    if runner == nil { throw ValidationError("--since is for --runner: nodes keep no time for a line") }
+    if runner == nil { throw ValidationError("--since requires --runner: nodes do not timestamp lines") }
     guard TimeSpan(argument: since)?.milliseconds != nil else {
       throw ValidationError("--since: expected \(TimeSpan.expectation), got \(quoted(since))")
     }

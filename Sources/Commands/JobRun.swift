@@ -7,10 +7,10 @@ struct JobRun: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run", abstract: "Run a job, wait for it, and print what it wrote.",
     discussion: """
-      Prints the job's standard output as it is, and as it comes; of a job that
-      failed, the error to standard error besides. On a terminal a line shows how
-      it is getting on. Ctrl-C stops waiting, not the job; with
-      --stop-on-interrupt it stops the job, and so do SIGTERM and SIGHUP.
+      Streams the job's standard output unchanged. If the job fails, its error goes
+      to standard error. A terminal also shows a progress line. Ctrl-C stops waiting,
+      not the job; with --stop-on-interrupt it stops the job, and so do SIGTERM and
+      SIGHUP.
 
       EXAMPLES
         hero-supervisor job run --runner default 'echo hello'
@@ -36,7 +36,7 @@ struct JobRun: AsyncParsableCommand {
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
 
   func validate() throws {
-    if detach, stopOnInterrupt { throw ValidationError("--detach waits for nothing that could be interrupted") }
+    if detach, stopOnInterrupt { throw ValidationError("--detach cannot be combined with --stop-on-interrupt") }
   }
 
   func run() async throws {

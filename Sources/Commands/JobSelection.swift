@@ -7,8 +7,8 @@ import Terminal
 struct JobSelection: ParsableArguments {
   @Argument(help: "The jobs; or choose them by filters.", completion: .jobID) var ids: [String] = []
   @OptionGroup var filter: JobFilter
-  @Flag(help: "All jobs that match the filters, without a question.") var all = false
-  @Flag(name: [.long, .customShort("n")], help: "Show which jobs they are, and do nothing.") var dryRun = false
+  @Flag(help: "All jobs that match the filters, without confirmation.") var all = false
+  @Flag(name: [.long, .customShort("n")], help: "List the selected jobs without changing them.") var dryRun = false
 
   func validate() throws {
     if !ids.isEmpty, all || !filter.isEmpty { throw ValidationError("name jobs, or choose them by filters, not both") }
@@ -25,8 +25,8 @@ struct JobSelection: ParsableArguments {
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
       throw CommandFailure(
-        message: "filters may match many jobs, and nobody can be asked here",
-        hints: ["--dry-run shows them; --all \(action.verb)s them without a question"], status: .usage)
+        message: "filters may match many jobs, and there is no terminal to confirm on",
+        hints: ["--dry-run shows them; --all \(action.verb)s them without confirmation"], status: .usage)
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     guard ids.isEmpty else {

@@ -59,9 +59,9 @@ struct JobRetry: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "retry", abstract: "Queue ended jobs for another attempt.",
     discussion: """
-      The job keeps its id, and its attempts go on. To run it with changes, create
-      another one. Filters choose jobs that failed or ran into their timeout.
-      Without --all it asks first, and where nobody can be asked it refuses.
+      The job keeps its id and its attempt count. To run it with changes, create
+      another one. Filters select jobs that failed or timed out. Without --all, the
+      command asks for confirmation, and fails if there is no terminal.
 
       EXAMPLES
         hero-supervisor job retry backup-1

@@ -6,12 +6,12 @@ import Terminal
 
 /// The options that say when and how often a job runs.
 struct JobTiming: ParsableArguments {
-  @Option(help: "Of the jobs that wait, those with the highest go first: -100 to 100. (default: 0)")
+  @Option(help: "Jobs with a higher priority start first: -100 to 100. (default: 0)")
   var priority: Int?
 
   @Option(
     help: ArgumentHelp(
-      "Not before: a time of RFC 3339, or how long from now, such as +5m.", valueName: "time"))
+      "The earliest start: an RFC 3339 time, or an offset from now, such as +5m.", valueName: "time"))
   var runAt: String?
 
   @Option(
@@ -27,7 +27,7 @@ struct JobTiming: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "At most so many jobs of one key at a time in the queue, such as customer-7:2, or starts in a time: customer-7:10/1m.",
+      "Limit the queue's jobs with this key by concurrency (customer-7:2) or start rate (customer-7:10/1m).",
       valueName: "key:number"))
   var limit: String?
 
@@ -41,17 +41,17 @@ struct JobTiming: ParsableArguments {
       "With --unique: also if one with the key was made within this time.", valueName: "time"))
   var uniqueFor: TimeSpan?
 
-  @Option(help: "How often it may be started in all. (default: the runner's)")
+  @Option(help: "The maximum number of attempts. (default: the runner's)")
   var maxAttempts: Int?
 
   @Option(
     help: ArgumentHelp(
-      "Run it again after these ends: failed, timeout, signal, exit statuses.", valueName: "end,…"))
+      "Retry after these outcomes: failed, timeout, signal, exit statuses.", valueName: "end,…"))
   var retryOn: String?
 
   @Option(
     help: ArgumentHelp(
-      "How long it waits for its second attempt; twice as long each time, and 5 minutes at most.", valueName: "time"))
+      "The pause before the second attempt; it doubles each time, up to 5 minutes.", valueName: "time"))
   var backoff: String?
 
   func validate() throws {

@@ -5,7 +5,7 @@ import Terminal
 /// `hero-supervisor job wait`: waits until all given jobs have ended.
 struct JobWaitCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "wait", abstract: "Wait until jobs have ended, and print how.",
+    commandName: "wait", abstract: "Wait until jobs have ended, and print their statuses.",
     discussion: """
       Prints each job with its state as it ends. A job that waits for another
       attempt has not ended.

@@ -8,9 +8,9 @@ struct KeyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "key", abstract: "Create, list and revoke keys of the API.",
     discussion: """
-      Every node knows a key within a second after it was created or revoked, and
-      after any absence. Keys of the configuration are not listed, and stay as they
-      are. All of these need an admin key.
+      A new or revoked key reaches every node within a second, and an absent node
+      when it returns. Keys from the configuration are neither listed nor changed.
+      These commands need an admin key.
 
       EXAMPLES
         hero-supervisor key create ci --scope user --runner builds --expires-in 90d
@@ -24,11 +24,11 @@ struct KeyCreate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "create", abstract: "Create a key, and print it once.",
     discussion: """
-      The key is on standard output, and nowhere else: no node keeps it. SCOPE is
-      admin (everything), user (jobs), register (runners), read (what only reads)
-      or worker (to execute jobs on another machine). With --runner it sees and
-      touches the jobs of these runners only. The first key that is created closes
-      the methods that need none until then, at every node.
+      Prints the key to standard output; no node stores it. SCOPE is admin
+      (everything), user (jobs), register (runners), read (read-only methods) or
+      worker (executing jobs remotely). --runner limits the key to those runners'
+      jobs. Once the first key is created, methods that were open require a key on
+      every node.
 
       EXAMPLES
         umask 077; hero-supervisor key create ci --scope user > ci.key
@@ -38,7 +38,7 @@ struct KeyCreate: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The key's name, by which logs know it.") var name: String
+  @Argument(help: "The key's name, which identifies it in logs.") var name: String
   @Option(help: "What it allows; may be repeated.", completion: .list(["admin", "user", "register", "read", "worker"]))
   var scope: [String]
   @Option(help: "A runner that it is limited to; may be repeated. (default: all)", completion: .runnerName)
@@ -48,7 +48,7 @@ struct KeyCreate: AsyncParsableCommand {
   @Option(help: ArgumentHelp("When it expires, as RFC 3339. (default: never)", valueName: "time")) var expiresAt:
     String?
   @Option(
-    help: ArgumentHelp("Or in how long, such as 90d, 12h or 30m, by this machine's clock.", valueName: "duration"))
+    help: ArgumentHelp("Its lifetime, such as 90d, 12h or 30m, by this machine's clock.", valueName: "duration"))
   var expiresIn: String?
 
   func validate() throws {

@@ -13,12 +13,12 @@ struct ManualCommand: ParsableCommand {
         hero-supervisor manual /usr/local/share/man/man1
       """, shouldDisplay: false)
 
-  @Argument(help: "The directory that gets them; it must be there.", completion: .directory) var directory: String
+  @Argument(help: "An existing directory to write them to.", completion: .directory) var directory: String
 
   func run() throws {
     let help: JSON
     do throws(JSONParseError) { help = try JSON.parse(HeroSupervisor._dumpHelp()) } catch {
-      throw CommandFailure(message: "the help is no JSON: \(error)", status: .failed)
+      throw CommandFailure(message: "the help is not valid JSON: \(error)", status: .failed)
     }
     for page in ManualPage.all(of: help, date: String("\(Timestamp.now)".prefix(10))) {
       let path = "\(directory)/\(page.name).1"

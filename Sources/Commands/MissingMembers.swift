@@ -18,12 +18,12 @@ struct MissingMembers {
   /// - Parameters:
   ///   - one: completes "n3 cannot be reached; …".
   ///   - several: completes "n3, n4 cannot be reached; …".
-  func warn(one: String = "what it has is missing", several: String = "what they have is missing") {
+  func warn(one: String = "its data is missing", several: String = "their data is missing") {
     if let text = text(one: one, several: several) { StandardStreams.error("warning: \(text)") }
   }
 
   /// Returns the warning as a line, or `nil` if no member is missing.
-  func text(one: String = "what it has is missing", several: String = "what they have is missing") -> String? {
+  func text(one: String = "its data is missing", several: String = "their data is missing") -> String? {
     guard !names.isEmpty else { return nil }
     let list = names.joined(separator: ", ").printable()
     return "\(list) cannot be reached; \(names.count == 1 ? one : several)\n"

@@ -9,10 +9,10 @@ struct NodeCommand: AsyncParsableCommand {
     commandName: "node",
     abstract: "Run a node in the foreground.",
     discussion: """
-      SIGTERM or Ctrl-C stops it: running jobs may end for jobs.drain_seconds, then
-      it exits with 0. Every setting is explained in docs/configuration.md; a flag
-      beats HERO_… in the environment, which beats the file. SIGHUP has it read the
-      files of cluster.keys and api.tls again, without a pause.
+      SIGTERM or Ctrl-C shuts it down: running jobs get jobs.drain_seconds to finish,
+      then it exits with 0. docs/configuration.md explains every setting; flags
+      override HERO_… variables, which override the file. SIGHUP reloads the files of
+      cluster.keys and api.tls without downtime.
 
       EXAMPLES
         hero-supervisor node

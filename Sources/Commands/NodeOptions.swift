@@ -22,7 +22,8 @@ struct NodeOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "What peers are told to use instead of the --cluster address. (cluster.advertise)", valueName: "host:port"))
+      "The address that peers should use instead of the --cluster address. (cluster.advertise)", valueName: "host:port")
+  )
   var advertise: String?
 
   @Option(

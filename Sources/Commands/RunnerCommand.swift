@@ -93,7 +93,7 @@ struct RunnerStatusCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The runner; all without it.", completion: .runnerName) var name: String?
+  @Argument(help: "The runner. (default: all)", completion: .runnerName) var name: String?
   @OptionGroup var lists: ListOptions
 
   private static let columns: [(key: String, alignment: Table.Alignment)] = [
@@ -136,7 +136,7 @@ struct RunnerMove: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner.", completion: .runnerName) var name: String
-  @Argument(help: "The node that is to own it.", completion: .nodeName) var node: String
+  @Argument(help: "The new owner.", completion: .nodeName) var node: String
 
   func run() async throws {
     try await client.perform(
@@ -146,7 +146,7 @@ struct RunnerMove: AsyncParsableCommand {
 
 struct RunnerRemove: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "remove", abstract: "Stop a runner, fail its unfinished jobs, and forget it.",
+    commandName: "remove", abstract: "Stop a runner, fail its unfinished jobs, and remove it.",
     discussion: """
       EXAMPLES
         hero-supervisor runner remove nightly-2

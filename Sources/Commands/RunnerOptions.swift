@@ -6,12 +6,12 @@ import Terminal
 struct RunnerOptions: ParsableArguments {
   @Option(help: "How many jobs at a time.") var concurrency: Int?
   @Option(help: ArgumentHelp("Which executors it may use.", valueName: "name,…")) var executors: String?
-  @Option(help: ArgumentHelp("What becomes of jobs of a node that dies: requeue, fail.", valueName: "policy"))
+  @Option(help: ArgumentHelp("What to do with the jobs of a failed node: requeue, fail.", valueName: "policy"))
   var onNodeLoss: String?
-  @Option(help: "How often a job may be started in all.") var maxAttempts: Int?
+  @Option(help: "The maximum number of attempts per job.") var maxAttempts: Int?
   @Option(
     help: ArgumentHelp(
-      "Run a job again after these ends: failed, timeout, signal, exit statuses.", valueName: "end,…"))
+      "Retry a job after these outcomes: failed, timeout, signal, exit statuses.", valueName: "end,…"))
   var retryOn: String?
   @Option(
     help: ArgumentHelp("The pause before a second attempt; it doubles each time, up to 5 minutes.", valueName: "time"))
@@ -19,14 +19,15 @@ struct RunnerOptions: ParsableArguments {
   @Option(help: ArgumentHelp("For jobs without a timeout of their own; 0 is none.", valueName: "time"))
   var defaultTimeout: TimeSpan?
   @Option(help: ArgumentHelp("Who executes its jobs: local, remote, both.", valueName: "who")) var workers: String?
-  @Option(help: ArgumentHelp("How long a remote worker has a job without renewing it.", valueName: "time"))
+  @Option(help: ArgumentHelp("The duration of a remote worker's lease on a job.", valueName: "time"))
   var lease: TimeSpan?
-  @Option(help: ArgumentHelp("Start at most so many jobs in a time, such as 10/1m.", valueName: "number/time"))
+  @Option(help: ArgumentHelp("The maximum start rate, such as 10/1m.", valueName: "number/time"))
   var rate: String?
   @Option(
-    help: ArgumentHelp("Live only on a node with these labels, such as gpu,arch=arm64,!spot.", valueName: "label,…"))
+    help: ArgumentHelp("Place it only on a node with these labels, such as gpu,arch=arm64,!spot.", valueName: "label,…")
+  )
   var require: String?
-  @Option(help: ArgumentHelp("Rather live on a node with these labels.", valueName: "label,…")) var prefer: String?
+  @Option(help: ArgumentHelp("Prefer a node with these labels.", valueName: "label,…")) var prefer: String?
 
   func validate() throws {
     guard let rate, JobTiming.rate(rate) == nil else { return }

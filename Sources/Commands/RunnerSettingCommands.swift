@@ -5,10 +5,10 @@ import Terminal
 /// `hero-supervisor runner pause`
 struct RunnerPause: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pause", abstract: "Let a runner take jobs and start none; what runs goes on.",
+    commandName: "pause", abstract: "Pause a runner: it accepts jobs but starts none; running jobs continue.",
     discussion: """
-      It stays so, also after a restart or on another node, until it is resumed;
-      `runner start` does not undo it.
+      The runner stays paused across restarts and moves until it is resumed; `runner
+      start` does not resume it.
 
       EXAMPLES
         hero-supervisor runner pause reports
@@ -39,10 +39,10 @@ struct RunnerResume: AsyncParsableCommand {
 /// `hero-supervisor runner set`
 struct RunnerSet: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "set", abstract: "Change how a runner works, at once; or show it.",
+    commandName: "set", abstract: "Change or show a runner's settings.",
     discussion: """
-      What is set holds at every node, and before what the configuration says, until
-      it is taken back by --reset. Without an option the present settings are shown.
+      Changes apply at once on every node, and override the configuration until
+      --reset. Without options, shows the current settings.
 
       EXAMPLES
         hero-supervisor runner set reports --concurrency 8
@@ -55,7 +55,7 @@ struct RunnerSet: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner.", completion: .runnerName) var name: String
   @OptionGroup(title: "Settings") var changes: RunnerOptions
-  @Flag(help: "Take back what was set; the configuration holds again.") var reset = false
+  @Flag(help: "Revert to the configured settings.") var reset = false
 
   func run() async throws {
     var params: JSONObject = ["name": .string(name)]

@@ -43,8 +43,8 @@ struct WhichRunners: ParsableArguments {
   @Flag(help: "All runners.") var all = false
 
   func validate() throws {
-    if name != nil && all { throw ValidationError("name a runner or say --all, not both") }
-    if name == nil && !all { throw ValidationError("name a runner, or say --all") }
+    if name != nil && all { throw ValidationError("name a runner or pass --all, not both") }
+    if name == nil && !all { throw ValidationError("name a runner, or pass --all") }
   }
 
   /// Calls the method for one runner or for all, and prints each outcome.

@@ -5,7 +5,7 @@ import Terminal
 /// `hero-supervisor schedule …`: manages recurring jobs.
 struct ScheduleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "schedule", abstract: "Run jobs again and again.",
+    commandName: "schedule", abstract: "Manage recurring jobs.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule create nightly --cron @daily -r demo ./backup
@@ -26,7 +26,7 @@ extension CompletionKind {
 
 struct ScheduleCreate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "create", abstract: "Make a schedule.",
+    commandName: "create", abstract: "Create a schedule.",
     usage: "hero-supervisor schedule create <name> -r <runner> [<options>] <payload>",
     discussion: """
       Each firing is a job of its own, whose id is the schedule's name and the time.
@@ -42,7 +42,7 @@ struct ScheduleCreate: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The schedule's name.") var name: String
   @Argument(help: "What to run.") var payload: String
-  @Option(name: .shortAndLong, help: "The runner that is to run it.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName) var runner: String
   @OptionGroup var options: ScheduleOptions
 
   func validate() throws {
@@ -61,7 +61,8 @@ struct ScheduleUpdate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "update", abstract: "Change a schedule.",
     discussion: """
-      What is not given stays as it is; the defaults are those of `schedule create`.
+      Omitted options keep their values; the defaults shown apply to `schedule
+      create`.
 
       EXAMPLES
         hero-supervisor schedule update nightly --cron '0 4 * * *' --overlap skip
@@ -71,7 +72,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
   @Argument(help: "What to run.") var payload: String?
-  @Option(name: .shortAndLong, help: "The runner that is to run it.", completion: .runnerName) var runner: String?
+  @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName) var runner: String?
   @OptionGroup var options: ScheduleOptions
 
   func run() async throws {
@@ -127,7 +128,7 @@ struct ScheduleShow: AsyncParsableCommand {
 
 struct SchedulePause: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pause", abstract: "Let a schedule fire no more.",
+    commandName: "pause", abstract: "Pause a schedule.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule pause nightly
@@ -139,7 +140,7 @@ struct SchedulePause: AsyncParsableCommand {
 
 struct ScheduleResume: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "resume", abstract: "Let a paused schedule fire again.",
+    commandName: "resume", abstract: "Resume a paused schedule.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule resume nightly
@@ -151,7 +152,7 @@ struct ScheduleResume: AsyncParsableCommand {
 
 struct ScheduleDelete: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "delete", abstract: "Forget a schedule; its jobs stay.",
+    commandName: "delete", abstract: "Delete a schedule, but not its jobs.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule delete nightly

@@ -7,13 +7,13 @@ struct ScheduleOptions: ParsableArguments {
   @Option(name: .shortAndLong, help: "How the payload is run. (default: shell)") var executor: String?
   @Option(help: "The caller of its jobs. (default: schedule:NAME)") var callerID: String?
   @Option(help: "When, as a cron expression.") var cron: String?
-  @Option(help: ArgumentHelp("Instead: how often.", valueName: "time")) var every: TimeSpan?
-  @Option(help: ArgumentHelp("By whose clock, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
+  @Option(help: ArgumentHelp("A fixed interval, instead of --cron.", valueName: "time")) var every: TimeSpan?
+  @Option(help: ArgumentHelp("The time zone of --cron, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
   var timeZone: String?
-  @Option(help: ArgumentHelp("Start each job up to so much later.", valueName: "time")) var jitter: TimeSpan?
-  @Option(help: "While the job before runs: queue, skip, replace. (default: queue)") var overlap: String?
-  @Option(help: "Of missed firings: none, one, all. (default: one)") var catchUp: String?
-  @Option(name: .shortAndLong, help: ArgumentHelp("After how long a job is stopped.", valueName: "time"))
+  @Option(help: ArgumentHelp("The maximum random delay of each job.", valueName: "time")) var jitter: TimeSpan?
+  @Option(help: "If the previous job is still running: queue, skip, replace. (default: queue)") var overlap: String?
+  @Option(help: "How many missed firings to run: none, one, all. (default: one)") var catchUp: String?
+  @Option(name: .shortAndLong, help: ArgumentHelp("Each job's time limit.", valueName: "time"))
   var timeout: TimeSpan?
 
   /// Calls a method with the options that were given, and prints the schedule's next time.

@@ -4,13 +4,12 @@ import Terminal
 
 struct StoreConfirmClock: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "confirm-clock", abstract: "Say that a node's clock is right after it has leapt.",
+    commandName: "confirm-clock", abstract: "Confirm that a node's clock is correct after a jump.",
     discussion: """
       A node with a SQLite store warns when the date differs by more than an hour
-      from what the store expected: the clock was set, or the machine was off. It
-      stops warning by itself when the date was steady for a day. No job is older
-      for it, and none is deleted. Asks the node at the endpoint, and needs an admin
-      key.
+      from what the store expected: the clock was set, or the machine was off. The
+      warning clears once the clock has been steady for a day. A jump does not age or
+      delete jobs. Applies to the node at the endpoint, and needs an admin key.
 
       EXAMPLES
         hero-supervisor store confirm-clock

@@ -31,7 +31,7 @@ struct StoreExport: AsyncParsableCommand {
     completion: .file())
   var output: String?
 
-  @Flag(help: "Go on with an export to this file that was broken off, if there is one.") var resume = false
+  @Flag(help: "Resume an interrupted export to this file, if there is one.") var resume = false
   @Flag(help: "Print what was written as JSON.") var json = false
 
   func validate() throws {
@@ -65,7 +65,7 @@ struct StoreExport: AsyncParsableCommand {
     let count = "\(counted(run.jobCount, "job")) and \(counted(run.runnerCount, "runner"))"
     guard let output else { return StandardStreams.error("exported \(count)\n") }
     StandardStreams.out(
-      wasComplete ? "\(output) is whole already, with \(count)\n" : "exported \(count) to \(output)\n")
+      wasComplete ? "\(output) is already complete, with \(count)\n" : "exported \(count) to \(output)\n")
   }
 }
 

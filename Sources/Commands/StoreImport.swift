@@ -10,9 +10,9 @@ struct StoreImport: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "import", abstract: "Put the runners and jobs of an export into a store.",
     discussion: """
-      Jobs that are there already are left as they are, so after an interruption
-      the same command goes on. A job that was running when it was exported is
-      queued again. Nothing that comes after a damaged line is imported.
+      Existing jobs are left unchanged, so repeating the command resumes an
+      interrupted import. A job that was running when it was exported is queued
+      again. Nothing after a damaged line is imported.
 
       An SQLite store must not be in use: stop its node, import, start it again.
       A PostgreSQL store may be; its nodes run the jobs at once.
@@ -73,20 +73,20 @@ extension ImportSummary {
   fileprivate func failure(of file: String) -> CommandFailure? {
     var hints: [String] = []
     if conflicts > 0 {
-      hints.append("\(conflicts) left out, as something else is there: \(firstConflicts.joined(separator: ", "))")
+      hints.append("\(conflicts) skipped because of conflicts: \(firstConflicts.joined(separator: ", "))")
       if conflicts > firstConflicts.count { hints[0] += ", …" }
     }
     if let refusal {
-      hints.append("when that is over, the same command goes on")
+      hints.append("once that is resolved, repeat the command to resume")
       return CommandFailure(
-        message: "the store took no more after \(counted(jobs, "job"))", hints: hints, refusal)
+        message: "the store refused the import after \(counted(jobs, "job"))", hints: hints, refusal)
     }
     switch damage {
     case .brokenOff(let count)?:
-      hints.append("all up to there was imported; `store export --resume` makes it whole")
-      return CommandFailure(message: "\(file) is broken off after line \(count)", hints: hints, status: .failed)
+      hints.append("everything before that was imported; `store export --resume` completes the file")
+      return CommandFailure(message: "\(file) is truncated after line \(count)", hints: hints, status: .failed)
     case .line(let number, let reason)?:
-      hints.append("what stands before that line was imported, nothing after it")
+      hints.append("everything before that line was imported, nothing after it")
       return CommandFailure(message: "\(file), line \(number) \(reason)", hints: hints, status: .failed)
     case .unreadable(let failure)?:
       return CommandFailure(
@@ -94,7 +94,7 @@ extension ImportSummary {
     case nil:
       guard conflicts > 0 else { return nil }
       let noun = conflicts == 1 ? "one job or runner conflicts" : "\(conflicts) jobs or runners conflict"
-      return CommandFailure(message: "\(noun) with what is there", hints: hints, status: .failed)
+      return CommandFailure(message: "\(noun) with existing data", hints: hints, status: .failed)
     }
   }
 }

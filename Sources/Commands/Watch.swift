@@ -6,11 +6,11 @@ import Terminal
 
 /// The flag of lists that can be watched.
 struct WatchFlag: ParsableArguments {
-  @Flag(help: "Draw it again when something happens, and every 2 s, until Ctrl-C.") var watch = false
+  @Flag(help: "Redraw on each event, and every 2 s, until Ctrl-C.") var watch = false
 
   /// - Parameter isForScripts: whether another option requests machine-readable output.
   func check(besides isForScripts: Bool) throws(ValidationError) {
-    if watch, isForScripts { throw ValidationError("--watch draws a table, without --json and --quiet") }
+    if watch, isForScripts { throw ValidationError("--watch cannot be combined with --json or --quiet") }
   }
 }
 
@@ -28,7 +28,7 @@ struct Watch {
   func run(_ render: (_ events: [JSON]) async throws(CommandFailure) -> String) async throws {
     guard Screen.isTerminal else {
       throw CommandFailure(
-        message: "--watch draws on a terminal, and standard output is none",
+        message: "--watch requires standard output to be a terminal",
         hints: ["`hero-supervisor events --follow` is for scripts"], status: .usage)
     }
     let silent = node.silent

@@ -5,7 +5,7 @@ import Terminal
 /// `hero-supervisor webhook …`: the servers that are notified when jobs end.
 struct WebhookCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "webhook", abstract: "See whether webhooks take their messages.",
+    commandName: "webhook", abstract: "Inspect webhook deliveries.",
     discussion: """
       EXAMPLES
         hero-supervisor webhook list
@@ -15,10 +15,10 @@ struct WebhookCommand: ParsableCommand {
 
 struct WebhookList: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "list", abstract: "List the webhooks of all nodes with what became of their messages.",
+    commandName: "list", abstract: "List the webhooks of all nodes with their delivery counts.",
     discussion: """
-      Each node tells of the jobs that ended there; the numbers are since its start.
-      Webhooks are made in the configuration.
+      Each node reports the jobs that ended on it, and counts since its start.
+      Webhooks are defined in the configuration.
 
       EXAMPLES
         hero-supervisor webhook list

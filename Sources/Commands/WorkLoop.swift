@@ -152,13 +152,13 @@ actor WorkLoop {
       guard let outcome else {
         // Report nothing: the lease expires, as it would for a lost worker.
         leases[lease]!.isLost = true
-        return logger.warning("a job was ended, as this worker stood still", metadata: ["job": "\(job.id)"])
+        return logger.warning("a job was killed because this worker stalled", metadata: ["job": "\(job.id)"])
       }
       if case .error = outcome.result, stopRequests > 1 { return await report("work.release", lease, [:]) }
       await report("work.finish", lease, outcome.members)
       logger.info("job ended", metadata: ["job": "\(job.id)", "outcome": outcome.isSuccess ? "completed" : "failed"])
     } catch {
-      logger.error("cannot start a job, giving it back", metadata: ["job": "\(job.id)", "reason": "\(error)"])
+      logger.error("cannot start a job, releasing its lease", metadata: ["job": "\(job.id)", "reason": "\(error)"])
       lacksResources = true
       await report("work.release", lease, [:])
     }
@@ -196,7 +196,7 @@ actor WorkLoop {
     switch state {
     case .lost:
       leases[lease]!.isLost = true
-      logger.warning("a job is not this worker's any more", metadata: ["job": "\(lease.job)"])
+      logger.warning("lost the lease on a job", metadata: ["job": "\(lease.job)"])
       await execution.kill(lease, "its lease is over")
     case .active, .stop:
       leases[lease]!.since = asked
@@ -215,7 +215,7 @@ actor WorkLoop {
         "stdout_dropped": .int(Int64(output.stdoutDropped)), "stderr_dropped": .int(Int64(output.stderrDropped)),
       ]
       do throws(ClientError) { _ = try await node.client.call("work.output", params) } catch {
-        logger.debug("cannot hand over an output", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+        logger.debug("cannot upload job output", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         throw .unavailable("\(error)")
       }
     }
@@ -231,7 +231,7 @@ actor WorkLoop {
         return
       } catch {
         logger.warning(
-          "cannot tell what became of a job", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+          "cannot report a job's outcome", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         if case .rpc(code: ErrorCode.wrongState, _, _) = error { return }
         if !error.isTransient {
           guard params["success"] != nil else { return }

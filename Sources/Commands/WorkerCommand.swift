@@ -12,16 +12,16 @@ import Terminal
 struct WorkerCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "worker",
-    abstract: "Execute jobs of a runner on this machine, for nodes on others.",
+    abstract: "Execute jobs of a runner on this machine, as a remote worker.",
     discussion: """
-      It needs a node to call and a key of scope worker, and has no store. The
-      runner must let workers have its jobs (`runner set NAME --workers remote`).
-      Jobs run as on a node: by the built-in executors, and those of a configuration
-      file, of which `executors` and `jobs` count.
+      A worker needs a node to call and a key of scope worker; it has no store. The
+      runner must allow remote workers (`runner set NAME --workers remote`). Jobs run
+      as on a node, with the built-in executors and the `executors` and `jobs`
+      sections of a configuration file.
 
-      A job that the worker cannot keep, since no node answers, is killed before
-      others may have it. SIGTERM or Ctrl-C lets running jobs end; the second time
-      they are killed, and given back.
+      If the worker cannot renew a lease, it kills the job before the lease expires.
+      SIGTERM or Ctrl-C lets running jobs finish; a second signal kills them and
+      releases their leases.
 
       EXAMPLES
         hero-supervisor worker --runner renders --endpoint https://hero.example:8082
@@ -31,7 +31,7 @@ struct WorkerCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Option(help: "The runner whose jobs it executes.", completion: .runnerName) var runner: String
   @Option(help: "How many jobs at a time.") var concurrency = 1
-  @Option(help: ArgumentHelp("How lists call it. (default: the host's name and the process)", valueName: "name"))
+  @Option(help: ArgumentHelp("The worker's name. (default: HOSTNAME:PID)", valueName: "name"))
   var name: String?
   @Option(
     name: .customLong("config"),
@@ -44,7 +44,7 @@ struct WorkerCommand: AsyncParsableCommand {
   var logLevel: String?
 
   func validate() throws {
-    guard (1...10_000).contains(concurrency) else { throw ValidationError("--concurrency is from 1 to 10000") }
+    guard (1...10_000).contains(concurrency) else { throw ValidationError("--concurrency must be from 1 to 10000") }
   }
 
   func run() async throws {

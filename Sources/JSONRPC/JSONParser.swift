@@ -50,7 +50,7 @@ extension JSON {
     }
     guard !text.beginsWithByteOrderMark else {
       throw JSONParseError(
-        reason: "the text begins with a byte order mark, which JSON has none of; write it as UTF-8 without one",
+        reason: "the text begins with a byte order mark, which JSON does not allow; write it as UTF-8 without one",
         line: 1,
         column: 1)
     }

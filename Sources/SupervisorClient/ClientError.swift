@@ -29,7 +29,7 @@ public enum ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     case .httpStatus(let endpoint, let status, let reason):
       "\(endpoint) answered with HTTP status \(status)\(reason.isEmpty ? "" : ": " + reason)"
     case .rpc(let code, let message, _): "\(message) (code \(code))"
-    case .invalidAnswer(let endpoint, let reason): "\(endpoint) does not answer as a node does: \(reason)"
+    case .invalidAnswer(let endpoint, let reason): "\(endpoint) sent an invalid response: \(reason)"
     case .timedOut(let endpoint, let duration): "no answer from \(endpoint) within \(duration)"
     case .cancelled: "the call was cancelled"
     }

@@ -57,7 +57,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     if let separator = rest.firstRange(of: "://") {
       scheme = rest[..<separator.lowerBound].lowercased()
       guard scheme == "http" || scheme == "https" else {
-        throw EndpointError(text: text, reason: "only http:// and https:// are spoken")
+        throw EndpointError(text: text, reason: "only http:// and https:// are supported")
       }
       rest = rest[separator.upperBound...]
     }

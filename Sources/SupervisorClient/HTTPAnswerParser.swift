@@ -48,7 +48,7 @@ final class HTTPAnswerParser {
       let code = llhttp_execute(raw, start + offset, bytes.count - offset)
       if code == HPE_OK {
         if !isInBody { headBytes += bytes.count - offset }
-        return headBytes > Self.maxHeadBytes ? .malformed(reason: "its head is too long") : .needsMore
+        return headBytes > Self.maxHeadBytes ? .malformed(reason: "its headers are too long") : .needsMore
       }
       guard code == HPE_PAUSED else { return .malformed(reason: reason(code)) }
       offset = UnsafePointer(raw.pointee.error_pos)! - start

@@ -22,7 +22,7 @@ enum RPCAnswer {
       return .failure(.invalidAnswer(endpoint: endpoint, reason: "it has neither a result nor an error"))
     }
     guard id == nil || json["id"]?.intValue == id else {
-      return .failure(.invalidAnswer(endpoint: endpoint, reason: "it answers another call"))
+      return .failure(.invalidAnswer(endpoint: endpoint, reason: "its id does not match the request"))
     }
     return .success(result)
   }

@@ -131,9 +131,9 @@ struct ClusterCommandTests {
   @Test(
     "warn of members that cannot be reached, and print what there is",
     arguments: [
-      (["runner", "list"], "what they have is missing"), (["runner", "list", "--quiet"], "what they have is missing"),
-      (["runner", "list", "--json"], "what they have is missing"), (["runner", "status"], "what they have is missing"),
-      (["job", "list"], "what they have is missing"), (["rpc", "list_runners"], "what they have is missing"),
+      (["runner", "list"], "their data is missing"), (["runner", "list", "--quiet"], "their data is missing"),
+      (["runner", "list", "--json"], "their data is missing"), (["runner", "status"], "their data is missing"),
+      (["job", "list"], "their data is missing"), (["rpc", "list_runners"], "their data is missing"),
       (["runner", "stop", "--all"], "their runners stay as they are"),
     ])
   func missing(arguments: [String], consequence: String) async throws {
@@ -150,7 +150,7 @@ struct ClusterCommandTests {
   func oneMissing() async throws {
     let lacking = try await node(unreachable: "n3")
     let warned = try await CommandLineTool.run("job", "list", "--endpoint", lacking.endpoint)
-    #expect(warned.error == "warning: n3 cannot be reached; what it has is missing\n")
+    #expect(warned.error == "warning: n3 cannot be reached; its data is missing\n")
     await lacking.stop()
     let whole = try await node()
     #expect(try await CommandLineTool.run("job", "list", "--endpoint", whole.endpoint).error == "")

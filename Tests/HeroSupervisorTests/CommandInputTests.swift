@@ -186,7 +186,7 @@ struct CommandInputTests {
     let outcome = try await CommandLineTool.run(
       "job", "logs", "j", "--follow", "--stream", "stdout", "--endpoint", node.endpoint)
     #expect(outcome.status == 0 && outcome.output == "1\n2\n1\n2\n3\n")
-    #expect(outcome.error == "hero-supervisor: job j was started again (attempt 2); its output begins anew\n")
+    #expect(outcome.error == "hero-supervisor: job j was started again (attempt 2); its output restarts\n")
     await node.stop()
   }
 }

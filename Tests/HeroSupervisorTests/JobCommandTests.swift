@@ -194,7 +194,7 @@ struct JobCommandTests {
     tool.interrupt()
     let outcome = await tool.outcome()
     #expect(outcome.status == 130)
-    #expect(outcome.error.hasPrefix("hero-supervisor: stopped waiting; the job goes on\n"))
+    #expect(outcome.error.hasPrefix("hero-supervisor: stopped waiting; the job continues\n"))
     #expect(outcome.error.contains("`hero-supervisor job status j1`"))
     await node.stop()
   }

@@ -47,7 +47,7 @@ struct KeygenTests {
     let path = directory.write("{\"cluster\": {}}\n", to: "cluster.json")
     let outcome = try await CommandLineTool.run("cluster", "keygen", "--file", path)
     #expect(outcome.status == 2 && outcome.output == "")
-    #expect(outcome.error.hasPrefix("hero-supervisor: \(path): it is no file of keys: line 1: expected a key"))
+    #expect(outcome.error.hasPrefix("hero-supervisor: \(path): it is not a key file: line 1: expected a key"))
     #expect(try FileBytes.read(path).bytes == Array("{\"cluster\": {}}\n".utf8))
     let nowhere = try await CommandLineTool.run("cluster", "keygen", "--file", "\(directory.path)/none/keys")
     #expect(nowhere.status == 1 && nowhere.error.contains("no such file or directory"))

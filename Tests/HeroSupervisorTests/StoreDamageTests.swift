@@ -50,13 +50,13 @@ struct StoreDamageTests {
     let cut = lines.dropLast(2).joined(separator: "\n") + "\n"
     let outcome = try await MovedStore().run("import", "-", input: cut)
     #expect(outcome.status == 1 && outcome.output == "imported 12 jobs and 3 runners\n", "\(outcome)")
-    #expect(outcome.error.contains("is broken off after line \(lines.count - 2)"))
+    #expect(outcome.error.contains("is truncated after line \(lines.count - 2)"))
     let more = try await MovedStore().run("import", "-", input: lines.joined(separator: "\n") + lines[1] + "\n")
     #expect(more.status == 1 && more.error.contains("line \(lines.count) comes after the end"), "\(more)")
     let foreign = try await MovedStore().run("import", "-", input: "{\"id\": 1}\n")
     #expect(foreign.status == 1 && foreign.error.contains("line 1 is not the beginning of an export"))
     let empty = try await MovedStore().run("import", "-", input: "")
-    #expect(empty.status == 1 && empty.error.contains("is broken off after line 0"))
+    #expect(empty.status == 1 && empty.error.contains("is truncated after line 0"))
   }
 
   @Test("goes on from its last checkpoint wherever it was cut or damaged, and is then as if nothing had happened")
@@ -91,7 +91,7 @@ struct StoreDamageTests {
     #expect(try await origin.run("export", "--output", file, "--resume").status == 0)
     #expect(try FileBytes.read(file).bytes == whole)
     let done = try await origin.run("export", "--output", file, "--resume")
-    #expect(done.status == 0 && done.output == "\(file) is whole already, with 24 jobs and 3 runners\n")
+    #expect(done.status == 0 && done.output == "\(file) is already complete, with 24 jobs and 3 runners\n")
     #expect(try FileBytes.read(file).bytes == whole)
   }
 

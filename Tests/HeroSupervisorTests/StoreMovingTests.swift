@@ -69,7 +69,7 @@ struct StoreMovingTests {
     }
     let first = try await target.run("import", file)
     #expect(first.status == 1 && first.output == "imported 11 jobs and 2 runners\n", "\(first)")
-    #expect(first.error.contains("2 jobs or runners conflict with what is there"), "\(first)")
+    #expect(first.error.contains("2 jobs or runners conflict with existing data"), "\(first)")
     #expect(first.error.contains("job job-3, runner c"))
     let contents = try await target.contents()
     #expect(contents.jobs.first { $0.record.job.id.rawValue == "job-3" }?.record.job.payload == "another")

@@ -134,7 +134,7 @@ struct TLSNodeTests {
     #expect(try await list("good").status == 0)
     #expect(try await list("bad").status == 0)
     let anonymous = try await list(nil)
-    #expect(anonymous.status == 3 && anonymous.error.contains("by --tls-certificate and --tls-key"), "\(anonymous)")
+    #expect(anonymous.status == 3 && anonymous.error.contains("with --tls-certificate and --tls-key"), "\(anonymous)")
 
     try files.write(try authority.authority.revocationList(adding: [bad.serial]).pem, to: "revoked.pem")
     node.hangUp()

@@ -73,7 +73,7 @@ struct WatchTests {
     terminal.drain()
     #expect(terminal.text.hasPrefix("\u{1B}[?1049h") && terminal.text.hasSuffix("\u{1B}[?25h\u{1B}[?1049l"))
     let script = try await CommandLineTool.run("runner", "list", "--watch", "--endpoint", node.endpoint)
-    #expect(script.status == 2 && script.error.contains("standard output is none"))
+    #expect(script.status == 2 && script.error.contains("standard output to be a terminal"))
     await node.stop()
   }
 

@@ -201,7 +201,7 @@ struct BatchTests {
     #expect(bounded.taken == 0)
   }
 
-  @Test("what has no room is answered -32009 under its id: a tree before it is built, an answer when it is known")
+  @Test("a request or response over the memory budget is answered -32009, a request before it is parsed")
   func noRoom() async throws {
     let methods: [String: Method<Void>] = [
       "text": Method(parameters: ["n", "ignored"]) { (params, _) throws(JSONRPCError) in

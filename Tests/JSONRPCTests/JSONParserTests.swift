@@ -43,7 +43,8 @@ struct JSONParserTests {
       ("{}}", "end of file expected near '}'", 1, 3), ("1\0", "byte 0x00", 1, 2), ("\0", "byte 0x00", 1, 1),
       ("\"1234567890\0\"", "byte 0x00", 1, 12), ("[\n\"é\0\"]", "byte 0x00", 2, 3),
       (
-        "\u{FEFF}{}", "the text begins with a byte order mark, which JSON has none of; write it as UTF-8 without one",
+        "\u{FEFF}{}",
+        "the text begins with a byte order mark, which JSON does not allow; write it as UTF-8 without one",
         1, 1
       ), ("01", "invalid token near '0'", 1, 1),
       ("-", "invalid token near '-'", 1, 1), ("+1", "invalid token near '+'", 1, 1),

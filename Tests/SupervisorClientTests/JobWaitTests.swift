@@ -65,7 +65,7 @@ struct JobWaitTests {
         == ["job.result", "job.run", "job.result", "fail \(stopping)"])
   }
 
-  @Test("it gives up when no node answers any more, and says how it began")
+  @Test("it fails with the first loss when no node answers any more")
   func lonely() {
     #expect(steps("job.run", away) == ["fail so"])
     var wait = JobWait("job.run", job: "j", endpoints: 1)
@@ -110,7 +110,7 @@ struct JobWaitTests {
     }
   }
 
-  @Test("that a job is away is said once")
+  @Test("an unreachable job is reported once")
   func notices() {
     var wait = JobWait("job.run", job: "j", endpoints: 2)
     let told = ClientNotice.jobUnreachable(job: "j", reason: "Cannot reach n3")

@@ -68,7 +68,7 @@ struct SilenceTests {
     }
   }
 
-  @Test func `an endpoint to which no connection comes about is said to be silent, too`() async throws {
+  @Test func `an endpoint that accepts no connection is reported as silent, too`() async throws {
     try await ClientFixture.run { request in
       reply(request) { _ in "served" }
     } _: { fixture in
@@ -215,7 +215,7 @@ struct SilenceTests {
     }
   }
 
-  @Test("a wait for a job of which no node can say anything says so once")
+  @Test("a wait reports once that no node can provide the job's status")
   func databaseAway() async throws {
     let looks = Mutex(0)
     try await ClientFixture.run { request in
