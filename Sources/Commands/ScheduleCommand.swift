@@ -76,6 +76,10 @@ struct ScheduleUpdate: AsyncParsableCommand {
   @OptionGroup var options: ScheduleOptions
 
   func run() async throws {
+    guard payload != nil || runner != nil || options.changesJob else {
+      // Resending the job could overwrite a concurrent change to it.
+      return try await options.send("schedule.update", name: name, job: nil, client)
+    }
     // The method replaces the job as a whole.
     let present = try await client.call("schedule.get", ["name": .string(name)])
     var job = present["job"]?.objectValue ?? [:]

@@ -16,14 +16,19 @@ struct ScheduleOptions: ParsableArguments {
   @Option(name: .shortAndLong, help: ArgumentHelp("Each job's time limit.", valueName: "time"))
   var timeout: TimeSpan?
 
+  /// Whether an option was given that belongs to the job rather than to its timing.
+  var changesJob: Bool { executor != nil || callerID != nil || timeout != nil }
+
   /// Calls a method with the options that were given, and prints the schedule's next time.
-  /// - Parameter job: the fields of the job, which the options override.
-  func send(_ method: String, name: String, job: JSONObject, _ client: ClientOptions) async throws {
-    var job = job
-    if let executor { job["executor"] = .string(executor) }
-    if let callerID { job["caller_id"] = .string(callerID) }
-    if let timeout { job["timeout"] = .double(timeout.seconds) }
-    var params: JSONObject = ["name": .string(name), "job": .object(job)]
+  /// - Parameter job: the fields of the job, which the options override; `nil` sends no job.
+  func send(_ method: String, name: String, job: JSONObject?, _ client: ClientOptions) async throws {
+    var params: JSONObject = ["name": .string(name)]
+    if var job {
+      if let executor { job["executor"] = .string(executor) }
+      if let callerID { job["caller_id"] = .string(callerID) }
+      if let timeout { job["timeout"] = .double(timeout.seconds) }
+      params["job"] = .object(job)
+    }
     if let cron { params["cron"] = .string(cron) }
     if let every { params["every_seconds"] = .int(Int64(every.seconds.rounded())) }
     if let timeZone { params["time_zone"] = .string(timeZone) }
