@@ -73,7 +73,8 @@ let package = Package(
     .target(
       name: "EventLoop", dependencies: ["CLibUV", .product(name: "DequeModule", package: "swift-collections")],
       swiftSettings: swift),
-    .target(name: "JSONRPC", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
+    .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
+    .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),
     .target(name: "TLS", dependencies: ["COpenSSL", "EventLoop"], swiftSettings: swift),
     // The protocol as values without socket, clock or task, and a thin shell that has them.
     .target(
@@ -102,7 +103,7 @@ let package = Package(
       ], swiftSettings: swift),
     // What both stores share.
     .target(
-      name: "JobStoreSupport", dependencies: ["EventLoop", "JSONRPC", "Supervisor"], swiftSettings: generic),
+      name: "JobStoreSupport", dependencies: ["EventLoop", "JSON", "Supervisor"], swiftSettings: generic),
     .target(
       name: "SQLiteJobStore",
       dependencies: [
@@ -188,9 +189,8 @@ let package = Package(
     .testTarget(
       name: "ClusterTests", dependencies: ["Cluster", "TestKit", "TLS", "TLSFixtures"], swiftSettings: swift),
     .testTarget(name: "GossipTests", dependencies: ["Gossip", "GossipSimulator", "TestKit"], swiftSettings: swift),
-    .testTarget(
-      name: "JSONRPCTests", dependencies: ["CJansson", "JSONRPC", "TestKit"], resources: [.copy("Fixtures")],
-      swiftSettings: swift),
+    .testTarget(name: "JSONTests", dependencies: ["CJansson", "JSON", "TestKit"], swiftSettings: swift),
+    .testTarget(name: "JSONRPCTests", dependencies: ["JSONRPC", "TestKit"], swiftSettings: swift),
     .testTarget(name: "TLSTests", dependencies: ["TLS", "EventLoop", "TestKit", "TLSFixtures"], swiftSettings: swift),
     // Certificates for tests, and openssl(1) to look at connections from outside.
     .target(name: "TLSFixtures", dependencies: ["CLibUV", "TLS"], path: "Tests/TLSFixtures", swiftSettings: swift),

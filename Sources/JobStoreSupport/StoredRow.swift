@@ -1,4 +1,4 @@
-import JSONRPC
+import JSON
 import Supervisor
 
 /// A row of a query result. Accessors take a zero-based column index and return `nil` for NULL.

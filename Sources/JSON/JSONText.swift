@@ -4,7 +4,8 @@ import Glibc
 extension UnsafeRawBufferPointer {
   /// Returns the offset just past a string's closing quote, or `nil` if the string is unterminated.
   /// - Parameter start: the offset just past the opening quote.
-  func endOfString(from start: Int) -> Int? {
+  @inlinable
+  package func endOfString(from start: Int) -> Int? {
     var place = start
     while place < count, let found = memchr(baseAddress! + place, Int32(UInt8(ascii: "\"")), count - place) {
       let quote = UnsafeRawPointer(found) - baseAddress!
@@ -19,5 +20,6 @@ extension UnsafeRawBufferPointer {
 
 extension UInt8 {
   /// White space of RFC 8259, section 2.
-  var isJSONWhitespace: Bool { self == 0x20 || self == 0x0A || self == 0x0D || self == 0x09 }
+  @inlinable
+  package var isJSONWhitespace: Bool { self == 0x20 || self == 0x0A || self == 0x0D || self == 0x09 }
 }

@@ -18,20 +18,20 @@ public enum JSON: Sendable {
 
 extension JSON {
   /// Whether this is the literal `null`.
-  public var isNull: Bool { if case .null = self { true } else { false } }
+  @inlinable public var isNull: Bool { if case .null = self { true } else { false } }
   /// The string, or `nil` for any other type.
-  public var stringValue: String? { if case .string(let value) = self { value } else { nil } }
+  @inlinable public var stringValue: String? { if case .string(let value) = self { value } else { nil } }
   /// The Boolean, or `nil` for any other type.
-  public var boolValue: Bool? { if case .bool(let value) = self { value } else { nil } }
+  @inlinable public var boolValue: Bool? { if case .bool(let value) = self { value } else { nil } }
   /// The number if it was written as an integer, otherwise `nil`. `integerValue` also accepts `1.0`.
-  public var intValue: Int64? { if case .int(let value) = self { value } else { nil } }
+  @inlinable public var intValue: Int64? { if case .int(let value) = self { value } else { nil } }
   /// The elements of an array, or `nil` for any other type.
-  public var arrayValue: [JSON]? { if case .array(let value) = self { value } else { nil } }
+  @inlinable public var arrayValue: [JSON]? { if case .array(let value) = self { value } else { nil } }
   /// The members of an object, or `nil` for any other type.
-  public var objectValue: JSONObject? { if case .object(let value) = self { value } else { nil } }
+  @inlinable public var objectValue: JSONObject? { if case .object(let value) = self { value } else { nil } }
 
   /// A number without a fraction, however it was written.
-  public var integerValue: Int64? {
+  @inlinable public var integerValue: Int64? {
     switch self {
     case .int(let value): value
     case .double(let value): Int64(exactly: value)
@@ -40,7 +40,7 @@ extension JSON {
   }
 
   /// Any number converted to `Double`, or `nil` for other types.
-  public var doubleValue: Double? {
+  @inlinable public var doubleValue: Double? {
     switch self {
     case .int(let value): Double(value)
     case .double(let value): value
@@ -49,12 +49,12 @@ extension JSON {
   }
 
   /// A member of an object; `nil` when there is none or this is no object.
-  public subscript(key: String) -> JSON? {
+  @inlinable public subscript(key: String) -> JSON? {
     if case .object(let object) = self { object[key] } else { nil }
   }
 
   /// An element of an array; `nil` when there is none or this is no array.
-  public subscript(index: Int) -> JSON? {
+  @inlinable public subscript(index: Int) -> JSON? {
     guard case .array(let elements) = self, elements.indices.contains(index) else { return nil }
     return elements[index]
   }
@@ -114,13 +114,13 @@ extension JSON: Hashable {
 extension JSON: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral,
   ExpressibleByBooleanLiteral, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral, ExpressibleByNilLiteral
 {
-  public init(stringLiteral value: String) { self = .string(value) }
-  public init(integerLiteral value: Int64) { self = .int(value) }
-  public init(floatLiteral value: Double) { self = .double(value) }
-  public init(booleanLiteral value: Bool) { self = .bool(value) }
-  public init(arrayLiteral elements: JSON...) { self = .array(elements) }
+  @inlinable public init(stringLiteral value: String) { self = .string(value) }
+  @inlinable public init(integerLiteral value: Int64) { self = .int(value) }
+  @inlinable public init(floatLiteral value: Double) { self = .double(value) }
+  @inlinable public init(booleanLiteral value: Bool) { self = .bool(value) }
+  @inlinable public init(arrayLiteral elements: JSON...) { self = .array(elements) }
   public init(dictionaryLiteral elements: (String, JSON)...) {
     self = .object(JSONObject(members: elements.map { (key: $0, value: $1) }))
   }
-  public init(nilLiteral: ()) { self = .null }
+  @inlinable public init(nilLiteral: ()) { self = .null }
 }

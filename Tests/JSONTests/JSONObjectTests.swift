@@ -1,6 +1,6 @@
 // Objects keep their order, whether they are searched or indexed.
 
-import JSONRPC
+import JSON
 import Testing
 
 @Suite("JSON object", .timeLimit(.minutes(5)))

@@ -33,11 +33,11 @@ public struct JSONObject: Hashable, Sendable, ExpressibleByDictionaryLiteral {
   }
 
   /// Whether the object has no members.
-  public var isEmpty: Bool { members.isEmpty }
+  @inlinable public var isEmpty: Bool { members.isEmpty }
   /// The number of members, including those with a null value.
-  public var count: Int { members.count }
+  @inlinable public var count: Int { members.count }
   /// The member names in insertion order.
-  public var keys: [String] { members.map(\.key) }
+  @inlinable public var keys: [String] { members.map(\.key) }
 
   /// A member's value. A new one is appended; setting `nil` removes it.
   public subscript(key: String) -> JSON? {

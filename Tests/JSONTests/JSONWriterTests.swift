@@ -1,6 +1,6 @@
 // What the writer writes, and that the parser reads it back.
 
-import JSONRPC
+import JSON
 import TestKit
 import Testing
 

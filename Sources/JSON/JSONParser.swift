@@ -147,7 +147,8 @@ extension JSONParseError {
     self.init(reason: reason, line: max(1, Int(error.line)), column: max(1, Int(error.column)))
   }
 
-  init(_ reason: String, at position: Int, of text: UnsafeRawBufferPointer) {
+  /// Creates an error at a byte offset of `text`.
+  package init(_ reason: String, at position: Int, of text: UnsafeRawBufferPointer) {
     self.reason = reason
     var line = 1
     var column = 1

@@ -2,7 +2,7 @@
 
 import CJansson
 import Glibc
-import JSONRPC
+import JSON
 import TestKit
 import Testing
 

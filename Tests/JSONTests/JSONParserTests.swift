@@ -1,6 +1,6 @@
 // What the parser accepts, and what it refuses with which words and where.
 
-import JSONRPC
+import JSON
 import Testing
 
 @Suite("JSON parser", .timeLimit(.minutes(5)))
