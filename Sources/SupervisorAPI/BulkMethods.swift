@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import Supervisor
 
@@ -57,18 +58,20 @@ extension SupervisorAPI {
           }
           ids.append(id)
         }
-        let named = ids
-        let errors = await self.named(grant) { await registry.start(named, of: grant.jobs) }
+        let errors = await start(ids, grant)
+        if errors.contains(where: { $0?.code == JSONRPCError.unauthorizedCode }) {
+          audit?.refusedInPart("jobs.start", params, call, authenticator)
+        }
         return .array(
           zip(ids, errors).map { id, error in
-            error.map { .refused(.string(id.rawValue), JSONRPCError($0)) } ?? ["id": .string(id.rawValue)]
+            error.map { .refused(.string(id.rawValue), $0) } ?? ["id": .string(id.rawValue)]
           })
       },
       // Stop queued jobs first, so that none of them starts in a slot that a stopped job frees.
       "jobs.stop": choosing([.queued, .running], of: [.created, .queued, .running]) {
         (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
-      "jobs.retry": choosing([.failed, .timeout], of: [.completed, .failed, .timeout]) {
+      "jobs.retry": choosing([.failed, .timeout], of: [.completed, .failed, .timeout], enqueues: true) {
         (id, scope) async throws(SupervisorError) in try await registry.retry(id, of: scope)
       },
       "jobs.delete": choosing(
@@ -82,12 +85,30 @@ extension SupervisorAPI {
     ]
   }
 
+  /// Starts the jobs that the key may start.
+  /// - Returns: one entry per job: its error, or `nil` on success.
+  private func start(_ ids: [JobID], _ grant: Grant) async -> [JSONRPCError?] {
+    var errors = [JSONRPCError?](repeating: nil, count: ids.count)
+    if grant.caller != nil {
+      // Each check holds a job's payload in memory, so only a few run at a time.
+      errors = await ids.concurrentMap(atOnce: 8) { id -> JSONRPCError? in
+        do throws(JSONRPCError) { try await requireCaller(of: id, grant) } catch { return error }
+        return nil
+      }
+    }
+    let allowed = ids.indices.filter { errors[$0] == nil }
+    let failures = await named(grant) { await registry.start(allowed.map { ids[$0] }, of: grant.jobs) }
+    for (index, failure) in zip(allowed, failures) { errors[index] = failure.map { JSONRPCError($0) } }
+    return errors
+  }
+
   /// A method that does something to all jobs that match a filter.
   /// - Parameters:
   ///   - usual: the states to select, in processing order, if the filter names none.
   ///   - possible: the states that a filter may name.
+  ///   - enqueues: whether `act` enqueues jobs, which a bound key may do only for its own caller.
   private func choosing(
-    _ usual: [JobStatus], of possible: [JobStatus],
+    _ usual: [JobStatus], of possible: [JobStatus], enqueues: Bool = false,
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -97,6 +118,10 @@ extension SupervisorAPI {
       let filter = try params.params("filter")
       try filter.refuseOthers(than: Params.jobFilters)
       var query = try filter.jobFilter(grant)
+      if enqueues, let caller = grant.caller {
+        if let requested = query.callerID { try grant.require(callerID: requested) }
+        query.callerID = caller.rawValue
+      }
       if let status = query.status, !possible.contains(status) {
         let names = possible.map(\.rawValue).joined(separator: ", ")
         throw .invalidParams(field: filter.field("status"), expected: "one of \(names)")

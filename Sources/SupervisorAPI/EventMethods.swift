@@ -24,6 +24,7 @@ extension SupervisorAPI {
       "job.retry": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
         let id: JobID = try params.name("job_id")
+        if grant.caller != nil { try await requireCaller(of: id, grant) }
         try await changing(by: grant) { () async throws(SupervisorError) in
           try await registry.retry(id, of: grant.jobs)
         }

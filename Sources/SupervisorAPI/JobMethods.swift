@@ -34,6 +34,7 @@ extension SupervisorAPI {
         let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
         let id: JobID = try params.name("job_id")
         let isAtOnce = try params.bool("now", default: false)
+        if grant.caller != nil { try await requireCaller(of: id, grant) }
         try await changing(by: grant) { () async throws(SupervisorError) in
           if isAtOnce {
             try await registry.startNow(id, of: grant.jobs)
@@ -88,6 +89,15 @@ extension SupervisorAPI {
     try authenticator.countCall(creating: CollectionOfOne(job))
     audit?.accepted("job.run", params, call, authenticator)
     return (job, grant)
+  }
+
+  /// Throws unless an existing job belongs to the caller to which the key is bound. This reads the whole job, so skip
+  /// it for unbound keys.
+  func requireCaller(of id: JobID, _ grant: Grant) async throws(JSONRPCError) {
+    let details = try await answering { () async throws(SupervisorError) in
+      try await registry.details(id, of: grant.jobs)
+    }
+    try grant.require(callerID: details.record.job.callerID)
   }
 
   /// Returns a job's state. A job that the key may not see is reported as not found.

@@ -114,7 +114,8 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let (grant, name) = try changing(params, call)
       try params.refuseOthers(than: ["secret", "name"])
-      _ = try schedule(name, grant)
+      let job = try schedule(name, grant).schedule.job
+      if !isPaused { try grant.require(job) }
       try await change(name) { present in
         var schedule = present
         schedule.isPaused = isPaused

@@ -85,9 +85,36 @@ struct FairnessTests {
       let schedule: JSON = ["secret": key, "name": "s", "cron": "@yearly", "job": ["runner": "r", "payload": ""]]
       #expect(try await node.error("schedule.create", schedule).code == -32001)
       _ = try await node.call("schedule.create", schedule.with("secret", value: .string(Key.user)))
-      for method in ["schedule.update", "schedule.trigger"] {
+      for method in ["schedule.update", "schedule.trigger", "schedule.resume"] {
         #expect(try await node.error(method, ["secret": key, "name": "s"]).code == -32001)
       }
+    }
+  }
+
+  @Test func `a key that is bound to a caller starts and retries only the jobs of that caller`() async throws {
+    try await TestNode.run { node async throws in
+      let made = try await node.call(
+        "key.create", ["secret": .string(Key.admin), "name": "shop", "scopes": ["user"], "caller_id": "caller"])
+      let key = try #require(made["key"])
+      try await node.create(job("own", "exit 1"))
+      try await node.create(job("other", "exit 1").with("caller_id", value: "another"))
+      let other: JSON = ["secret": key, "job_id": "other"]
+      #expect(try await node.error("job.start", other).code == -32001)
+      let started = try await node.call("jobs.start", ["secret": key, "ids": ["other", "own", "none"]])
+      let codes = started.arrayValue?.map { $0["error"]?["code"]?.text ?? "ok" }
+      #expect(codes == ["-32001", "ok", "-32002"])
+      #expect(try await node.status("other") == "created")
+
+      _ = try await node.call("job.start", node.secret(job: "other"))
+      for id in ["own", "other"] { try await node.expect(id, becomes: "failed") }
+      #expect(try await node.error("job.retry", other).code == -32001)
+      let refused = try await node.error("jobs.retry", ["secret": key, "filter": ["caller_id": "another"]])
+      #expect(refused.code == -32001)
+      let retried = try await node.call("jobs.retry", ["secret": key, "filter": [:]])
+      #expect(retried["ids"] == ["own"])
+      try await node.expect("own", becomes: "failed")
+      _ = try await node.call("job.retry", ["secret": key, "job_id": "own"])
+      try await node.expect("own", becomes: "failed")
     }
   }
 

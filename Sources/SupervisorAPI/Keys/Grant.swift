@@ -6,7 +6,7 @@ import Supervisor
 struct Grant: Hashable, Sendable {
   /// The runners whose jobs are accessible; `nil` for all.
   let runners: Set<RunnerName>?
-  /// The `caller_id` that new jobs must have; `nil` for any.
+  /// The `caller_id` of the jobs that the key may create, start and retry; `nil` for any.
   var caller: CallerName?
   /// Identifies the key; `nil` for a call without one.
   var label: Authenticator.Standing.Label?
@@ -27,7 +27,12 @@ struct Grant: Hashable, Sendable {
   /// Checks the runner and the caller of a job that is to be created.
   func require(_ job: Job) throws(JSONRPCError) {
     try require(job.runner)
-    if let caller, !job.callerID.isExactly(caller.rawValue) {
+    try require(callerID: job.callerID)
+  }
+
+  /// Throws if the key is bound to a different caller.
+  func require(callerID: String) throws(JSONRPCError) {
+    if let caller, !callerID.isExactly(caller.rawValue) {
       throw .unauthorized("the key is limited to jobs with the caller_id \"\(caller)\"")
     }
   }
