@@ -75,6 +75,7 @@ struct FairnessTests {
         "key.create", ["secret": .string(Key.admin), "name": "shop", "scopes": ["user"], "caller_id": "caller"])
       let key = try #require(made["key"])
       #expect(try await node.call("key.list", ["secret": .string(Key.admin)])[0]?["caller_id"] == "caller")
+      #expect(try await node.call("key.current", ["secret": key])["caller_id"] == "caller")
       #expect(try await node.call("jobs.create", ["secret": key, "job": job("a")]) == "a")
       #expect(try await node.error("jobs.create", ["secret": key, "job": job("b")]).code == -32009)
       let other = job("b").with("caller_id", value: "another")

@@ -35,11 +35,13 @@ extension SupervisorAPI {
       "key.current": Method(byName: ["secret"]) { (params, call) throws(JSONRPCError) in
         let secret = try params.optionalString("secret")
         let holder = try authenticator.holder(secret: secret, call)
-        return [
+        var answer: JSONObject = [
           "name": holder.name.map(JSON.string) ?? .null,
           "scopes": .array(Scope.allCases.filter(holder.scopes.contains).map { .string($0.rawValue) }),
           "runners": holder.grant.runners.map { .array($0.sorted().map { .string($0.rawValue) }) } ?? .null,
         ]
+        if let caller = holder.grant.caller { answer["caller_id"] = .string(caller.rawValue) }
+        return .object(answer)
       },
       "key.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)

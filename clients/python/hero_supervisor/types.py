@@ -316,7 +316,7 @@ class Key(Record):
     node: Optional[str] = None
     #: The key itself, which `Client.create_key` answers this once.
     key: Optional[str] = field(default=None, repr=False)
-    #: The only one that its jobs may have; `None` for any, and from `Client.current_key`.
+    #: The only one that its jobs may have; `None` for any.
     caller_id: Optional[str] = None
 
 
