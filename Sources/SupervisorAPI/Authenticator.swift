@@ -90,10 +90,9 @@ public struct Authenticator: Sendable {
   }
 
   /// Counts a call that creates these jobs, once for each of their callers.
-  /// - Throws: -32009 if one of them is over its rate.
+  /// - Throws: -32009 if one of them is over its rate. The call then counts for none of them.
   func countCall(creating jobs: some Sequence<Job>) throws(JSONRPCError) {
-    guard let callerRates else { return }
-    for caller in Set(jobs.lazy.map { ExactText($0.callerID).hashValue }) { try callerRates.take(caller) }
+    try callerRates?.take(from: Set(jobs.lazy.map { ExactText($0.callerID).hashValue }))
   }
 
   /// Checks the key of a call again after it has waited.
@@ -181,7 +180,7 @@ public struct Authenticator: Sendable {
     }
     grant.label = label
     call.room?.showKey()
-    if isNew, let rates, !allowed.contains(.admin) { try rates.take(label) }
+    if isNew, let rates, !allowed.contains(.admin) { try rates.take(from: CollectionOfOne(label)) }
     guard !allowed.contains(.admin), allowed.isDisjoint(with: scopes) else { return grant }
     throw .unauthorized(
       "the key does not have the scope \(scopes.map { "\"\($0.rawValue)\"" }.joined(separator: " or "))")

@@ -26,25 +26,30 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
     self.now = now
   }
 
-  /// Takes one token from the client's bucket.
-  /// - Throws: -32009, with the time until the next token, if the bucket is empty.
-  func take(_ key: Client) throws(JSONRPCError) {
+  /// Takes one token from the bucket of each of these distinct clients, or none at all.
+  /// - Throws: -32009, with the time until every bucket has a token, if one is empty.
+  func take(from clients: some Collection<Client>) throws(JSONRPCError) {
     let time = now()
     let missing = allowances.withLock { allowances -> Double in
-      // Clients choose their names, so the table needs eviction. A bucket idle for a second is full and can be dropped.
-      if allowances[key] == nil, allowances.count == allowances.capacity {
-        allowances = allowances.filter { time - $0.value.time < .seconds(1) }
-        allowances.reserveCapacity(2 * allowances.count)
+      let fewest = clients.reduce(perSecond) { min($0, tokens(in: allowances[$1], at: time)) }
+      guard fewest >= 1 else { return 1 - fewest }
+      for client in clients {
+        let allowance = allowances[client]
+        // Clients choose their names, so the table needs eviction. A bucket idle for a second is full and can go.
+        if allowance == nil, allowances.count == allowances.capacity {
+          allowances = allowances.filter { time - $0.value.time < .seconds(1) }
+          allowances.reserveCapacity(2 * allowances.count)
+        }
+        allowances[client] = Allowance(calls: tokens(in: allowance, at: time) - 1, time: time)
       }
-      var allowance = allowances[key] ?? Allowance(calls: perSecond, time: time)
-      let back = allowance.time.duration(to: time) / .seconds(1) * perSecond
-      allowance = Allowance(calls: min(perSecond, allowance.calls + max(0, back)), time: time)
-      defer { allowances[key] = allowance }
-      guard allowance.calls >= 1 else { return 1 - allowance.calls }
-      allowance.calls -= 1
       return 0
     }
     guard missing > 0 else { return }
     throw .unavailable(refusal, retryAfterMilliseconds: max(1, Int(missing / perSecond * 1000)))
+  }
+
+  private func tokens(in allowance: Allowance?, at time: ContinuousClock.Instant) -> Double {
+    guard let allowance else { return perSecond }
+    return min(perSecond, allowance.calls + max(0, (time - allowance.time) / .seconds(1) * perSecond))
   }
 }

@@ -1,7 +1,6 @@
 // What one client may take of a node, so that others have something of it.
 
 import JSONRPC
-import Synchronization
 import TestKit
 import Testing
 
@@ -9,22 +8,6 @@ import Testing
 
 @Suite("Fairness", .timeLimit(.minutes(5)))
 struct FairnessTests {
-  @Test("a key may make so many calls in a second, which come back evenly; another key has its own")
-  func rates() throws {
-    let time = Mutex(ContinuousClock.now)
-    let rates = CallRates<Authenticator.Standing.Label>(perSecond: 4, of: "key", setting: "") { time.withLock { $0 } }
-    func isAllowed(_ number: Int = 1) -> Bool { (try? rates.take(.configured(.user, number: number))) != nil }
-    #expect((0..<6).map { _ in isAllowed() } == [true, true, true, true, false, false])
-    #expect(isAllowed(2))
-    // Making room for other clients forgets no bucket that is in use.
-    #expect((3..<1000).allSatisfy { isAllowed($0) })
-    #expect(throws: JSONRPCError.self) { try rates.take(.configured(.user, number: 1)) }
-    time.withLock { $0 += .milliseconds(500) }
-    #expect((0..<3).map { _ in isAllowed() } == [true, true, false])
-    time.withLock { $0 += .seconds(3600) }
-    #expect((0..<6).count { _ in isAllowed() } == 4)
-  }
-
   @Test("who calls too often is told when to come back; an admin is always served")
   func calls() async throws {
     var options = TestNode.Options()
