@@ -38,6 +38,12 @@ struct ContractTests {
     #expect(ours.document["info"] == seed.document["info"])
   }
 
+  @Test(arguments: [("register_runner", "Hero-Ignored"), ("jobs.create", "NAME@"), ("job.run", "NAME@")])
+  func `describes what the node adds to the seed's parameters`(method: String, term: String) {
+    let params = OpenRPCSchema(document: SupervisorAPI.openRPCDocument).method(method)?["params"]
+    #expect(params?.text.contains(term) == true)
+  }
+
   @Test("is what rpc.discover and /openrpc.json answer, and names every method of the node")
   func discovery() async throws {
     try await TestNode.run { node async throws in
