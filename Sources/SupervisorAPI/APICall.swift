@@ -1,3 +1,4 @@
+import ExactText
 import HTTPServer
 import JSONRPC
 import Supervisor
@@ -100,7 +101,7 @@ public final class APICall: Sendable {
     String(
       decoding: name.utf8.flatMap { byte -> [UInt8] in
         let isPlain = byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: ",") && byte != UInt8(ascii: "%")
-        return isPlain ? [byte] : Array("%\(byte < 16 ? "0" : "")\(String(byte, radix: 16, uppercase: true))".utf8)
+        return isPlain ? [byte] : Array("%\([byte].hexadecimal.uppercased())".utf8)
       }, as: UTF8.self)
   }
 }

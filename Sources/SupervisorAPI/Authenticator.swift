@@ -24,10 +24,14 @@ extension [Scope] {
   static let jobReading: [Scope] = [.user, .read]
   /// The scopes that may read the state of runners and of the cluster.
   static let reading: [Scope] = [.user, .register, .read]
+  /// The scopes that may lease jobs.
+  static let working: [Scope] = [.worker, .user]
 }
 
 /// Validates API keys and enforces their scopes and rate limits.
 public struct Authenticator: Sendable {
+  static let missingKey = "params.secret or the header Authorization: Bearer is missing"
+
   private let keys: [(scope: Scope, secret: [UInt8])]
   /// The keys created at run time.
   private let created: KeyDirectory
@@ -70,12 +74,18 @@ public struct Authenticator: Sendable {
   }
 
   /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.
-  /// - Parameter scopes: the key must have one of these, or admin.
-  func require(_ scopes: [Scope], secret: String?, _ call: APICall) throws(JSONRPCError) -> Grant {
-    guard let given = Self.given(secret, call) else {
-      throw .unauthorized("params.secret or the header Authorization: Bearer is missing")
+  /// - Parameters:
+  ///   - scopes: the key must have one of these, or admin.
+  ///   - fields: if given, any other parameter is rejected once the key has been accepted.
+  func require(_ scopes: [Scope], _ params: Params, _ call: APICall, fields: [String]? = nil) throws(JSONRPCError)
+    -> Grant
+  {
+    guard let given = Self.given(try params.optionalString("secret"), call) else {
+      throw .unauthorized(Self.missingKey)
     }
-    return try check(given, scopes, call)
+    let grant = try check(given, scopes, call)
+    if let fields { try params.refuseOthers(than: fields) }
+    return grant
   }
 
   /// Authorizes a call that has no secret in the contract. It needs a key unless `openMethods` allows the caller.
@@ -257,6 +267,6 @@ public struct Authenticator: Sendable {
   public static func makeSecret() -> String {
     var bytes = [UInt8](repeating: 0, count: 32)
     precondition(RAND_bytes(&bytes, Int32(bytes.count)) == 1, "no random numbers")
-    return bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    return bytes.hexadecimal
   }
 }

@@ -11,8 +11,7 @@ extension SupervisorAPI {
   var bulkMethods: [String: Method<APICall>] {
     [
       "jobs.submit": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "jobs", "start", "atomic"])
+        let grant = try authenticator.require([.user], params, call, fields: ["secret", "jobs", "start", "atomic"])
         let starts = try params.bool("start", default: true)
         let isAtomic = try params.bool("atomic", default: false)
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
@@ -49,8 +48,7 @@ extension SupervisorAPI {
         return .array(answers)
       },
       "jobs.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "ids"])
+        let grant = try authenticator.require([.user], params, call, fields: ["secret", "ids"])
         var ids: [JobID] = []
         for (place, element) in try params.elements("ids", atMost: Self.maximumJobs).enumerated() {
           guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
@@ -112,8 +110,7 @@ extension SupervisorAPI {
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
-      try params.refuseOthers(than: ["secret", "filter", "dry_run"])
+      let grant = try authenticator.require([.user], params, call, fields: ["secret", "filter", "dry_run"])
       let isDryRun = try params.bool("dry_run", default: false)
       let filter = try params.params("filter")
       try filter.refuseOthers(than: Params.jobFilters)

@@ -30,23 +30,20 @@ extension SupervisorAPI {
         return .array(webhooks.map(JSON.webhook))
       },
       "node.drain": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "node", "undo"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node", "undo"])
         let node: NodeName = try params.name("node")
         let undo = try params.bool("undo", default: false)
         try await answering { () async throws(SupervisorError) in try await registry.drainNode(node, undo: undo) }
         return .null
       },
       "cluster.forget": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "node"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node"])
         let node: NodeName = try params.name("node")
         try await answering { () async throws(SupervisorError) in try await registry.forgetNode(node) }
         return .null
       },
       "runner.move": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "name", "node"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
         try await answering { () async throws(SupervisorError) in try await registry.move(name, to: node) }

@@ -22,7 +22,7 @@ extension SupervisorAPI {
         return .array(details.history.map { .event($0, of: job.id, job.runner, job.options?.trace) })
       },
       "job.retry": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+        let grant = try authenticator.require([.user], params, call)
         let id: JobID = try params.name("job_id")
         if grant.caller != nil { try await requireCaller(of: id, grant) }
         try await changing(by: grant) { () async throws(SupervisorError) in

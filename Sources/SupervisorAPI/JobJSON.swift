@@ -110,7 +110,7 @@ extension JSON {
     }
   }
 
-  private static func environment(_ variables: [VariableName: String]) -> JSON {
+  static func environment(_ variables: [VariableName: String]) -> JSON {
     .object(
       JSONObject(
         members: variables.sorted { $0.key < $1.key }.map { (key: $0.key.rawValue, value: .string($0.value)) }))

@@ -7,7 +7,7 @@ extension SupervisorAPI {
   var jobMethods: [String: Method<APICall>] {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+        let grant = try authenticator.require([.user], params, call)
         let job = try params.job().traced(by: call.trace)
         try authorize(job, grant)
         try authenticator.countCall(creating: CollectionOfOne(job))
@@ -31,7 +31,7 @@ extension SupervisorAPI {
         return .null
       },
       "job.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+        let grant = try authenticator.require([.user], params, call)
         let id: JobID = try params.name("job_id")
         let isAtOnce = try params.bool("now", default: false)
         if grant.caller != nil { try await requireCaller(of: id, grant) }
@@ -83,7 +83,7 @@ extension SupervisorAPI {
 
   /// Parses, authorizes, rate-limits and audits a `job.run` call.
   private func acceptRun(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
-    let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+    let grant = try authenticator.require([.user], params, call)
     let job = try params.job().traced(by: call.trace)
     try authorize(job, grant)
     try authenticator.countCall(creating: CollectionOfOne(job))
@@ -112,7 +112,7 @@ extension SupervisorAPI {
     _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+      let grant = try authenticator.require([.user], params, call)
       let id: JobID = try params.name("job_id")
       try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs) }
       return .null

@@ -9,18 +9,11 @@ extension Params {
   func jobOptions() throws(JSONRPCError) -> JobOptions? {
     guard JobOptions.fields.contains(where: { optional($0) != nil }) else { return nil }
     var options = JobOptions()
-    let priorities = Int64(JobOptions.priorities.lowerBound)...Int64(JobOptions.priorities.upperBound)
-    options.priority = Int(try int("priority", in: priorities, default: 0))
+    options.priority = try optionalInt("priority", in: JobOptions.priorities) ?? 0
     options.runAt = try time("run_at")
     options.startBefore = try time("start_before")
     options.after = try ids("after", atMost: 1000)
-    if let policy = try optionalString("on_failure") {
-      guard let known = DependencyPolicy(exactly: policy) else {
-        let policies = DependencyPolicy.allCases.map(\.rawValue).joined(separator: ", ")
-        throw .invalidParams(field: field("on_failure"), expected: "one of \(policies)")
-      }
-      options.onFailure = known
-    }
+    options.onFailure = try choice("on_failure") ?? options.onFailure
     if optional("limit") != nil {
       let limit = try params("limit")
       try limit.refuseOthers(than: ["key", "concurrency", "rate"])
@@ -52,19 +45,12 @@ extension Params {
   private func uniqueKey() throws(JSONRPCError) -> UniqueKey {
     try refuseOthers(than: ["key", "while", "for"])
     let seconds = try number("for", in: 0...31_536_000, default: 0)
-    guard let value = optional("while") else { return UniqueKey(key: try key(), seconds: seconds) }
-    let expected = "a list of \(JobStatus.allCases.map(\.rawValue).joined(separator: ", "))"
-    guard case .array(let elements) = value, !elements.isEmpty else {
-      throw .invalidParams(field: field("while"), expected: expected, got: value)
+    var expected: String { "a list of \(JobStatus.allCases.map(\.rawValue).joined(separator: ", "))" }
+    let states = try list("while", count: 1...Int.max, expected: expected) {
+      $0.stringValue.flatMap { JobStatus(exactly: $0) }
     }
-    var states: Set<JobStatus> = []
-    for element in elements {
-      guard let status = element.stringValue.flatMap({ JobStatus(exactly: $0) }) else {
-        throw .invalidParams(field: field("while"), expected: expected, got: element)
-      }
-      states.insert(status)
-    }
-    return UniqueKey(key: try key(), states: states, seconds: seconds)
+    guard let states else { return UniqueKey(key: try key(), seconds: seconds) }
+    return UniqueKey(key: try key(), states: Set(states), seconds: seconds)
   }
 
   /// The field `rate` of a runner or a limit.
@@ -80,44 +66,24 @@ extension Params {
   }
 
   private func ids(_ name: String, atMost maximum: Int) throws(JSONRPCError) -> [JobID] {
-    guard let value = optional(name) else { return [] }
-    let expected = "a list of at most \(maximum) ids of jobs"
-    guard case .array(let elements) = value, elements.count <= maximum else {
-      throw .invalidParams(field: field(name), expected: expected, got: value)
+    let ids = try list(name, count: 0...maximum, expected: "a list of at most \(maximum) ids of jobs") {
+      $0.stringValue.flatMap { try? JobID($0) }
     }
-    var ids: [JobID] = []
     var seen: Set<JobID> = []
-    for element in elements {
-      guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
-        throw .invalidParams(field: field(name), expected: expected, got: element)
-      }
-      if seen.insert(id).inserted { ids.append(id) }
-    }
-    return ids
+    return ids?.filter { seen.insert($0).inserted } ?? []
   }
 
   /// `max_attempts`, `retry_on` and `backoff`, of a job or of a runner.
   func retryPolicy() throws(JSONRPCError) -> RetryPolicy {
     var policy = RetryPolicy()
-    if optional("max_attempts") != nil {
-      let range = Int64(JobOptions.attempts.lowerBound)...Int64(JobOptions.attempts.upperBound)
-      policy.maxAttempts = Int(try int("max_attempts", in: range, default: 1))
+    policy.maxAttempts = try optionalInt("max_attempts", in: JobOptions.attempts)
+    let expected = "an array of \"failed\", \"timeout\", \"signal\" and exit statuses from 1 to 255"
+    let conditions = try list("retry_on", count: 0...256, expected: expected) { element -> RetryCondition? in
+      let text = element.stringValue ?? element.integerValue.flatMap { (1...255).contains($0) ? "\($0)" : nil }
+      let condition = text.flatMap(RetryCondition.init(text:))
+      return condition == .exitStatus(0) ? nil : condition
     }
-    if let value = optional("retry_on") {
-      let expected = "an array of \"failed\", \"timeout\", \"signal\" and exit statuses from 1 to 255"
-      guard case .array(let elements) = value, elements.count <= 256 else {
-        throw .invalidParams(field: field("retry_on"), expected: expected, got: value)
-      }
-      var conditions: Set<RetryCondition> = []
-      for element in elements {
-        let text = element.stringValue ?? element.integerValue.flatMap { (1...255).contains($0) ? "\($0)" : nil }
-        guard let condition = text.flatMap(RetryCondition.init(text:)), condition != .exitStatus(0) else {
-          throw .invalidParams(field: field("retry_on"), expected: expected, got: element)
-        }
-        conditions.insert(condition)
-      }
-      policy.conditions = conditions
-    }
+    policy.conditions = conditions.map { Set($0) }
     if optional("backoff") != nil { policy.backoff = try params("backoff").backoff() }
     return policy
   }
@@ -125,13 +91,7 @@ extension Params {
   private func backoff() throws(JSONRPCError) -> Backoff {
     try refuseOthers(than: ["kind", "seconds", "factor", "max_seconds", "jitter"])
     var backoff = Backoff()
-    if let kind = try optionalString("kind") {
-      guard let known = Backoff.Kind(exactly: kind) else {
-        let kinds = Backoff.Kind.allCases.map(\.rawValue).joined(separator: ", ")
-        throw .invalidParams(field: field("kind"), expected: "one of \(kinds)")
-      }
-      backoff.kind = known
-    }
+    backoff.kind = try choice("kind") ?? backoff.kind
     backoff.seconds = try number("seconds", in: 0...Backoff.longest, default: backoff.seconds)
     backoff.factor = try number("factor", in: 1...100, default: backoff.factor)
     backoff.maxSeconds = try number(
@@ -139,27 +99,13 @@ extension Params {
     backoff.jitter = try number("jitter", in: 0...1, default: backoff.jitter)
     return backoff
   }
-
-  func number(
-    _ name: String, in range: ClosedRange<Double>, default fallback: Double
-  ) throws(JSONRPCError) -> Double {
-    guard let value = optional(name) else { return fallback }
-    guard let number = value.doubleValue, range.contains(number) else {
-      func text(_ bound: Double) -> String { bound == bound.rounded() ? "\(Int64(bound))" : "\(bound)" }
-      throw .invalidParams(
-        field: field(name), expected: "a number from \(text(range.lowerBound)) to \(text(range.upperBound))", got: value
-      )
-    }
-    return number
-  }
 }
 
 extension JobOptions {
   /// The names of the fields.
   static let fields = [
     "priority", "run_at", "start_before", "after", "on_failure", "limit", "unique", "traceparent", "max_attempts",
-    "retry_on",
-    "backoff",
+    "retry_on", "backoff",
   ]
 
   /// The options that were set, as `job.get` shows them.

@@ -1,3 +1,4 @@
+import COpenSSL
 import ExactText
 import JSONRPC
 import Supervisor
@@ -17,10 +18,8 @@ extension SupervisorAPI {
     let offset = Int(try params.int("offset", in: 0...(1 << 40), default: 0))
     let limit = Int(try params.int("limit", in: 1...(1 << 20), default: 1 << 18))
     var request = OutputRequest(stdout: isStdout ? offset : nil, stderr: isStdout ? nil : offset, limit: limit)
-    if params.optional("attempt") != nil {
-      request.wanted = Int(try params.int("attempt", in: 1...(1 << 31), default: 1))
-    }
-    if params.optional("tail") != nil { request.tail = Int(try params.int("tail", in: 0...(1 << 20), default: 0)) }
+    request.wanted = try params.optionalInt("attempt", in: 1...(1 << 31))
+    request.tail = try params.optionalInt("tail", in: 0...(1 << 20))
     request.patience = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
     try call.take(limit)
     defer { call.giveBack(limit) }
@@ -56,18 +55,9 @@ extension SupervisorAPI {
 
   /// Encodes bytes as padded base64 (RFC 4648, section 4).
   public static func base64(_ bytes: ArraySlice<UInt8>) -> String {
-    let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-    var text: [UInt8] = []
-    text.reserveCapacity((bytes.count + 2) / 3 * 4)
-    var rest = bytes
-    while !rest.isEmpty {
-      let group = Array(rest.prefix(3))
-      rest = rest.dropFirst(3)
-      let bits = group.enumerated().reduce(UInt32(0)) { $0 | UInt32($1.element) << (16 - 8 * UInt32($1.offset)) }
-      for index in 0..<4 {
-        text.append(index <= group.count ? alphabet[Int(bits >> (18 - 6 * UInt32(index))) & 63] : UInt8(ascii: "="))
-      }
+    // OpenSSL appends a NUL, which it does not count.
+    String(unsafeUninitializedCapacity: (bytes.count + 2) / 3 * 4 + 1) { text in
+      bytes.withUnsafeBufferPointer { Int(EVP_EncodeBlock(text.baseAddress, $0.baseAddress, Int32($0.count))) }
     }
-    return String(decoding: text, as: UTF8.self)
   }
 }

@@ -86,28 +86,12 @@ extension Params {
     query.runner = try optionalName("runner")
     if let runner = query.runner { try grant.require(runner) }
     query.runners = grant.runners
-    if let status = try optionalString("status") {
-      guard let known = JobStatus(exactly: status) else {
-        let names = JobStatus.allCases.map(\.rawValue).joined(separator: ", ")
-        throw .invalidParams(field: field("status"), expected: "one of \(names)")
-      }
-      query.status = known
-    }
+    query.status = try choice("status")
     query.callerID = try optionalString("caller_id")
     query.contextID = try optionalString("context_id")
     query.createdFrom = try time("created_from")
     query.createdBefore = try time("created_before")
-    if optional("min_attempts") != nil {
-      query.minimumAttempts = Int(try int("min_attempts", in: 1...1_000_000, default: 1))
-    }
+    if let attempts = try optionalInt("min_attempts", in: 1...1_000_000) { query.minimumAttempts = attempts }
     return query
-  }
-
-  func time(_ name: String) throws(JSONRPCError) -> Timestamp? {
-    guard let text = try optionalString(name) else { return nil }
-    guard let time = Timestamp(rfc3339: text) else {
-      throw .invalidParams(field: field(name), expected: "an RFC 3339 time such as 2026-11-24T02:02:19.123Z")
-    }
-    return time
   }
 }

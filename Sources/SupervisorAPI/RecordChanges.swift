@@ -22,4 +22,11 @@ extension SupervisorAPI {
     }
     _ = try result.get()
   }
+
+  /// Removes a record if it exists.
+  func removeRecord(_ kind: RecordKind, _ name: String) async throws(JSONRPCError) {
+    try await changeRecord(kind, name) { (known, _) throws(JSONRPCError) in
+      known?.isRemoved == false ? .remove(body: []) : nil
+    }
+  }
 }

@@ -41,12 +41,13 @@ public struct RequestKeys: KeyJudge {
       if !standing.isValid { wrong.append(standing) }
       return standing.isValid
     }
-    let missing = "params.secret or the header Authorization: Bearer is missing"
     switch scan.finding {
     case .key: return .showsKey
     case .duplicate(let error): return refuse(.parseError(error), scan)
     case .unknownKeys, .none:
-      guard let error = authenticator.refusal(of: call, withoutKey: missing) else { return .needsNoKey }
+      guard let error = authenticator.refusal(of: call, withoutKey: Authenticator.missingKey) else {
+        return .needsNoKey
+      }
       guard let last = wrong.last else {
         audit?.refused("a large request", key: nil, call.client)
         return refuse(error, scan)

@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import Supervisor
 
@@ -19,7 +20,7 @@ extension SupervisorAPI {
         bytes.append(UInt8(ascii: "]"))
       },
       "register_runner": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.register], secret: try params.optionalString("secret"), call)
+        let grant = try authenticator.require([.register], params, call)
         let name: RunnerName = try params.name("name")
         let queue: QueueName = try params.name("queue")
         try grant.require(name)
@@ -108,21 +109,15 @@ extension SupervisorAPI {
     _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(SupervisorError) -> Void
   ) async -> JSON {
     let names = await registry.list.filter(grant.allows)
-    var outcomes: [RunnerName: String] = [:]
-    await withTaskGroup(of: (RunnerName, String).self) { group in
-      for name in names {
-        group.addTask {
-          do throws(JSONRPCError) {
-            try await changing(by: grant) { () async throws(SupervisorError) in try await body(name) }
-            return (name, "success")
-          } catch {
-            return (name, error.message)
-          }
-        }
+    let outcomes = await names.concurrentMap { name -> String in
+      do throws(JSONRPCError) {
+        try await changing(by: grant) { () async throws(SupervisorError) in try await body(name) }
+        return "success"
+      } catch {
+        return error.message
       }
-      for await (name, outcome) in group { outcomes[name] = outcome }
     }
-    return .array(names.map { [.string($0.rawValue), .string(outcomes[$0] ?? "")] })
+    return .array(zip(names, outcomes).map { [.string($0.rawValue), .string($1)] })
   }
 }
 

@@ -50,7 +50,7 @@ extension SupervisorAPI {
 
   /// Returns the runner that the call names, after checking that it exists and that the key may change it.
   private func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> RunnerName {
-    let grant = try authenticator.require([.register], secret: try params.optionalString("secret"), call)
+    let grant = try authenticator.require([.register], params, call)
     let name: RunnerName = try params.name("name")
     try grant.require(name)
     guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
@@ -81,9 +81,7 @@ extension SupervisorAPI {
 
   /// Drops a removed runner's overrides, so that a later runner of the same name does not inherit them.
   func forgetOverrides(of name: RunnerName) async {
-    try? await changeRecord(RunnerDirectory.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
-      known?.isRemoved == false ? .remove(body: []) : nil
-    }
+    try? await removeRecord(RunnerDirectory.kind, name.rawValue)
   }
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
@@ -102,20 +100,16 @@ extension Params {
   func runnerOverrides(over present: RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides {
     var overrides = present
     for name in RunnerOverrides.fields where object[name] != nil {
-      let isTakenBack = optional(name) == nil
       switch ExactText(name) {
-      case "concurrency":
-        overrides.concurrency = isTakenBack ? nil : Int(try int(name, in: 1...10_000, default: 1))
-      case "executors": overrides.executors = isTakenBack ? nil : try executorNames()
-      case "on_node_loss": overrides.onNodeLoss = isTakenBack ? nil : try policy(name)
+      case "concurrency": overrides.concurrency = try optionalInt(name, in: 1...10_000)
+      case "executors": overrides.executors = try executorNames()
+      case "on_node_loss": overrides.onNodeLoss = try choice(name, expected: #""requeue" or "fail""#)
       case "default_timeout_seconds":
-        overrides.defaultTimeoutSeconds = isTakenBack ? nil : try number(name, in: 0...31_536_000, default: 0)
-      case "workers": overrides.workers = isTakenBack ? nil : try workers(name)
-      case "lease_seconds":
-        let lengths = Int64(JobLease.lengths.lowerBound)...Int64(JobLease.lengths.upperBound)
-        overrides.leaseSeconds = isTakenBack ? nil : Int(try int(name, in: lengths, default: 60))
-      case "require": overrides.required = isTakenBack ? nil : try nodeTerms(name)
-      case "prefer": overrides.preferred = isTakenBack ? nil : try nodeTerms(name)
+        overrides.defaultTimeoutSeconds = optional(name) == nil ? nil : try number(name, in: 0...31_536_000, default: 0)
+      case "workers": overrides.workers = try choice(name, expected: #""local", "remote" or "both""#)
+      case "lease_seconds": overrides.leaseSeconds = try optionalInt(name, in: JobLease.lengths)
+      case "require": overrides.required = try nodeTerms(name)
+      case "prefer": overrides.preferred = try nodeTerms(name)
       case "rate": overrides.rate = try startRate()
       case "max_attempts": overrides.retry.maxAttempts = try retryPolicy().maxAttempts
       case "retry_on": overrides.retry.conditions = try retryPolicy().conditions
@@ -125,53 +119,17 @@ extension Params {
     return overrides
   }
 
-  private func nodeTerms(_ name: String) throws(JSONRPCError) -> [NodeTerm] {
+  private func nodeTerms(_ name: String) throws(JSONRPCError) -> [NodeTerm]? {
     let expected = "a list of at most 8 labels such as \"gpu\", \"!spot\", \"arch=arm64\" or \"zone!=east\""
-    let value = try required(name, expected)
-    guard case .array(let elements) = value, elements.count <= 8 else {
-      throw .invalidParams(field: field(name), expected: expected, got: value)
-    }
-    var terms: [NodeTerm] = []
-    for element in elements {
-      guard let term = element.stringValue.flatMap({ NodeTerm($0) }) else {
-        throw .invalidParams(field: field(name), expected: expected, got: element)
-      }
-      terms.append(term)
-    }
-    return terms
-  }
-
-  private func policy(_ name: String) throws(JSONRPCError) -> NodeLossPolicy {
-    let word = try string(name)
-    guard let policy = NodeLossPolicy(exactly: word) else {
-      throw .invalidParams(field: field(name), expected: "\"requeue\" or \"fail\"")
-    }
-    return policy
-  }
-
-  private func workers(_ name: String) throws(JSONRPCError) -> RunnerWorkers {
-    let word = try string(name)
-    guard let workers = RunnerWorkers(exactly: word) else {
-      throw .invalidParams(field: field(name), expected: "\"local\", \"remote\" or \"both\"")
-    }
-    return workers
+    return try list(name, count: 0...8, expected: expected) { $0.stringValue.flatMap { NodeTerm($0) } }
   }
 
   /// The field `executors`.
-  func executorNames() throws(JSONRPCError) -> Set<ExecutorName> {
-    let expected = "a list of names of executors, at least one"
-    let value = try required("executors", expected)
-    guard case .array(let elements) = value, !elements.isEmpty else {
-      throw .invalidParams(field: field("executors"), expected: expected, got: value)
+  func executorNames() throws(JSONRPCError) -> Set<ExecutorName>? {
+    let names = try list("executors", count: 1...Int.max, expected: "a list of names of executors, at least one") {
+      $0.stringValue.flatMap { try? ExecutorName($0) }
     }
-    var names: Set<ExecutorName> = []
-    for element in elements {
-      guard let name = element.stringValue.flatMap({ try? ExecutorName($0) }) else {
-        throw .invalidParams(field: field("executors"), expected: expected, got: element)
-      }
-      names.insert(name)
-    }
-    return names
+    return names.map { Set($0) }
   }
 }
 

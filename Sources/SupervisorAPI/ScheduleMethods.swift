@@ -51,11 +51,7 @@ extension SupervisorAPI {
         let (grant, name) = try changing(params, call)
         try params.refuseOthers(than: ["secret", "name"])
         _ = try schedule(name, grant)
-        for kind in [Schedule.kind, Schedule.firingKind] {
-          try await changeRecord(kind, name.rawValue) { (known, _) throws(JSONRPCError) in
-            known?.isRemoved == false ? .remove(body: []) : nil
-          }
-        }
+        for kind in [Schedule.kind, Schedule.firingKind] { try await removeRecord(kind, name.rawValue) }
         return .null
       },
       "schedule.trigger": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -98,7 +94,7 @@ extension SupervisorAPI {
   }
 
   private func changing(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Grant, ScheduleName) {
-    let grant = try authenticator.require([.user], secret: try params.optionalString("secret"), call)
+    let grant = try authenticator.require([.user], params, call)
     return (grant, try params.name("name"))
   }
 
@@ -179,8 +175,8 @@ extension Params {
     schedule.isPaused = present?.isPaused ?? false
     schedule.jitterSeconds = Int(
       try int("jitter_seconds", in: Schedule.jitters, default: Int64(present?.jitterSeconds ?? 0)))
-    schedule.overlap = try word("overlap", default: present?.overlap ?? .queue)
-    schedule.catchUp = try word("catch_up", default: present?.catchUp ?? .one)
+    schedule.overlap = try choice("overlap") ?? present?.overlap ?? .queue
+    schedule.catchUp = try choice("catch_up") ?? present?.catchUp ?? .one
     return schedule
   }
 
@@ -206,17 +202,6 @@ extension Params {
       throw .invalidParams(field: field("time_zone"), expected: "a zone of the tz database, such as Europe/Berlin")
     }
     return .cron(known, zone: zone ?? knownZone)
-  }
-
-  private func word<Word: CaseIterable & RawRepresentable<String>>(
-    _ name: String, default fallback: Word
-  ) throws(JSONRPCError) -> Word {
-    guard let text = try optionalString(name) else { return fallback }
-    guard let word = Word(exactly: text) else {
-      let words = Word.allCases.map(\.rawValue).joined(separator: ", ")
-      throw .invalidParams(field: field(name), expected: "one of \(words)")
-    }
-    return word
   }
 
   /// Parses a job template, which has no id or times. `caller_id` defaults to `schedule:NAME`.
@@ -268,8 +253,7 @@ extension JSON {
       "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
       "payload": .string(job.payload), "timeout": .double(job.timeoutSeconds), "caller_id": .string(job.callerID),
       "context_id": .string(job.contextID),
-      "env_vars": .object(
-        JSONObject(members: job.environment.sorted { $0.key < $1.key }.map { ($0.key.rawValue, .string($0.value)) })),
+      "env_vars": environment(job.environment),
     ]
     object["job"] = .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
     return .object(object)

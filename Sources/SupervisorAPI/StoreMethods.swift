@@ -6,8 +6,7 @@ extension SupervisorAPI {
   var storeMethods: [String: Method<APICall>] {
     [
       "store.confirm_clock": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
         return ["confirmed_seconds": .int(await confirmClock() / 1000)]
       }
     ]

@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import Foundation
 import JSONRPC
@@ -11,8 +12,8 @@ extension SupervisorAPI {
   var workMethods: [String: Method<APICall>] {
     [
       "work.fetch": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try worker(params, call)
-        try params.refuseOthers(than: ["secret", "runner", "worker", "executors", "max", "wait_seconds"])
+        let grant = try authenticator.require(
+          .working, params, call, fields: ["secret", "runner", "worker", "executors", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await answering { () async throws(SupervisorError) in try await registry.fetch(request) }
@@ -29,8 +30,7 @@ extension SupervisorAPI {
           })
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try worker(params, call)
-        try params.refuseOthers(than: ["secret", "leases"])
+        let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
         let expected = "an array of at most \(Self.maximumLeases) leases"
         guard case .array(let elements) = try params.required("leases", expected), elements.count <= Self.maximumLeases
         else { throw .invalidParams(field: params.field("leases"), expected: expected) }
@@ -42,11 +42,9 @@ extension SupervisorAPI {
         return .array(zip(elements, states).map { ["lease": $0, "state": .string($1.rawValue)] })
       },
       "work.output": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try worker(params, call)
-        try params.refuseOthers(
-          than: [
-            "secret", "lease", "number", "encoding", "stdout", "stderr", "stdout_dropped", "stderr_dropped",
-          ])
+        let grant = try authenticator.require(
+          .working, params, call,
+          fields: ["secret", "lease", "number", "encoding", "stdout", "stderr", "stdout_dropped", "stderr_dropped"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let piece = try params.outputPiece()
         let isKept = try await answering { () async throws(SupervisorError) in try await registry.keep(piece, of: lease)
@@ -54,25 +52,20 @@ extension SupervisorAPI {
         return .bool(isKept)
       },
       "work.finish": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try worker(params, call)
-        try params.refuseOthers(than: ["secret", "lease", "success", "error", "exit_status", "cause"])
+        let grant = try authenticator.require(
+          .working, params, call, fields: ["secret", "lease", "success", "error", "exit_status", "cause"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let outcome = try params.workOutcome()
         try await answering { () async throws(SupervisorError) in try await registry.finish(lease, outcome) }
         return .null
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try worker(params, call)
-        try params.refuseOthers(than: ["secret", "lease"])
+        let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         try await answering { () async throws(SupervisorError) in try await registry.giveBack(lease) }
         return .null
       },
     ]
-  }
-
-  private func worker(_ params: Params, _ call: APICall) throws(JSONRPCError) -> Grant {
-    try authenticator.require([.worker, .user], secret: try params.optionalString("secret"), call)
   }
 
   private static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
@@ -85,33 +78,17 @@ extension SupervisorAPI {
 
   /// Renews the leases concurrently. Fails if any lease's node is unreachable, since its state is then unknown.
   private func renew(_ leases: [WorkLease]) async throws(JSONRPCError) -> [RenewalState] {
-    let answers = await withTaskGroup(of: (Int, Result<RenewalState, SupervisorError>).self) { group in
-      for (place, lease) in leases.enumerated() {
-        group.addTask {
-          do throws(SupervisorError) {
-            let state = try await registry.renew(lease)
-            return (place, .success(state))
-          } catch {
-            return (place, .failure(error))
-          }
-        }
-      }
-      var answers = [Result<RenewalState, SupervisorError>](repeating: .success(.lost), count: leases.count)
-      for await (place, answer) in group { answers[place] = answer }
-      return answers
+    let answers = await leases.concurrentMap { lease in
+      await Result.of { () async throws(SupervisorError) in try await registry.renew(lease) }
     }
-    var states: [RenewalState] = []
-    for answer in answers {
-      states.append(try await answering { () async throws(SupervisorError) in try answer.get() })
-    }
-    return states
+    return try answers.map { answer throws(JSONRPCError) in try answer.mapError { JSONRPCError($0) }.get() }
   }
 }
 
 extension Params {
   fileprivate func workRequest() throws(JSONRPCError) -> WorkRequest {
     var request = WorkRequest(runner: try name("runner"), worker: try name("worker"))
-    if optional("executors") != nil { request.executors = try executorNames() }
+    request.executors = try executorNames()
     request.limit = Int(try int("max", in: 1...100, default: 1))
     request.patience = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
     return request
@@ -150,12 +127,7 @@ extension Params {
     if optional("exit_status") != nil {
       outcome.exitStatus = try int("exit_status", in: 0...255, default: 0)
     }
-    if let word = try optionalString("cause") {
-      guard let cause = WorkOutcome.Cause(exactly: word) else {
-        throw .invalidParams(field: field("cause"), expected: "\"timeout\" or \"signal\"")
-      }
-      outcome.cause = cause
-    }
+    outcome.cause = try choice("cause", expected: #""timeout" or "signal""#)
     return outcome
   }
 }

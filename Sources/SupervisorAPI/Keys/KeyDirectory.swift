@@ -60,7 +60,7 @@ public final class KeyDirectory: Sendable {
     let hash = CreatedKey.hash(of: secret)
     guard let entry = keys.withLock({ $0.byHash[hash] }) else { return nil }
     if entry.isRevoked { return .revoked(entry.name) }
-    if let end = entry.key.expiresAt, end <= now { return .expired(entry.name) }
+    if entry.key.hasExpired(at: now) { return .expired(entry.name) }
     return .valid(entry.name, entry.key)
   }
 
@@ -71,7 +71,7 @@ public final class KeyDirectory: Sendable {
       keys.byHash.values.reduce(into: (0, 0, 0)) { counts, entry in
         if entry.isRevoked {
           counts.2 += 1
-        } else if let end = entry.key.expiresAt, end <= now {
+        } else if entry.key.hasExpired(at: now) {
           counts.1 += 1
         } else {
           counts.0 += 1

@@ -16,8 +16,8 @@ extension SupervisorAPI {
   var keyMethods: [String: Method<APICall>] {
     [
       "key.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "name", "scopes", "runners", "expires_at", "caller_id"])
+        _ = try authenticator.require(
+          [.admin], params, call, fields: ["secret", "name", "scopes", "runners", "expires_at", "caller_id"])
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
         let key = try params.createdKey(hash: CreatedKey.hash(of: secret))
@@ -27,8 +27,7 @@ extension SupervisorAPI {
         return .object(answer)
       },
       "key.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
         let now = Timestamp.now
         return .array(await records?.records.compactMap { JSON.key($0, at: now) } ?? [])
       },
@@ -44,8 +43,7 @@ extension SupervisorAPI {
         return .object(answer)
       },
       "key.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], secret: try params.optionalString("secret"), call)
-        try params.refuseOthers(than: ["secret", "name"])
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"])
         try await revoke(try params.name("name"))
         return .null
       },
@@ -129,7 +127,7 @@ extension Params {
       throw .invalidParams(field: field("expires_at"), expected: "a time that is still to come")
     }
     var key = CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
-    if optional("caller_id") != nil { key.caller = try name("caller_id") as CallerName }
+    key.caller = try optionalName("caller_id")
     guard key.body.count <= Record.maximumBodyBytes else {
       throw .invalidParams(
         field: field("caller_id"), expected: "at most \(CreatedKey.maximumRunnerBytes) bytes together with the runners")
@@ -140,7 +138,7 @@ extension Params {
   private func scopes() throws(JSONRPCError) -> Set<Scope> {
     let expected = "a list of \(Scope.allCases.map { "\"\($0.rawValue)\"" }.joined(separator: ", ")), at least one"
     var scopes: Set<Scope> = []
-    for word in try words("scopes", expected) ?? [] {
+    for word in try list("scopes", expected: expected, \.stringValue) ?? [] {
       guard let scope = Scope(exactly: word) else {
         throw .invalidParams(field: field("scopes"), expected: expected)
       }
@@ -152,7 +150,7 @@ extension Params {
 
   private func runnerNames() throws(JSONRPCError) -> [RunnerName]? {
     let expected = "a list of names of runners, at least one, or null for all"
-    guard let words = try words("runners", expected) else { return nil }
+    guard let words = try list("runners", expected: expected, \.stringValue) else { return nil }
     var names: Set<RunnerName> = []
     for word in words {
       do { names.insert(try RunnerName(word)) } catch {
@@ -167,20 +165,5 @@ extension Params {
         expected: "at most 255 names, and \(CreatedKey.maximumRunnerBytes) bytes of them with one more for each")
     }
     return names.sorted()
-  }
-
-  private func words(_ name: String, _ expected: String) throws(JSONRPCError) -> [String]? {
-    guard let value = optional(name) else { return nil }
-    guard case .array(let values) = value else {
-      throw .invalidParams(field: field(name), expected: expected, got: value)
-    }
-    var words: [String] = []
-    for value in values {
-      guard case .string(let word) = value else {
-        throw .invalidParams(field: field(name), expected: expected, got: value)
-      }
-      words.append(word)
-    }
-    return words
   }
 }
