@@ -3,7 +3,7 @@
 
     websocket_rpc_checks.py CASE ws://HOST:PORT KEY…
 
-The tests of the node start it (WebSocketRPCTests). It needs Debian's python3-websockets.
+The tests of the node start it (RPCWebSocketsTests). It needs Debian's python3-websockets.
 """
 
 import asyncio

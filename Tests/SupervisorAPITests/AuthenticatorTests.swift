@@ -4,7 +4,7 @@ import JSONRPC
 import Testing
 
 @Suite("Keys and scopes", .timeLimit(.minutes(5)))
-struct AuthenticationTests {
+struct AuthenticatorTests {
   /// Methods that take a secret, with otherwise good parameters.
   private static let secretMethods: [(method: String, scope: String, params: JSON)] = [
     ("jobs.create", "user", ["job": job("new", executor: "echo")]),

@@ -8,7 +8,7 @@ import Testing
 
 /// Subscriptions without a connection: what is sent is kept, as fast as the test lets it.
 @Suite("Subscriptions", .timeLimit(.minutes(5)))
-struct SubscriptionTests {
+struct SubscriptionsTests {
   /// A client that takes a text when it is told to.
   private final class Client: Sendable {
     private let state = Mutex<(texts: [JSON], gates: [Gate])>(([], []))

@@ -12,7 +12,7 @@ import Testing
 @Suite(
   "JSON-RPC over WebSocket", .timeLimit(.minutes(5)),
   .enabled(if: access("/usr/lib/python3/dist-packages/websockets", F_OK) == 0, "there is no python3-websockets"))
-struct WebSocketRPCTests {
+struct RPCWebSocketsTests {
   private static let script =
     #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/websocket_rpc_checks.py"
 
