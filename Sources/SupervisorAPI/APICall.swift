@@ -52,11 +52,11 @@ public final class APICall: Sendable {
 
   /// Reserves memory for data that is about to be read.
   /// - Throws: -32009 if the budget is exhausted.
-  func take(_ bytes: Int) throws(JSONRPCError) {
+  func reserve(_ bytes: Int) throws(JSONRPCError) {
     if let room, !room.take(bytes) { throw .noRoom }
   }
 
-  func giveBack(_ bytes: Int) { room?.giveBack(bytes) }
+  func release(_ bytes: Int) { room?.giveBack(bytes) }
 
   // MARK: Notes
 

@@ -85,16 +85,16 @@ extension JSONRPCError {
 
 extension SupervisorAPI {
   /// Runs `body` with the name of the caller's key as its origin, so that job events record who caused them.
-  func named<Value>(_ grant: Grant, _ body: () async -> Value) async -> Value {
+  func attributed<Value>(to grant: Grant, _ body: () async -> Value) async -> Value {
     let name = grant.label.map { audit?.name(of: $0) ?? "a key" } ?? "no key"
     return await ClusterSystem.$origin.withValue(name) { await body() }
   }
 
-  /// Like `named`, but also converts a domain error to a JSON-RPC error.
+  /// Like `attributed`, but also converts a domain error to a JSON-RPC error.
   func changing<Value>(
     by grant: Grant, _ body: () async throws(SupervisorError) -> Value
   ) async throws(JSONRPCError) -> Value {
-    let outcome = await named(grant) { () async -> Result<Value, SupervisorError> in
+    let outcome = await attributed(to: grant) { () async -> Result<Value, SupervisorError> in
       do throws(SupervisorError) { return .success(try await body()) } catch { return .failure(error) }
     }
     do { return try outcome.get() } catch { throw JSONRPCError(error) }

@@ -95,7 +95,7 @@ public struct AuditTrail: Sendable {
   static func changes(_ method: String) -> Bool { changes[method] != nil }
 
   /// Returns the method with auditing attached.
-  func following(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
+  func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
     let places = Self.changes[name]
     let keepsChanges = places != nil && keeps(name)
     return method.witnessed { (params, call, error) in
@@ -118,7 +118,7 @@ public struct AuditTrail: Sendable {
   }
 
   /// Records an unauthorized request that was rejected before parsing, or that is not JSON-RPC.
-  func refused(_ method: String, key: Authenticator.Standing?, _ peer: HTTPPeer) {
+  func refused(_ method: String, key: Authenticator.KeyState?, _ peer: HTTPPeer) {
     let code = ErrorCode.unauthorized
     record(AuditEntry(kind: .refusal, key: name(of: key), peer: peer, method: method, subjects: [], code: code))
   }
@@ -155,10 +155,10 @@ public struct AuditTrail: Sendable {
   }
 
   private func keyName(_ params: Params, _ call: APICall, _ keys: Authenticator) -> String {
-    name(of: Authenticator.given(params.object["secret"]?.stringValue, call).map(keys.standing))
+    name(of: Authenticator.given(params.object["secret"]?.stringValue, call).map(keys.keyState))
   }
 
-  private func name(of key: Authenticator.Standing?) -> String {
+  private func name(of key: Authenticator.KeyState?) -> String {
     switch key {
     case nil: "no key"
     case .unknown: "unknown key"
@@ -169,7 +169,7 @@ public struct AuditTrail: Sendable {
   }
 
   /// Returns a key's display name for audit entries and job events.
-  func name(of key: Authenticator.Standing.Label) -> String {
+  func name(of key: Authenticator.KeyState.Label) -> String {
     switch key {
     case .created(let name): "key \"\(name)\""
     case .configured(let scope, let number): hasOnlyLocalKey ? "local key" : "\(scope.rawValue) key \(number)"

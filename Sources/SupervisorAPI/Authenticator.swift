@@ -38,7 +38,7 @@ public struct Authenticator: Sendable {
   private let decision: OpenMethods
   private let proxied: ProxiedRequests
   let guesses: GuessDelay
-  private let rates: CallRates<Standing.Label>?
+  private let rates: CallRates<KeyState.Label>?
   /// Rate limits per `caller_id`, keyed by its hash because the id may be long.
   private let callerRates: CallRates<Int>?
 
@@ -109,8 +109,8 @@ public struct Authenticator: Sendable {
   /// - Throws: -32001 if the key has been revoked or has expired meanwhile.
   func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
     guard created.hasEverHadKeys, let given = Self.given(try params.optionalString("secret"), call) else { return }
-    let standing = standing(of: given)
-    if !standing.isValid { throw .unauthorized(standing.words) }
+    let keyState = keyState(of: given)
+    if !keyState.isValid { throw .unauthorized(keyState.message) }
   }
 
   /// Authorizes `GET /metrics` like an open method. A key must have read access to all runners.
@@ -130,7 +130,7 @@ public struct Authenticator: Sendable {
   /// - Throws: -32001 if the key is invalid, or is missing but required.
   func holder(secret: String?, _ call: APICall) throws(JSONRPCError) -> Holder {
     let grant = try admit(Scope.allCases, secret: secret, call)
-    guard let given = Self.given(secret, call), case .valid(let scopes, _, let label) = standing(of: given) else {
+    guard let given = Self.given(secret, call), case .valid(let scopes, _, let label) = keyState(of: given) else {
       return Holder()
     }
     switch label {
@@ -143,8 +143,8 @@ public struct Authenticator: Sendable {
     _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
     if let given = Self.given(secret, call) { return try check(given, scopes, call, isNew: isNew) }
-    let words = "a key is needed (Authorization: Bearer, or the parameter secret of a call)"
-    if let refusal = refusal(of: call, withoutKey: words) { throw refusal }
+    let message = "a key is needed (Authorization: Bearer, or the parameter secret of a call)"
+    if let refusal = refusal(of: call, withoutKey: message) { throw refusal }
     return .everything
   }
 
@@ -154,11 +154,11 @@ public struct Authenticator: Sendable {
   }
 
   /// Returns the error for a request without any key, or `nil` if the request is allowed.
-  /// - Parameter words: the part of the error message that says what is missing.
-  func refusal(of call: APICall, withoutKey words: String) -> JSONRPCError? {
+  /// - Parameter message: the part of the error message that says what is missing.
+  func refusal(of call: APICall, withoutKey message: String) -> JSONRPCError? {
     guard let reason = openMethods.refusal(of: call.origin) else { return nil }
     if openMethods == .toThisMachine, case .proxy(let field) = call.origin { proxied.refused(call, field: field) }
-    return .unauthorized(words, since: reason)
+    return .unauthorized(message, since: reason)
   }
 
   /// The authentication metrics for `GET /metrics`.
@@ -183,10 +183,10 @@ public struct Authenticator: Sendable {
   private func check(
     _ secret: String, _ scopes: [Scope], _ call: APICall, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
-    let standing = standing(of: secret)
-    guard case .valid(let allowed, var grant, let label) = standing else {
-      call.add(wrongKey: standing.reason)
-      throw .unauthorized(standing.words)
+    let keyState = keyState(of: secret)
+    guard case .valid(let allowed, var grant, let label) = keyState else {
+      call.add(wrongKey: keyState.reason)
+      throw .unauthorized(keyState.message)
     }
     grant.label = label
     call.room?.showKey()
@@ -199,7 +199,7 @@ public struct Authenticator: Sendable {
   // MARK: Keys
 
   /// The result of looking up a key.
-  enum Standing {
+  enum KeyState {
     /// - Parameter label: identifies the key in logs.
     case valid(Set<Scope>, Grant, label: Label)
     case expired(KeyName)
@@ -215,7 +215,7 @@ public struct Authenticator: Sendable {
     var isValid: Bool { if case .valid = self { true } else { false } }
 
     /// The error message for the client.
-    var words: String {
+    var message: String {
       switch self {
       case .expired: "the key has expired"
       case .revoked: "the key was revoked"
@@ -233,10 +233,10 @@ public struct Authenticator: Sendable {
     }
   }
 
-  func standing(of secret: String) -> Standing {
+  func keyState(of secret: String) -> KeyState {
     let given = Array(secret.utf8)
     var scopes: Set<Scope> = []
-    var label: Standing.Label?
+    var label: KeyState.Label?
     var counts: [Scope: Int] = [:]
     // Compare against every key in constant time, so that timing reveals nothing but their lengths.
     for key in keys {
@@ -256,10 +256,10 @@ public struct Authenticator: Sendable {
   }
 
   /// Whether this is a key of any scope.
-  func knows(_ secret: String) -> Bool { standing(of: secret).isValid }
+  func knows(_ secret: String) -> Bool { keyState(of: secret).isValid }
 
   /// Delays the response to a request with invalid keys if its address has sent too many of them.
-  func holdBack(_ call: APICall) async {
+  func delayResponse(_ call: APICall) async {
     await guesses.wait(for: call.client, reasons: call.wrongKeys)
   }
 

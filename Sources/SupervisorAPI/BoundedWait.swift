@@ -39,7 +39,7 @@ extension SupervisorAPI {
 
 extension Params {
   /// `wait_seconds`; `nil` when it is not given.
-  func patience() throws(JSONRPCError) -> Int64? {
+  func waitSeconds() throws(JSONRPCError) -> Int64? {
     optional("wait_seconds") == nil ? nil : try int("wait_seconds", in: 0...86_400, default: 0)
   }
 }

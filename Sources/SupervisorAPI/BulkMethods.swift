@@ -17,18 +17,18 @@ extension SupervisorAPI {
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
         var answers = [JSON](repeating: .null, count: elements.count)
         var jobs: [Job] = []
-        var places: [Int] = []
-        for (place, element) in elements.enumerated() {
+        var indices: [Int] = []
+        for (index, element) in elements.enumerated() {
           do throws(JSONRPCError) {
             guard case .object(let object) = element else {
-              throw .invalidParams(field: params.field("jobs[\(place)]"), expected: "an object", got: element)
+              throw .invalidParams(field: params.field("jobs[\(index)]"), expected: "an object", got: element)
             }
-            let job = try Params(object, path: params.field("jobs[\(place)]")).asJob().traced(by: call.trace)
+            let job = try Params(object, path: params.field("jobs[\(index)]")).asJob().traced(by: call.trace)
             try authorize(job, grant)
             jobs.append(job)
-            places.append(place)
+            indices.append(index)
           } catch {
-            answers[place] = .refused(element["id"], error)
+            answers[index] = .refused(element["id"], error)
           }
         }
         if answers.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
@@ -36,28 +36,28 @@ extension SupervisorAPI {
         }
         try authenticator.countCall(creating: jobs)
         let (accepted, isWhole) = (jobs, jobs.count == elements.count)
-        let errors: [SupervisorError?] = await named(grant) {
+        let errors: [SupervisorError?] = await attributed(to: grant) {
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
           guard isWhole else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
         }
-        for (place, (job, error)) in zip(places, zip(jobs, errors)) {
+        for (index, (job, error)) in zip(indices, zip(jobs, errors)) {
           let id = JSON.string(job.id.rawValue)
-          answers[place] = error.map { .refused(id, JSONRPCError($0)) } ?? ["id": id]
+          answers[index] = error.map { .refused(id, JSONRPCError($0)) } ?? ["id": id]
         }
         return .array(answers)
       },
       "jobs.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], params, call, fields: ["secret", "ids"])
         var ids: [JobID] = []
-        for (place, element) in try params.elements("ids", atMost: Self.maximumJobs).enumerated() {
+        for (index, element) in try params.elements("ids", atMost: Self.maximumJobs).enumerated() {
           guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
-            throw .invalidParams(field: params.field("ids[\(place)]"), expected: "the id of a job", got: element)
+            throw .invalidParams(field: params.field("ids[\(index)]"), expected: "the id of a job", got: element)
           }
           ids.append(id)
         }
         let errors = await start(ids, grant)
-        if errors.contains(where: { $0?.code == JSONRPCError.unauthorizedCode }) {
+        if errors.contains(where: { $0?.code == ErrorCode.unauthorized }) {
           audit?.refusedInPart("jobs.start", params, call, authenticator)
         }
         return .array(
@@ -66,13 +66,13 @@ extension SupervisorAPI {
           })
       },
       // Stop queued jobs first, so that none of them starts in a slot that a stopped job frees.
-      "jobs.stop": choosing([.queued, .running], of: [.created, .queued, .running]) {
+      "jobs.stop": filterMethod([.queued, .running], of: [.created, .queued, .running]) {
         (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
-      "jobs.retry": choosing([.failed, .timeout], of: [.completed, .failed, .timeout], enqueues: true) {
+      "jobs.retry": filterMethod([.failed, .timeout], of: [.completed, .failed, .timeout], enqueues: true) {
         (id, scope) async throws(SupervisorError) in try await registry.retry(id, of: scope)
       },
-      "jobs.delete": choosing(
+      "jobs.delete": filterMethod(
         [.completed, .failed, .timeout], of: [.created, .completed, .failed, .timeout]
       ) { (id, scope) async throws(SupervisorError) in
         // The job may have been retried since it was selected.
@@ -95,7 +95,7 @@ extension SupervisorAPI {
       }
     }
     let allowed = ids.indices.filter { errors[$0] == nil }
-    let failures = await named(grant) { await registry.start(allowed.map { ids[$0] }, of: grant.jobs) }
+    let failures = await attributed(to: grant) { await registry.start(allowed.map { ids[$0] }, of: grant.jobs) }
     for (index, failure) in zip(allowed, failures) { errors[index] = failure.map { JSONRPCError($0) } }
     return errors
   }
@@ -105,7 +105,7 @@ extension SupervisorAPI {
   ///   - usual: the states to select, in processing order, if the filter names none.
   ///   - possible: the states that a filter may name.
   ///   - enqueues: whether `act` enqueues jobs, which a bound key may do only for its own caller.
-  private func choosing(
+  private func filterMethod(
     _ usual: [JobStatus], of possible: [JobStatus], enqueues: Bool = false,
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
@@ -141,7 +141,7 @@ extension SupervisorAPI {
       }
       ids = Array(ids.prefix(Self.maximumJobs))
       let chosen = isDryRun ? [] : ids
-      let errors = await named(grant) {
+      let errors = await attributed(to: grant) {
         await registry.each(chosen) { (id) async throws(SupervisorError) in try await act(id, grant.jobs) }
       }
       return [

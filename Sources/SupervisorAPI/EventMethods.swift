@@ -38,14 +38,14 @@ extension SupervisorAPI {
         let limit = Int(try params.int("limit", in: 1...1000, default: 100))
         let cursor = try params.optionalString("after")
         let time = Duration.seconds(try params.int("wait_seconds", in: 0...60, default: 0))
-        let room = limit * 1024
-        try call.take(room)
-        defer { call.giveBack(room) }
+        let reservation = limit * 1024
+        try call.reserve(reservation)
+        defer { call.release(reservation) }
         let page = try await answering { () async throws(SupervisorError) in
           try await registry.events(after: cursor, filter, limit: limit, waiting: time)
         }
         try authenticator.recheck(params, call)
-        if let oldest = page.oldest { throw .eventsAreGone(oldest) }
+        if let oldest = page.oldest { throw .cursorExpired(oldest) }
         return [
           "events": .array(page.events.map(JSON.event)), "cursor": .string(page.cursor),
           "gaps": .array(page.missing.map { .string($0.rawValue) }),

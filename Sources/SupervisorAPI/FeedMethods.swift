@@ -32,8 +32,8 @@ extension SupervisorAPI {
       let outputs = PendingOutput(job: id)
       return { () async throws(JSONRPCError) in
         if let event = outputs.next() { return event }
-        while let news = try await answering({ () async throws(SupervisorError) in try await feed.next() }) {
-          switch news {
+        while let update = try await answering({ () async throws(SupervisorError) in try await feed.next() }) {
+          switch update {
           case .event(let event): return .event(event)
           case .output(let part): if let event = outputs.next(after: part) { return event }
           }
@@ -87,7 +87,7 @@ private actor EventFeed {
     let page = try await answering { () async throws(SupervisorError) in
       try await registry.events(after: cursor, filter, limit: limit, waiting: time)
     }
-    if let oldest = page.oldest { throw .eventsAreGone(oldest) }
+    if let oldest = page.oldest { throw .cursorExpired(oldest) }
     return page
   }
 }
@@ -124,7 +124,7 @@ private final class PendingOutput: Sendable {
 
 extension JSONRPCError {
   /// - Parameter cursor: the oldest cursor from which the client can resume.
-  static func eventsAreGone(_ cursor: String) -> JSONRPCError {
+  static func cursorExpired(_ cursor: String) -> JSONRPCError {
     .wrongState("Events behind this cursor are not kept any more", data: ["oldest": .string(cursor)])
   }
 }

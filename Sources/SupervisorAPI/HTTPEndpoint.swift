@@ -113,7 +113,7 @@ public struct HTTPEndpoint: Sendable {
     let call = APICall(request)
     let room: any AnswerRoom = request.room ?? UnboundedRoom()
     let answer = await dispatcher.dispatch(request.body, context: call, room: room)
-    if !call.wrongKeys.isEmpty { await authenticator.holdBack(call) }
+    if !call.wrongKeys.isEmpty { await authenticator.delayResponse(call) }
     guard let answer else { return .empty(200) }
     var response = HTTPResponse.json(answer.bytes)
     if let rest = answer.rest {
@@ -131,8 +131,8 @@ public struct HTTPEndpoint: Sendable {
     let call = APICall(request)
     do throws(JSONRPCError) { try authenticator.admitToMetrics(call) } catch {
       metrics.count(method: nil, code: error.code)
-      audit?.refused("GET /metrics", key: call.bearer.map(authenticator.standing), request.client)
-      await authenticator.holdBack(call)
+      audit?.refused("GET /metrics", key: call.bearer.map(authenticator.keyState), request.client)
+      await authenticator.delayResponse(call)
       var response = HTTPResponse.text("\(error.message)\n", status: 401)
       response.headers.append(("WWW-Authenticate", "Bearer"))
       return response

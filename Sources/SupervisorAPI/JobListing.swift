@@ -24,7 +24,7 @@ actor JobListing {
     query = JobQuery(limit: 1000, maximumBytes: Self.pageBytes, parts: [.payload, .environment])
     query.runners = grant.runners
     // Released at the end of the list, or by the connection when the response ends.
-    try call.take(Self.pageBytes)
+    try call.reserve(Self.pageBytes)
   }
 
   /// The next piece of the list as JSON text; `nil` after the last.
@@ -36,8 +36,8 @@ actor JobListing {
       call.add(unreachable: page.unreachable)
       self.nodes = page.nodes
     }
-    let excess = try call.takeExcess(of: page, over: Self.pageBytes)
-    defer { call.giveBack(excess) }
+    let excess = try call.reserveExcess(of: page, over: Self.pageBytes)
+    defer { call.release(excess) }
     var bytes: [UInt8] = []
     for record in page.jobs {
       bytes.append(separator)
@@ -49,18 +49,18 @@ actor JobListing {
     if separator == UInt8(ascii: "[") { bytes.append(separator) }
     bytes.append(UInt8(ascii: "]"))
     isComplete = true
-    call.giveBack(Self.pageBytes)
+    call.release(Self.pageBytes)
     return bytes
   }
 }
 
 extension APICall {
-  /// Reserves the bytes by which a page exceeds `room`, as it may because it holds at least one job of any size.
+  /// Reserves the bytes by which a page exceeds `reservation`, as it may because it holds at least one job of any size.
   /// - Returns: the number of bytes that the caller must release.
   /// - Throws: -32009 if the budget is exhausted.
-  func takeExcess(of page: RunnerRegistry.Page, over room: Int) throws(JSONRPCError) -> Int {
-    let excess = max(0, page.jobs.reduce(0) { $0 + $1.approximateBytes } - room)
-    try take(excess)
+  func reserveExcess(of page: RunnerRegistry.Page, over reservation: Int) throws(JSONRPCError) -> Int {
+    let excess = max(0, page.jobs.reduce(0) { $0 + $1.approximateBytes } - reservation)
+    try reserve(excess)
     return excess
   }
 }

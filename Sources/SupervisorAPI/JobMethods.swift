@@ -17,7 +17,7 @@ extension SupervisorAPI {
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output by job.logs") {
         (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptRun(params, call)
-        if let seconds = try params.patience() {
+        if let seconds = try params.waitSeconds() {
           try await start(job, grant)
           return .result(try await result(job.id, grant, within: seconds))
         }
@@ -67,7 +67,7 @@ extension SupervisorAPI {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         let id: JobID = try params.name("job_id")
-        let result = try await result(id, grant, within: try params.patience())
+        let result = try await result(id, grant, within: try params.waitSeconds())
         try authenticator.recheck(params, call)
         return .result(result)
       }

@@ -21,8 +21,8 @@ extension SupervisorAPI {
     request.wanted = try params.optionalInt("attempt", in: 1...(1 << 31))
     request.tail = try params.optionalInt("tail", in: 0...(1 << 20))
     request.patience = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
-    try call.take(limit)
-    defer { call.giveBack(limit) }
+    try call.reserve(limit)
+    defer { call.release(limit) }
     let asked = request
     let answer = try await answering { () async throws(SupervisorError) in
       try await registry.output(id, of: grant.jobs, asked)

@@ -18,11 +18,11 @@ extension SupervisorAPI {
         (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         let (asked, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
-        try call.take(asked.maximumBytes)
-        defer { call.giveBack(asked.maximumBytes) }
+        try call.reserve(asked.maximumBytes)
+        defer { call.release(asked.maximumBytes) }
         let page = try await answering { () async throws(SupervisorError) in try await registry.query(asked) }
-        let excess = try call.takeExcess(of: page, over: asked.maximumBytes)
-        defer { call.giveBack(excess) }
+        let excess = try call.reserveExcess(of: page, over: asked.maximumBytes)
+        defer { call.release(excess) }
         call.add(unreachable: page.unreachable)
         write(page, view, into: &bytes)
       },
@@ -68,9 +68,9 @@ extension Params {
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
     // its reservation.
-    let room = max(limit * 4096, view.parts.isEmpty ? 0 : JobListing.pageBytes)
+    let reservation = max(limit * 4096, view.parts.isEmpty ? 0 : JobListing.pageBytes)
     var query = try jobFilter(grant)
-    (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, room), view.parts)
+    (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, reservation), view.parts)
     query.cursor = try optionalString("cursor")
     return (query, view)
   }

@@ -34,12 +34,12 @@ public struct RequestKeys: KeyJudge {
 
   /// Judges a large JSON-RPC body whose sender has not yet presented a valid key.
   func judge(_ text: [UInt8], _ call: APICall) -> KeyJudgement {
-    var wrong: [Authenticator.Standing] = []
-    if let bearer = call.bearer { wrong.append(authenticator.standing(of: bearer)) }
+    var wrong: [Authenticator.KeyState] = []
+    if let bearer = call.bearer { wrong.append(authenticator.keyState(of: bearer)) }
     let scan = SecretScan(text, maximumKeys: maximumBatch) { key in
-      let standing = authenticator.standing(of: key)
-      if !standing.isValid { wrong.append(standing) }
-      return standing.isValid
+      let keyState = authenticator.keyState(of: key)
+      if !keyState.isValid { wrong.append(keyState) }
+      return keyState.isValid
     }
     switch scan.finding {
     case .key: return .showsKey
@@ -55,7 +55,7 @@ public struct RequestKeys: KeyJudge {
       audit?.refused("a large request", key: last, call.client)
       let reasons = wrong.reduce(into: [:]) { $0[$1.reason, default: 0] += 1 }
       let pause = authenticator.guesses.pause(for: call.client, reasons: reasons)
-      return refuse(.unauthorized(last.words), scan, after: pause)
+      return refuse(.unauthorized(last.message), scan, after: pause)
     }
   }
 

@@ -19,9 +19,9 @@ extension SupervisorAPI {
         field: params.field("follow"), expected: "false, since an answer has an end; job.subscribe goes on")
     }
     guard await registry.list.contains(name) else { throw .notFound("runner", name.rawValue) }
-    let room = count * LogLine.limit
-    try call.take(room)
-    defer { call.giveBack(room) }
+    let reservation = count * LogLine.limit
+    try call.reserve(reservation)
+    defer { call.release(reservation) }
 
     var query = JobQuery(limit: Self.logJobs, maximumBytes: JobListing.pageBytes, parts: [])
     query.runner = name

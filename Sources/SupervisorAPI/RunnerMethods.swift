@@ -30,7 +30,9 @@ extension SupervisorAPI {
         if isAdjusted { _ = try params.runnerOverrides(over: registry.overrides[name]) }
         try await answering { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
         if isAdjusted {
-          try await say(of: name) { present throws(JSONRPCError) in try params.runnerOverrides(over: present) }
+          try await updateOverrides(of: name) { present throws(JSONRPCError) in
+            try params.runnerOverrides(over: present)
+          }
         }
         ignore(params, but: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null

@@ -20,7 +20,7 @@ extension SupervisorAPI {
         let name = try runner(params, call)
         try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields)
         let isReset = try params.bool("reset", default: false)
-        try await say(of: name) { present throws(JSONRPCError) in
+        try await updateOverrides(of: name) { present throws(JSONRPCError) in
           var former = present
           if isReset {
             former = RunnerOverrides()
@@ -39,7 +39,7 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let name = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
-      try await say(of: name) { present in
+      try await updateOverrides(of: name) { present in
         var overrides = present
         overrides.isPaused = isPaused
         return overrides
@@ -66,16 +66,16 @@ extension SupervisorAPI {
 
   /// Updates the settings that override a runner's configuration.
   /// - Parameter change: maps the current overrides to the new ones.
-  func say(
+  func updateOverrides(
     of name: RunnerName, _ change: @escaping @Sendable (RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides
   ) async throws(JSONRPCError) {
     try await changeRecord(RunnerDirectory.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
-      let said = known.flatMap { $0.isRemoved ? nil : String(decoding: $0.body, as: UTF8.self) } ?? ""
-      let body = Array(try change(RunnerOverrides(text: said)).text.utf8)
+      let current = known.flatMap { $0.isRemoved ? nil : String(decoding: $0.body, as: UTF8.self) } ?? ""
+      let body = Array(try change(RunnerOverrides(text: current)).text.utf8)
       guard body.count <= Record.maximumBodyBytes else {
         throw .invalidParams(field: "executors", expected: "names that together have less than 1 KiB")
       }
-      return body.elementsEqual(said.utf8) ? nil : .state(body: body)
+      return body.elementsEqual(current.utf8) ? nil : .state(body: body)
     }
   }
 

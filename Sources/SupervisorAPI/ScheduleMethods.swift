@@ -62,7 +62,7 @@ extension SupervisorAPI {
         try authenticator.countCall(creating: CollectionOfOne(schedule.job))
         schedule.jitterSeconds = 0
         let job = schedule.job(at: Timestamp.now.milliseconds / 1000)
-        if let error = await named(grant, { await registry.submit([job], starts: true) })[0] {
+        if let error = await attributed(to: grant, { await registry.submit([job], starts: true) })[0] {
           throw JSONRPCError(error)
         }
         return .string(job.id.rawValue)

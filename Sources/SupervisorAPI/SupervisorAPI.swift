@@ -69,7 +69,7 @@ public struct SupervisorAPI: Sendable {
     .reduce(into: [:]) { $0.merge($1) { _, _ in preconditionFailure("two methods of one name") } }
     return Dictionary(
       uniqueKeysWithValues: all.map { name, method in
-        (name, audit?.following(method, named: name, authenticator) ?? method)
+        (name, audit?.auditing(method, named: name, authenticator) ?? method)
       })
   }
 }

@@ -35,8 +35,8 @@ extension SupervisorAPI {
         guard case .array(let elements) = try params.required("leases", expected), elements.count <= Self.maximumLeases
         else { throw .invalidParams(field: params.field("leases"), expected: expected) }
         var leases: [WorkLease] = []
-        for (place, element) in elements.enumerated() {
-          leases.append(try Self.lease(element, params.field("leases[\(place)]"), grant))
+        for (index, element) in elements.enumerated() {
+          leases.append(try Self.lease(element, params.field("leases[\(index)]"), grant))
         }
         let states = try await renew(leases)
         return .array(zip(elements, states).map { ["lease": $0, "state": .string($1.rawValue)] })

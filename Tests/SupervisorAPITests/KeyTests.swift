@@ -145,7 +145,7 @@ struct KeyTests {
     }
   }
 
-  @Test("key.current tells who the caller is, and tells a stranger nothing")
+  @Test("key.current identifies the caller, and reveals nothing without a valid key")
   func current() async throws {
     try await TestNode.run(Self.twoRunners) { node async throws in
       let nobody: JSON = ["name": .null, "scopes": [], "runners": .null]

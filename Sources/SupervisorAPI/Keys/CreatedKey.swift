@@ -87,7 +87,7 @@ extension CreatedKey {
     let bits = body[1 + Self.hashBytes]
     scopes = Set(Scope.allCases.filter { bits & $0.bit != 0 })
     guard !scopes.isEmpty, scopes.reduce(0, { $0 | $1.bit }) == bits else { return nil }
-    func time(_ place: Int) -> Int64 { body[place..<place + 8].reduce(0) { $0 << 8 | Int64($1) } }
+    func time(_ offset: Int) -> Int64 { body[offset..<offset + 8].reduce(0) { $0 << 8 | Int64($1) } }
     let (made, end) = (time(Self.fixedBytes - 17), time(Self.fixedBytes - 9))
     guard Self.dates.contains(made), Self.dates.contains(end) else { return nil }
     createdAt = Timestamp(milliseconds: made)

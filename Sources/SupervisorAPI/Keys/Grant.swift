@@ -9,7 +9,7 @@ struct Grant: Hashable, Sendable {
   /// The `caller_id` of the jobs that the key may create, start and retry; `nil` for any.
   var caller: CallerName?
   /// Identifies the key; `nil` for a call without one.
-  var label: Authenticator.Standing.Label?
+  var label: Authenticator.KeyState.Label?
 
   /// A grant without restrictions.
   static let everything = Grant(runners: nil)

@@ -57,9 +57,9 @@ public final class GuessDelay: Sendable {
     let source = Source(peer)
     return state.withLock { state in
       state.refused.merge(reasons, uniquingKeysWith: +)
-      let place = state.place(of: source, at: now)
-      let debt = max(state.debts[place] ?? now, now) + Self.interval * count
-      state.debts[place] = min(debt, now + Self.interval * burst + Self.longest)
+      let entry = state.entry(of: source, at: now)
+      let debt = max(state.debts[entry] ?? now, now) + Self.interval * count
+      state.debts[entry] = min(debt, now + Self.interval * burst + Self.longest)
       let pause = min(debt - now - Self.interval * burst, Self.longest)
       if pause > .zero { state.delayed += 1 }
       return max(pause, .zero)
@@ -90,7 +90,7 @@ public final class GuessDelay: Sendable {
 
 extension GuessDelay.State {
   /// Returns the entry under which a source is counted: its own, or `overflow` if the table is full.
-  fileprivate mutating func place(
+  fileprivate mutating func entry(
     of source: GuessDelay.Source, at now: ContinuousClock.Instant
   ) -> GuessDelay.Source {
     if debts[source] != nil || debts.count < GuessDelay.maximumAddresses { return source }

@@ -8,7 +8,7 @@ actor RPCSession {
   static let maximumCalls = 64
   /// How long a further message waits for a slot: enough to absorb a burst of short calls, without letting calls that
   /// wait for jobs block the connection.
-  private static let patience = Duration.seconds(1)
+  private static let slotTimeout = Duration.seconds(1)
   /// The bytes reserved per in-flight message, in addition to what its methods reserve.
   private static let costOfCall = 8192
 
@@ -22,7 +22,7 @@ actor RPCSession {
   private var running = 0
   /// Whether a message timed out waiting for a slot, and no slot has been freed since.
   private var isStuck = false
-  private let places: Waiters
+  private let slots: Waiters
   private var messages: UInt64 = 0
 
   init(_ service: RPCWebSockets, _ connection: WebSocketConnection, opening: HTTPRequest, bearer: String?) {
@@ -31,7 +31,7 @@ actor RPCSession {
     self.opening = opening
     self.bearer = bearer
     subscriptions = Subscriptions(on: service.loop) { await connection.send($0) }
-    places = Waiters(on: service.loop)
+    slots = Waiters(on: service.loop)
   }
 
   /// Handles messages until the connection ends, then cancels and awaits all calls and subscriptions.
@@ -42,7 +42,7 @@ actor RPCSession {
           await connection.close(.unsupportedData, "JSON-RPC is text")
           break
         }
-        if await takePlace(message.room) {
+        if await acquireSlot(message.room) {
           group.addTask { await self.answer(message) }
         } else {
           await refuse(message)
@@ -55,9 +55,9 @@ actor RPCSession {
 
   // MARK: Slots
 
-  private func takePlace(_ room: BudgetShare) async -> Bool {
-    let patience = isStuck ? .zero : Self.patience
-    guard await places.waitUnlessCancelled(while: { running >= Self.maximumCalls }, atMost: patience) else {
+  private func acquireSlot(_ room: BudgetShare) async -> Bool {
+    let slotTimeout = isStuck ? .zero : Self.slotTimeout
+    guard await slots.waitUnlessCancelled(while: { running >= Self.maximumCalls }, atMost: slotTimeout) else {
       isStuck = true
       return false
     }
@@ -67,10 +67,10 @@ actor RPCSession {
     return true
   }
 
-  private func leavePlace() {
+  private func releaseSlot() {
     running -= 1
     isStuck = false
-    places.resumeAll()
+    slots.resumeAll()
   }
 
   private func refuse(_ message: WebSocketMessage) async {
@@ -91,12 +91,12 @@ actor RPCSession {
     let call = APICall(opening, bearer: bearer, room: message.room, subscriptions: opener)
     if await isServed(message, call) {
       let answer = await service.dispatcher.dispatch(message.bytes, context: call, room: message.room)
-      if !call.wrongKeys.isEmpty { await service.authenticator.holdBack(call) }
+      if !call.wrongKeys.isEmpty { await service.authenticator.delayResponse(call) }
       if let answer { await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), room: message.room) }
       // The client now has the subscription ids, so events may follow.
       await subscriptions.begin(opener)
     }
-    leavePlace()
+    releaseSlot()
     await connection.finish(message)
   }
 
