@@ -39,7 +39,7 @@ extension JSONRPCError {
       self = .wrongState("Not possible: \(reason)", data: ["reason": .string(reason)])
     case .leaseOver(let id):
       self = .wrongState(
-        "Job \"\(id)\" is not this worker's any more: the lease is over", data: ["job": .string(id.rawValue)])
+        "Job \"\(id)\" no longer belongs to this worker: the lease has ended", data: ["job": .string(id.rawValue)])
     case .duplicate(let id):
       self = .conflict("Job \"\(id)\" has the same unique key", data: ["job": .string(id.rawValue)])
     case .store(let error): self.init(error)
@@ -75,7 +75,7 @@ extension JSONRPCError {
     case .unavailable(let reason, let milliseconds):
       self = .unavailable(reason, retryAfterMilliseconds: milliseconds)
     case .invalidCursor:
-      self = .invalidParams(field: "params.cursor", expected: "what an earlier page answered as next")
+      self = .invalidParams(field: "params.cursor", expected: "the value of next from an earlier page")
     case .cancelled: self = .unavailable("the call was cancelled", retryAfterMilliseconds: 1000)
     case .fenced(let id):
       self = .unavailable("the runner of job \(id) is changing its owner", retryAfterMilliseconds: 100)

@@ -22,7 +22,7 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
     perSecond: Int, of kind: String, setting: String, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
   ) {
     self.perSecond = Double(perSecond)
-    refusal = "this \(kind) has made \(perSecond) calls in a second, as many as it may (\(setting))"
+    refusal = "this \(kind) has made \(perSecond) calls in a second, which is the limit (\(setting))"
     self.now = now
   }
 

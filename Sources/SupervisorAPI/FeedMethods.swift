@@ -125,7 +125,7 @@ private final class PendingOutput: Sendable {
 extension JSONRPCError {
   /// - Parameter cursor: the oldest cursor from which the client can resume.
   static func cursorExpired(_ cursor: String) -> JSONRPCError {
-    .wrongState("Events behind this cursor are not kept any more", data: ["oldest": .string(cursor)])
+    .wrongState("Events after this cursor are no longer retained", data: ["oldest": .string(cursor)])
   }
 }
 

@@ -74,7 +74,7 @@ public struct HTTPEndpoint: Sendable {
     status: 426,
     headers: [
       ("Connection", "Upgrade"), ("Upgrade", "websocket"), ("Content-Type", "text/plain; charset=utf-8"),
-    ], body: Array("this path is a WebSocket's; JSON-RPC by POST is answered at /\n".utf8))
+    ], body: Array("this path requires a WebSocket; POST JSON-RPC requests to /\n".utf8))
 
   /// Whether `rpc` would dispatch the request's body.
   static func isRPC(_ request: HTTPRequest) -> Bool {
@@ -105,7 +105,8 @@ public struct HTTPEndpoint: Sendable {
       return .text("the Content-Type of a JSON-RPC request must be application/json\n", status: 415)
     }
     guard !Self.isEncoded(request) else {
-      var response = HTTPResponse.text("a body with Content-Encoding is not read here; send it as it is\n", status: 415)
+      var response = HTTPResponse.text(
+        "a body with Content-Encoding is not supported; send it unencoded\n", status: 415)
       // List the acceptable codings (RFC 9110, section 12.5.3).
       response.headers.append(("Accept-Encoding", "identity"))
       return response

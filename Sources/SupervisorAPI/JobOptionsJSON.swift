@@ -25,7 +25,7 @@ extension Params {
     if optional("unique") != nil { options.unique = try params("unique").uniqueKey() }
     if let text = try optionalString("traceparent") {
       guard let trace = TraceContext(text) else {
-        throw .invalidParams(field: field("traceparent"), expected: "what a header traceparent has (W3C Trace Context)")
+        throw .invalidParams(field: field("traceparent"), expected: "a traceparent header value (W3C Trace Context)")
       }
       options.trace = trace
     }

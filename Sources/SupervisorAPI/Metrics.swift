@@ -109,7 +109,7 @@ public final class Metrics: Sendable {
     return [
       Family(
         "hero_jobs_oldest_queued_seconds", "gauge",
-        "Since when the oldest job at the head of a queue exists; 0 when none waits.", Double(max(0, age)) / 1000),
+        "Age of the oldest job at the head of a queue; 0 when none waits.", Double(max(0, age)) / 1000),
       Family("hero_job_wait_seconds", "From the creation of jobs to their first start.", jobs.waiting),
       Family("hero_job_run_seconds", "From the last start of jobs to their end.", jobs.running),
       Family(
@@ -117,12 +117,12 @@ public final class Metrics: Sendable {
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
       Family("hero_work_leases_total", "Leases of remote workers, by how they ended.", outcomes: jobs.leases),
       Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),
-      Family("hero_schedule_firings_total", "Times of schedules, by what became of them.", outcomes: jobs.firings),
+      Family("hero_schedule_firings_total", "Schedule firings, by outcome.", outcomes: jobs.firings),
       Family(
         "hero_jobs_exhausted_total", "counter", "Jobs that did not complete, though they were started more than once.",
         Double(jobs.exhausted)),
       Family(
-        "hero_jobs_exhausted_last_timestamp_seconds", "gauge", "When the last of them ended; 0 when none did.",
+        "hero_jobs_exhausted_last_timestamp_seconds", "gauge", "When the last exhausted job ended; 0 if there is none.",
         Double(jobs.lastExhausted?.milliseconds ?? 0) / 1000),
       Family(
         "hero_job_retries_total", "counter", "Starts of jobs that had been started before.",

@@ -61,7 +61,7 @@ public enum OpenMethods: Hashable, Sendable {
     case (.toThisMachine, .proxy(let field)):
       "the request came through a proxy (\(field)), and without a configured key this node serves its own machine only"
     case (.toThisMachine, .elsewhere):
-      "the request is not of this machine, and without a configured key this node serves its own machine only"
+      "the request is not from this machine, and without a configured key this node serves its own machine only"
     }
   }
 }
@@ -79,7 +79,7 @@ extension OpenMethods.Openings {
       return "the node listens on \(address), which other machines can reach"
     }
     if listeners.count > 1 { return "the node listens on more than one address" }
-    if let executor = executorsWithSandbox.first { return "executors.\(executor).sandbox keeps jobs from the node" }
+    if let executor = executorsWithSandbox.first { return "executors.\(executor).sandbox isolates jobs from the node" }
     if let executor = executorsOfOtherUsers.first {
       return "executors.\(executor).user is another user than the node's"
     }

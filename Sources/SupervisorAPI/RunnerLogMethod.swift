@@ -16,7 +16,7 @@ extension SupervisorAPI {
     let count = Int(try params.int("lines", in: 1...1000, default: 100))
     guard try !params.bool("follow", default: false) else {
       throw .invalidParams(
-        field: params.field("follow"), expected: "false, since an answer has an end; job.subscribe goes on")
+        field: params.field("follow"), expected: "false; use job.subscribe to follow output")
     }
     guard await registry.list.contains(name) else { throw .notFound("runner", name.rawValue) }
     let reservation = count * LogLine.limit

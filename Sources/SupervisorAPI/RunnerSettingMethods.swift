@@ -90,7 +90,7 @@ extension SupervisorAPI {
     guard !ignored.isEmpty else { return }
     call.add(ignored: ignored)
     logger.info(
-      "fields of a call meant nothing",
+      "ignored unknown fields of a call",
       metadata: ["fields": "\(ignored.joined(separator: ", "))", "peer": "\(call.client)"])
   }
 }

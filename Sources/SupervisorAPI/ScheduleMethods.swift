@@ -24,7 +24,7 @@ extension SupervisorAPI {
             throw .conflict("Schedule \"\(name)\" exists already", data: ["schedule": .string(name.rawValue)])
           }
           guard all.all(of: Schedule.kind).count(where: { !$0.isRemoved }) < Self.maximumSchedules else {
-            throw .wrongState("There are \(Self.maximumSchedules) schedules, which is the most", data: [:])
+            throw .wrongState("There are \(Self.maximumSchedules) schedules, which is the maximum", data: [:])
           }
           return .state(body: try schedule.checkedBody())
         }

@@ -70,7 +70,7 @@ extension SupervisorAPI {
 
   private static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
     guard let lease = value.stringValue.flatMap(WorkLease.init(text:)) else {
-      throw .invalidParams(field: field, expected: "a lease that work.fetch answered", got: value)
+      throw .invalidParams(field: field, expected: "a lease returned by work.fetch", got: value)
     }
     try grant.require(lease.runner)
     return lease

@@ -79,7 +79,7 @@ public final class GuessDelay: Sendable {
     let (refused, delayed) = state.withLock { ($0.refused, $0.delayed) }
     return [
       .init(
-        "hero_wrong_keys_total", "counter", "Keys that were shown and are not valid, by reason.",
+        "hero_wrong_keys_total", "counter", "Invalid keys presented, by reason.",
         ["unknown", "expired", "revoked"].map { ([("reason", $0)], Double(refused[$0] ?? 0)) }),
       .init(
         "hero_wrong_keys_delayed_total", "counter",

@@ -68,12 +68,12 @@ extension SupervisorAPI {
       let valid = records.count { !$0.isRemoved && CreatedKey(body: $0.body)?.hasExpired(at: now) != true }
       guard valid < Self.maximumKeys else {
         throw .wrongState(
-          "There are \(valid) keys already, which is the most; revoke some",
+          "There are \(valid) keys already, which is the maximum; revoke some",
           data: ["limit": .int(Int64(Self.maximumKeys))])
       }
       guard known != nil || records.count < Self.maximumKeyRecords else {
         throw .wrongState(
-          "\(records.count) names of keys are kept, which is the most; give keys an expires_at, so that "
+          "\(records.count) names of keys are kept, which is the maximum; give keys an expires_at, so that "
             + "their names can be forgotten",
           data: ["limit": .int(Int64(Self.maximumKeyRecords))])
       }
@@ -119,12 +119,12 @@ extension Params {
     let scopes = try scopes()
     let runners = try runnerNames()
     if runners != nil, scopes.contains(.admin) {
-      throw .invalidParams(field: field("runners"), expected: "no runners, since the scope admin is for all of them")
+      throw .invalidParams(field: field("runners"), expected: "no runners, since the scope admin covers all runners")
     }
     let now = Timestamp.now
     let end = try time("expires_at")
     if let end, end <= now {
-      throw .invalidParams(field: field("expires_at"), expected: "a time that is still to come")
+      throw .invalidParams(field: field("expires_at"), expected: "a time in the future")
     }
     var key = CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
     key.caller = try optionalName("caller_id")
@@ -162,7 +162,8 @@ extension Params {
     guard names.count <= 255, bytes <= CreatedKey.maximumRunnerBytes else {
       throw .invalidParams(
         field: field("runners"),
-        expected: "at most 255 names, and \(CreatedKey.maximumRunnerBytes) bytes of them with one more for each")
+        expected:
+          "at most 255 names, and \(CreatedKey.maximumRunnerBytes) bytes in total, counting one extra byte per name")
     }
     return names.sorted()
   }
