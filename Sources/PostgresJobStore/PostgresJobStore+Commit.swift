@@ -101,7 +101,7 @@ extension PostgresJobStore {
         let isMine = runners[record.job.runner]
         isOurs = options.createsForOwners || (step.isForOwner ? isMine != nil : isMine != false)
       }
-      switch Settlement(step, found: found[step.id], isOurs: isOurs) {
+      switch StepResolution(step, found: found[step.id], isOurs: isOurs) {
       case .done(let record): done(step, record)
       case .refused(let error): step.refuse(error)
       case .again: again.append(step)
@@ -234,31 +234,5 @@ extension PostgresJobStore {
 
   func failOthers(_ outage: PostgresError) {
     steps.refuse(Self.unavailable(outage), unless: { $0.isEssential || $0.isInDoubt })
-  }
-}
-
-extension PendingStep {
-  /// A copy marked as sent with an unknown outcome.
-  var doubted: PendingStep {
-    var step = self
-    step.isInDoubt = true
-    return step
-  }
-
-  /// Returns a step of another kind for the same job and caller.
-  func replaced(by kind: Kind) -> PendingStep {
-    PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who)
-  }
-
-  /// The approximate size of the step's data.
-  var bytes: Int {
-    switch kind {
-    case .create(let record, let output):
-      500 + record.job.payload.utf8.count + record.job.callerID.utf8.count + record.job.contextID.utf8.count
-        + record.job.environment.reduce(0) { $0 + 8 + $1.key.rawValue.utf8.count + $1.value.utf8.count }
-        + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
-    case .transition(.finish(_, _, let output, _)): 500 + 2 * (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
-    default: 200
-    }
   }
 }

@@ -241,7 +241,7 @@ extension PostgresJobStore {
   static func checks(_ look: BacklogReadings.Look, _ session: Int64) -> [Statement] {
     let read = Parameter.texts(look.floors.keys.map(\.rawValue))
     return [
-      // For runners read before, look up the candidate jobs by ID. See `Batch.status` for `status * 1`.
+      // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.
       Statement(
         name: "lost",
         sql: """
@@ -315,14 +315,14 @@ extension PostgresJobStore {
     func event(_ kind: JobEvent.Kind) -> Parameter {
       .text(
         JobEvent(kind, at: .now, node: options.node, reason: "its node stopped while it ran")
-          .text(at: Batch.timeMark, attempt: Batch.attemptMark))
+          .text(at: SQL.timeMark, attempt: SQL.attemptMark))
     }
     // A job's own `max_attempts` overrides its runner's.
     func maximum(_ runners: String) -> String {
       "COALESCE(CAST(substring(j.options from 'max_attempts=([0-9]+)') AS BIGINT), \(runners))"
     }
     let history = """
-      \(Batch.historySoFar) || replace(\(Batch.dated("$7", Batch.now)), E'\\x02', CAST(j.attempt AS TEXT))
+      \(SQL.historySoFar) || replace(\(SQL.dated("$7", SQL.now)), E'\\x02', CAST(j.attempt AS TEXT))
       """
     let told = """
       j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from '[^\\n]*\\n$') AS events,
@@ -337,24 +337,24 @@ extension PostgresJobStore {
         sql: """
           WITH told AS (
             UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
-              session = NULL, node = NULL, updated_at = \(Batch.now), step = $2, history = \(history)
+              session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history)
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, attempts)
             WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt < \(maximum("x.attempts")) AND j.status IN (1, 2) AND \(isLost)
             RETURNING \(told)
-          ), logged AS (\(Batch.logTold(by: "$8"))) SELECT id FROM told
+          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
           """, parameters: [.int(session), token, names, attempts, ids, starts, event(.requeued), node]),
       Statement(
         name: "fail lost",
         sql: """
           WITH told AS (
-            UPDATE hero_jobs AS j SET status = 4, completed_at = \(Batch.now), pid = NULL, start_ticks = NULL,
-              boot_id = NULL, session = NULL, node = NULL, updated_at = \(Batch.now), step = $2, history = \(history),
+            UPDATE hero_jobs AS j SET status = 4, completed_at = \(SQL.now), pid = NULL, start_ticks = NULL,
+              boot_id = NULL, session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history),
               result = convert_to('its node stopped while it ran (attempt ' || j.attempt || ' of ' || \(maximum("x.maximum"))
                 || ')',
                 'UTF8')
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, maximum)
             WHERE j.runner = x.runner AND j.status IN (1, 2) AND \(isLost) RETURNING \(told)
-          ), logged AS (\(Batch.logTold(by: "$8"))) SELECT id FROM told
+          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
           """, parameters: [.int(session), token, names, maxima, ids, starts, event(.failed), node]),
     ])
     for runner in runners { readings.reopen(runner.name, at: nil) }

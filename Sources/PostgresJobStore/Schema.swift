@@ -7,7 +7,7 @@ import Supervisor
 /// also document (docs/operations.md). If a database commits before each DDL statement, IF NOT EXISTS lets the next
 /// node resume.
 ///
-/// `seq` and `queue_order` are unique and increasing: each transaction draws one sequence number (`Batch.base`) and
+/// `seq` and `queue_order` are unique and increasing: each transaction draws one sequence number (`SQL.base`) and
 /// adds an offset per row. Payloads, results and client-chosen labels are BYTEA, so that any byte survives.
 ///
 /// Each index serves a filter, a queue or retention. Listings sort by (`created_at`, `seq`); without a status filter

@@ -118,7 +118,7 @@ struct DatabaseTimeTests {
   }
 
   private func now(_ store: PostgresJobStore) async throws -> Timestamp {
-    let answer = try await store.ask([Statement(sql: "SELECT \(Batch.now)")])
+    let answer = try await store.ask([Statement(sql: "SELECT \(SQL.now)")])
     return Timestamp(milliseconds: answer[0].first!.time(0)!)
   }
 

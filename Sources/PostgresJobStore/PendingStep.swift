@@ -1,0 +1,75 @@
+import JobStoreSupport
+import Supervisor
+
+/// One accepted step that is not on disk yet, with whoever waits for it.
+struct PendingStep: QueuedStep {
+  enum Kind {
+    case create(JobRecord, JobOutput?)
+    case transition(JobTransition)
+    case delete
+  }
+  let id: JobID
+  let kind: Kind
+  /// A sequence number that increases in request order.
+  let number: UInt64
+  /// Stored in the job's row, so that a retry after a lost response can detect that the step was applied.
+  let token: Int64
+  let caller: StepCaller
+  /// Whether another node owns the job's runner and must be notified of the job (`Arrivals`).
+  var isForOwner = false
+  var who = JobEvent.caller
+  /// Whether the step was sent before and its outcome is unknown.
+  var isInDoubt = false
+
+  func refuse(_ error: JobStoreError) { caller.resume(returning: .failure(error)) }
+
+  /// Whether the step is retried until the database accepts it: a job's end must not be lost, and a job that may have
+  /// been marked as running must run.
+  var isEssential: Bool {
+    switch kind {
+    case .transition(.finish), .transition(.requeue), .transition(.again), .transition(.putBack), .transition(.spawned),
+      .transition(.start):
+      true
+    default: false
+    }
+  }
+
+  /// A copy marked as sent with an unknown outcome.
+  var doubted: PendingStep {
+    var step = self
+    step.isInDoubt = true
+    return step
+  }
+
+  /// Returns a step of another kind for the same job and caller.
+  func replaced(by kind: Kind) -> PendingStep {
+    PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who)
+  }
+
+  /// The approximate size of the step's data.
+  var bytes: Int {
+    switch kind {
+    case .create(let record, let output):
+      500 + record.job.payload.utf8.count + record.job.callerID.utf8.count + record.job.contextID.utf8.count
+        + record.job.environment.reduce(0) { $0 + 8 + $1.key.rawValue.utf8.count + $1.value.utf8.count }
+        + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
+    case .transition(.finish(_, _, let output, _)): 500 + 2 * (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
+    default: 200
+    }
+  }
+}
+
+/// The caller waiting for a step. It is resumed once, on the loop, possibly before the database responds.
+final class StepCaller: @unchecked Sendable {
+  // @unchecked: used on the loop's thread only.
+  private var continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?
+
+  init(_ continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?) {
+    self.continuation = continuation
+  }
+
+  func resume(returning result: Result<JobRecord, JobStoreError>) {
+    continuation?.resume(returning: result)
+    continuation = nil
+  }
+}

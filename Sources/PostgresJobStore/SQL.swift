@@ -1,0 +1,38 @@
+import JobStoreSupport
+
+/// SQL fragments that several statements share.
+enum SQL {
+  /// The database's time, truncated to milliseconds to match cursors.
+  static let now = "date_trunc('milliseconds', now())"
+  /// The first position that this transaction may assign, once it has drawn a sequence number.
+  static let base = "currval('hero_order') * 1048576"
+
+  // Placeholders for an event's timestamp and attempt number, which the database fills in. An event's reason never
+  // contains these characters (`JobEvent`).
+  static let timeMark = "\u{1}"
+  static let attemptMark = "\u{2}"
+
+  /// Returns SQL that replaces `timeMark` in event lines with `time`, in milliseconds since 1970.
+  static func dated(_ lines: String, _ time: String) -> String {
+    "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
+  }
+
+  /// Returns SQL that logs the rows of the CTE `told`: `id`, `runner`, `caller_id`, `at`, `events` and `options`.
+  /// - Parameter node: an SQL expression for the node's name.
+  static func logEvents(by node: String) -> String {
+    """
+    INSERT INTO hero_log (node, seq, at, job, runner, caller_id, events, trace)
+    SELECT \(node), nextval('hero_log_order'), at, id, runner, caller_id, events,
+      substring(options FROM 'trace=([-0-9a-f]+)') FROM told
+    """
+  }
+
+  /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
+  static let historySoFar = """
+    CASE WHEN length(j.history) > \(JobColumns.maximumHistory)
+    THEN substr(j.history, \(JobColumns.forgottenHistory)
+      + position(E'\\n' IN substr(j.history, \(JobColumns.forgottenHistory))))
+    ELSE COALESCE(j.history, '') END
+    """
+
+}

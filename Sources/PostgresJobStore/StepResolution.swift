@@ -1,0 +1,39 @@
+import JobStoreSupport
+import Supervisor
+
+/// What became of a step whose row was not changed.
+enum StepResolution {
+  case done(JobRecord)
+  case refused(JobStoreError)
+  /// The row has changed since the step ran, so the step should be retried.
+  case again
+
+  /// - Parameters:
+  ///   - found: the row as it is now, and the token of its last step; `nil` when there is none.
+  ///   - isOurs: whether nobody else owns the job's runner, or runs the job.
+  init(_ step: PendingStep, found: (record: JobRecord, token: Int64)?, isOurs: Bool) {
+    guard let found else {
+      switch step.kind {
+      case .create: self = isOurs ? .again : .refused(.fenced(step.id))
+      case .delete where step.isInDoubt: self = .done(.deleted(step.id))
+      default: self = .refused(.notFound(step.id))
+      }
+      return
+    }
+    if found.token == step.token {
+      self = .done(found.record)
+      return
+    }
+    switch step.kind {
+    case .create: self = .refused(.conflict(step.id))
+    case .delete: self = found.record.status == .running ? .refused(.wrongState(step.id, .running)) : .again
+    case .transition(let transition):
+      do throws(JobStoreError) {
+        _ = try transition.apply(to: found.record)
+        self = isOurs ? .again : .refused(.fenced(step.id))
+      } catch {
+        self = .refused(error)
+      }
+    }
+  }
+}

@@ -1,0 +1,373 @@
+import JobStoreSupport
+import Supervisor
+
+/// The statements that apply the steps of a `Batch`: one per kind of step, with one array parameter per column.
+///
+/// Timestamps come from the database, truncated to milliseconds to match cursors, because the nodes' clocks may differ
+/// and retention uses the database's clock. Only imported jobs keep their original timestamps.
+struct StepStatements {
+  private let steps: [PendingStep]
+  private let writer: Writer
+  // `place` is the step's index in `steps`.
+  private(set) var creations: [(PendingStep, JobRecord, JobOutput?, place: Int)] = []
+  private var enqueues: [(PendingStep, Timestamp, place: Int)] = []
+  private var retries: [(PendingStep, Timestamp, place: Int)] = []
+  private var starts: [(PendingStep, Timestamp, JobLease?)] = []
+  private var spawns: [(PendingStep, ProcessIdentity, Timestamp)] = []
+  // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
+  private var requeues: [(PendingStep, Timestamp, undone: Int64, notBefore: Timestamp?)] = []
+  private var hurries: [(PendingStep, Timestamp)] = []
+  private var finishes: [(PendingStep, JobStatus, JobResult, JobOutput?, Timestamp)] = []
+  private var deletions: [PendingStep] = []
+
+  init(_ steps: [PendingStep], by writer: Writer) {
+    self.steps = steps
+    self.writer = writer
+    for (place, step) in steps.enumerated() {
+      switch step.kind {
+      case .create(let record, let output): creations.append((step, record, output, place))
+      case .transition(.enqueue(let at, _)): enqueues.append((step, at, place))
+      case .transition(.retry(let at, _)): retries.append((step, at, place))
+      case .transition(.start(let at, let lease)): starts.append((step, at, lease))
+      case .transition(.spawned(let process, let at)): spawns.append((step, process, at))
+      case .transition(.requeue(let at, _)): requeues.append((step, at, 0, nil))
+      case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
+      case .transition(.again(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
+      case .transition(.hurry(let at)): hurries.append((step, at))
+      case .transition(.finish(let status, let result, let output, let at)):
+        finishes.append((step, status, result, output, at))
+      case .delete: deletions.append(step)
+      }
+    }
+  }
+
+  /// Whether the steps enqueue jobs on behalf of the runners' owners. A batch never mixes the two kinds.
+  var areForOwners: Bool { steps.first?.isForOwner ?? false }
+  /// Whether some step needs a new position.
+  var assignsPositions: Bool { !creations.isEmpty || !enqueues.isEmpty || !retries.isEmpty }
+
+  /// The statements in order. Ends come before starts: a slot is free before it is taken.
+  var all: [Statement] {
+    var all: [Statement] = []
+    if !creations.isEmpty { all.append(insert) }
+    if !enqueues.isEmpty { all.append(enqueue) }
+    if !retries.isEmpty { all += moveOutputs + [retry] }
+    if !finishes.isEmpty { all.append(finish) }
+    if finishes.contains(where: { $0.3?.replacesPieces == true }) { all.append(deletePieces) }
+    if !requeues.isEmpty { all.append(requeue) }
+    if !hurries.isEmpty { all.append(hurry) }
+    if !starts.isEmpty { all.append(start) }
+    if !spawns.isEmpty { all.append(spawned) }
+    if !deletions.isEmpty { all.append(deletion) }
+    if !logged.isEmpty { all.append(log) }
+    return all
+  }
+
+  /// SQL condition for enqueuing: no other process owns the runner or, on behalf of an owner, the runner exists.
+  private func mayQueue(_ runner: String) -> String {
+    areForOwners ? "EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = \(runner))" : Self.isOurs(runner, "$1")
+  }
+
+  /// SQL condition: no other process owns the runner.
+  private static func isOurs(_ runner: String, _ session: String) -> String {
+    "NOT EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = \(runner) AND r.session <> \(session))"
+  }
+
+  /// SQL condition: the job runs in this process, or its process has no lease and no other process owns its runner.
+  private static func runsHere(_ session: String) -> String {
+    """
+    (j.session = \(session) OR (\(isOurs("j.runner", session)) AND NOT EXISTS (
+      SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)))
+    """
+  }
+
+  /// The SQL expression for a step's timestamp.
+  private var at: String { writer.keepsTimes ? "x.at" : SQL.now }
+
+  /// Returns the SQL expression for a timestamp column of a new record.
+  private func date(_ column: String) -> String {
+    writer.keepsTimes ? "x.\(column)" : "CASE WHEN x.\(column) IS NOT NULL THEN \(SQL.now) END"
+  }
+
+  private static func ids(_ steps: [PendingStep]) -> Parameter { .texts(steps.map(\.id.rawValue)) }
+  private static func tokens(_ steps: [PendingStep]) -> Parameter { .ints(steps.map(\.token)) }
+  private static func times(_ times: [Timestamp]) -> Parameter { .times(times.map(\.milliseconds)) }
+
+  // MARK: Statements
+
+  /// The status column in a form that keeps the planner on the primary key. Otherwise it may assume that few jobs are
+  /// unfinished and scan their index, which has a dead entry for every job that ended since the oldest transaction
+  /// began.
+  private static let status = "(j.status * 1)"
+
+  private var insert: Statement {
+    let records = creations.map(\.1)
+    let jobs = records.map(\.job)
+    let outputs = creations.map { $0.2 }
+    return Statement(
+      name: areForOwners ? "insert for owners" : "insert",
+      sql: """
+        INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, environment, status,
+          attempt, created_at, updated_at, started_at, completed_at, queue_order, result, step, stdout, stderr,
+          stdout_dropped, stderr_dropped, history, not_before, options)
+        SELECT x.id, \(SQL.base) + x.place, x.runner, x.executor, x.caller_id, x.context_id, x.payload, x.timeout,
+          x.environment, x.status, x.attempt, \(date("created_at")), \(date("updated_at")), \(date("started_at")),
+          \(date("completed_at")),
+          CASE WHEN x.status = 1 THEN \(SQL.base) + x.place END, x.result, x.step, x.stdout, x.stderr, x.stdout_dropped,
+          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options
+        FROM unnest($2::text[], $3::text[], $4::text[], $5::bytea[], $6::bytea[], $7::bytea[], $8::float8[], $9::bytea[],
+            $10::bigint[], $11::bigint[], $12::timestamptz[], $13::timestamptz[], $14::timestamptz[],
+            $15::timestamptz[], $16::bytea[], $17::bigint[], $18::bytea[], $19::bytea[], $20::bigint[], $21::bigint[],
+            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[])
+          AS x(id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt, created_at,
+            updated_at, started_at, completed_at, result, step, stdout, stderr, stdout_dropped, stderr_dropped, place,
+            events, not_before, options)
+        WHERE $23 OR \(mayQueue("x.runner"))
+        ON CONFLICT (id) DO NOTHING
+        RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(creations.map(\.0)), .texts(jobs.map(\.runner.rawValue)),
+        .texts(jobs.map(\.executor.rawValue)), .datas(jobs.map { Array($0.callerID.utf8) }),
+        .datas(jobs.map { Array($0.contextID.utf8) }), .datas(jobs.map { Array($0.payload.utf8) }),
+        .doubles(jobs.map(\.timeoutSeconds)), .datas(jobs.map { JobColumns.encode($0.environment) }),
+        .ints(records.map(\.status.number)), .ints(records.map { Int64($0.attempt) }),
+        Self.times(records.map(\.createdAt)), Self.times(records.map(\.updatedAt)),
+        .times(records.map { $0.startedAt?.milliseconds }), .times(records.map { $0.completedAt?.milliseconds }),
+        .datas(records.map { $0.result.map { Array($0.text.utf8) } }), Self.tokens(creations.map(\.0)),
+        .datas(zip(records, outputs).map { JobColumns.stdout($1, $0.result) }),
+        .datas(outputs.map { $0?.stderr }), .ints(outputs.map { $0?.storedGaps.stdout }),
+        .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
+        .bool(writer.createsForOwners), .texts(creations.map { history($0.1, by: $0.0.who) }),
+        .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
+      ])
+  }
+
+  private var enqueue: Statement {
+    Statement(
+      name: areForOwners ? "enqueue for owners" : "enqueue",
+      sql: """
+        UPDATE hero_jobs AS j SET status = 1, updated_at = \(at), step = x.step, queue_order = \(SQL.base) + x.place,
+          history = \(history("j.attempt"))
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[])
+          AS x(id, step, at, place, events)
+        WHERE j.id = x.id AND \(Self.status) = 0 AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(enqueues.map(\.0)), Self.tokens(enqueues.map(\.0)),
+        Self.times(enqueues.map(\.1)), .ints(enqueues.map { Int64($0.place) }), events(enqueues.map(\.0)),
+      ])
+  }
+
+  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried.
+  private var moveOutputs: [Statement] {
+    let isStored = "j.id = ANY($1) AND \(Self.status) IN (3, 4, 5) AND (\(Self.status) = 3 OR j.stderr IS NOT NULL)"
+    let ids = Self.ids(retries.map(\.0))
+    return [
+      Statement(
+        name: "drop pieces",
+        sql: """
+          DELETE FROM hero_pieces AS p USING hero_jobs AS j WHERE p.job = j.id AND p.attempt = j.attempt AND \(isStored)
+          """, parameters: [ids]),
+      Statement(
+        name: "move outputs",
+        sql: """
+          INSERT INTO hero_pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
+          SELECT j.id, j.attempt, 0, COALESCE(j.stdout, CASE WHEN j.status = 3 THEN j.result END, ''::bytea),
+            COALESCE(j.stderr, ''::bytea), COALESCE(j.stdout_dropped, 0), COALESCE(j.stderr_dropped, 0)
+          FROM hero_jobs AS j WHERE \(isStored) ON CONFLICT DO NOTHING
+          """, parameters: [ids]),
+    ]
+  }
+
+  /// Enqueues finished jobs at the back of the queue and clears the last attempt's result and output.
+  private var retry: Statement {
+    Statement(
+      name: "retry",
+      sql: """
+        UPDATE hero_jobs AS j SET status = 1, updated_at = \(at), step = x.step, queue_order = \(SQL.base) + x.place,
+          started_at = NULL, completed_at = NULL, result = NULL, stdout = NULL, stderr = NULL, stdout_dropped = NULL,
+          stderr_dropped = NULL, lease = NULL, history = \(history("j.attempt"))
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[])
+          AS x(id, step, at, place, events)
+        WHERE j.id = x.id AND \(Self.status) IN (3, 4, 5) AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(retries.map(\.0)), Self.tokens(retries.map(\.0)), Self.times(retries.map(\.1)),
+        .ints(retries.map { Int64($0.place) }), events(retries.map(\.0)),
+      ])
+  }
+
+  private var start: Statement {
+    Statement(
+      name: "start",
+      sql: """
+        UPDATE hero_jobs AS j SET status = 2, attempt = j.attempt + 1, started_at = \(at), updated_at = \(at),
+          not_before = NULL, lease = x.lease, step = x.step, session = $1, node = $2,
+          history = \(history("j.attempt + 1"))
+        FROM unnest($3::text[], $4::bigint[], $5::timestamptz[], $6::text[], $7::text[])
+          AS x(id, step, at, events, lease)
+        WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), .text(writer.node), Self.ids(starts.map(\.0)), Self.tokens(starts.map(\.0)),
+        Self.times(starts.map(\.1)), events(starts.map(\.0)), .texts(starts.map { $0.2?.text }),
+      ])
+  }
+
+  private var spawned: Statement {
+    Statement(
+      name: "spawned",
+      sql: """
+        UPDATE hero_jobs AS j SET pid = x.pid, start_ticks = x.start_ticks, boot_id = x.boot_id, updated_at = \(at),
+          step = x.step
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bigint[], $7::text[])
+          AS x(id, step, at, pid, start_ticks, boot_id)
+        WHERE j.id = x.id AND \(Self.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(spawns.map(\.0)), Self.tokens(spawns.map(\.0)), Self.times(spawns.map(\.2)),
+        .ints(spawns.map { Int64($0.1.pid) }), .ints(spawns.map { Int64(bitPattern: $0.1.startTicks) }),
+        .texts(spawns.map(\.1.bootID)),
+      ])
+  }
+
+  private var requeue: Statement {
+    Statement(
+      name: "requeue",
+      sql: """
+        UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
+          session = NULL, node = NULL, updated_at = \(at), step = x.step, attempt = j.attempt - x.undone,
+          not_before = x.not_before, lease = CASE WHEN x.not_before IS NOT NULL THEN j.lease END,
+          history = \(history("j.attempt - x.undone"))
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::timestamptz[])
+          AS x(id, step, at, undone, events, not_before)
+        WHERE j.id = x.id AND \(Self.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(requeues.map(\.0)), Self.tokens(requeues.map(\.0)),
+        Self.times(requeues.map(\.1)), .ints(requeues.map(\.undone)), events(requeues.map(\.0)),
+        .times(requeues.map { $0.notBefore?.milliseconds }),
+      ])
+  }
+
+  private var hurry: Statement {
+    Statement(
+      name: "hurry",
+      sql: """
+        UPDATE hero_jobs AS j SET not_before = NULL, updated_at = \(at), step = x.step
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[]) AS x(id, step, at)
+        WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(hurries.map(\.0)), Self.tokens(hurries.map(\.0)), Self.times(hurries.map(\.1)),
+      ])
+  }
+
+  private var finish: Statement {
+    Statement(
+      name: "finish",
+      sql: """
+        UPDATE hero_jobs AS j SET status = x.status, result = x.result, completed_at = \(at), updated_at = \(at),
+          step = x.step, pid = NULL, start_ticks = NULL, boot_id = NULL, session = NULL, node = NULL,
+          stdout = x.stdout, stderr = x.stderr, stdout_dropped = x.stdout_dropped, stderr_dropped = x.stderr_dropped,
+          history = \(history("j.attempt"))
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bytea[], $7::bytea[], $8::bytea[],
+          $9::bigint[], $10::bigint[], $11::text[])
+          AS x(id, step, at, status, result, stdout, stderr, stdout_dropped, stderr_dropped, events)
+        WHERE j.id = x.id AND (\(Self.status) = 2 AND \(Self.runsHere("$1"))
+          OR \(Self.status) IN (0, 1) AND \(Self.isOurs("j.runner", "$1"))) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(finishes.map(\.0)), Self.tokens(finishes.map(\.0)),
+        Self.times(finishes.map(\.4)), .ints(finishes.map(\.1.number)),
+        .datas(finishes.map { Array($0.2.text.utf8) }),
+        .datas(finishes.map { JobColumns.stdout($0.3, $0.2) }),
+        .datas(finishes.map { $0.3?.stderr }), .ints(finishes.map { $0.3?.storedGaps.stdout }),
+        .ints(finishes.map { $0.3?.storedGaps.stderr }), events(finishes.map(\.0)),
+      ])
+  }
+
+  /// Deletes the output pieces of finished attempts whose complete output is now in the job's row.
+  private var deletePieces: Statement {
+    let ended = finishes.filter { $0.3?.replacesPieces == true }.map(\.0)
+    return Statement(
+      name: "delete pieces",
+      sql: """
+        DELETE FROM hero_pieces AS p USING hero_jobs AS j, unnest($1::text[], $2::bigint[]) AS x(id, step)
+        WHERE j.id = x.id AND j.step = x.step AND p.job = j.id AND p.attempt = j.attempt
+        """, parameters: [Self.ids(ended), Self.tokens(ended)])
+  }
+
+  /// Deleting a waiting job does not require owning its runner: the owner notices when it tries to start the job.
+  private var deletion: Statement {
+    Statement(
+      name: "delete",
+      sql: """
+        WITH told AS (
+          DELETE FROM hero_jobs WHERE id = ANY($1) AND status <> 2
+          RETURNING id, runner, caller_id, \(SQL.now) AS at, \(SQL.dated("$3", SQL.now)) AS events, options
+        ), logged AS (\(SQL.logEvents(by: "$2"))) SELECT id FROM told
+        """,
+      parameters: [
+        Self.ids(deletions), .text(writer.node),
+        .text(JobEvent(.deleted, at: .now, node: NodeName(trusted: writer.node)).text(at: SQL.timeMark)),
+      ])
+  }
+
+  // MARK: Events
+
+  /// Returns SQL that appends this step's events, `x.events`, to the job's history.
+  /// - Parameter attempt: an SQL expression for the attempt number after the step.
+  private func history(_ attempt: String) -> String {
+    "\(SQL.historySoFar) || replace(\(SQL.dated("x.events", at)), E'\\x02', CAST(\(attempt) AS TEXT))"
+  }
+
+  /// Returns the initial history of a new record.
+  private func history(_ record: JobRecord, by who: String) -> String {
+    JobEvent.creation(of: record, at: NodeName(trusted: writer.node), by: who).map {
+      $0.text(at: writer.keepsTimes ? nil : SQL.timeMark)
+    }.joined()
+  }
+
+  private func events(_ steps: [PendingStep]) -> Parameter {
+    .texts(
+      steps.map { step in
+        guard case .transition(let transition) = step.kind else { return "" }
+        return JobEvent(transition, attempt: 0, at: NodeName(trusted: writer.node), by: step.who)?
+          .text(at: SQL.timeMark, attempt: SQL.attemptMark) ?? ""
+      })
+  }
+
+  /// The steps that produce events, except deletions, which log their own.
+  private var logged: [PendingStep] {
+    steps.filter { step in
+      switch step.kind {
+      case .transition(.spawned), .transition(.hurry), .delete: false
+      default: true
+      }
+    }
+  }
+
+  /// Logs the events of applied steps, identified by their tokens. Skips a resent step that is already in the log.
+  private var log: Statement {
+    let logged = self.logged
+    return Statement(
+      name: "log",
+      sql: """
+        WITH told AS (
+          SELECT j.id, j.runner, j.caller_id, j.updated_at AS at,
+            CASE WHEN x.is_new THEN j.history ELSE substring(j.history from '[^\n]*\n$') END AS events, j.options
+          FROM unnest($2::text[], $3::bigint[], $4::boolean[], $5::boolean[]) WITH ORDINALITY
+            AS x(id, step, is_new, is_in_doubt, place)
+          JOIN hero_jobs AS j ON j.id = x.id AND j.step = x.step
+          WHERE NOT x.is_in_doubt OR NOT EXISTS (SELECT 1 FROM hero_log l WHERE l.job = j.id AND l.at = j.updated_at)
+          ORDER BY x.place
+        ) \(SQL.logEvents(by: "$1"))
+        """,
+      parameters: [
+        .text(writer.node), Self.ids(logged), Self.tokens(logged),
+        .bools(logged.map { if case .create = $0.kind { true } else { false } }), .bools(logged.map(\.isInDoubt)),
+      ])
+  }
+}
