@@ -43,7 +43,7 @@ struct Arrivals {
   }
 
   /// Records that this process enqueued a job. Advances the floor unless earlier arrivals are still unread.
-  mutating func gave(_ position: Int64, of runner: RunnerName) {
+  mutating func assigned(_ position: Int64, of runner: RunnerName) {
     guard let known = runners[runner], !incomplete.contains(runner) else { return }
     runners[runner]!.floor = max(known.floor, position)
   }

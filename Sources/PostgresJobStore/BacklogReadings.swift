@@ -21,10 +21,10 @@ struct BacklogReadings {
   /// Counts requeues. A scan that began at a lower count is stale.
   private(set) var reopenings = 0
 
-  private static let checksBetweenWholeLooks = 20
+  private static let checksBetweenFullScans = 20
 
   /// The inputs of one scan.
-  struct Look {
+  struct Scan {
     /// The position at which to start, by runner. A runner without an entry needs a full scan.
     let floors: [RunnerName: Int64]
     /// Which jobs may run elsewhere.
@@ -34,21 +34,21 @@ struct BacklogReadings {
     fileprivate let reopenings: Int
   }
 
-  mutating func nextLook() -> Look {
+  mutating func nextScan() -> Scan {
     checks += 1
-    if checks % Self.checksBetweenWholeLooks == 0 { reopenAll() }
-    return look
+    if checks % Self.checksBetweenFullScans == 0 { reopenAll() }
+    return scan
   }
 
   /// The inputs for a scan that starts now.
-  var look: Look {
-    Look(
+  var scan: Scan {
+    Scan(
       floors: readings.mapValues(\.floor), elsewhere: readings.values.flatMap(\.elsewhere), lastPosition: lastPosition,
       reopenings: reopenings)
   }
 
   /// Records a position that this process has committed.
-  mutating func gave(_ position: Int64?) { lastPosition = max(lastPosition, position ?? 0) }
+  mutating func assigned(_ position: Int64?) { lastPosition = max(lastPosition, position ?? 0) }
 
   /// Records a consistent snapshot of these runners' running jobs and first waiting jobs.
   /// - Parameter reopenings: the value of `reopenings` when the read began.
@@ -63,12 +63,12 @@ struct BacklogReadings {
   }
 
   /// Advances the floors to the first waiting jobs that a scan found, unless the scan is stale.
-  mutating func found(_ first: [WaitingJob], by look: Look) {
-    guard look.reopenings == reopenings else { return }
+  mutating func found(_ first: [WaitingJob], by scan: Scan) {
+    guard scan.reopenings == reopenings else { return }
     var heads: [RunnerName: Int64] = [:]
     for job in first { heads[job.runner] = job.position }
-    for (runner, floor) in look.floors where readings[runner] != nil {
-      readings[runner]!.floor = heads[runner] ?? max(floor, look.lastPosition)
+    for (runner, floor) in scan.floors where readings[runner] != nil {
+      readings[runner]!.floor = heads[runner] ?? max(floor, scan.lastPosition)
     }
   }
 

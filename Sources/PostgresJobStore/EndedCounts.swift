@@ -23,11 +23,17 @@ struct EndedCounts {
   }
 }
 
-extension PostgresJobStore {
+/// Counts the finished jobs of runners in the database, unless `EndedCounts` has them.
+final class EndedJobCounter {
+  private let pool: ConnectionPool
+  private var endedCounts = EndedCounts()
+
+  init(pool: ConnectionPool) { self.pool = pool }
+
   /// The timeout for counting. After it, a runner's status falls back to the jobs that ended at its owner.
   private static var countingTime: Duration { .seconds(1) }
 
-  public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
+  func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let fresh = endedCounts.fresh(of: runners, at: .now)
     let asked = runners.filter { fresh[$0] == nil }
     guard !asked.isEmpty else { return fresh }
@@ -40,7 +46,7 @@ extension PostgresJobStore {
         """,
       parameters: [.texts(asked.map(\.rawValue)), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
     var found: [RunnerName: EndedJobs] = [:]
-    for row in try await ask([query], within: Self.countingTime)[0].rows {
+    for row in try await pool.read([query], within: Self.countingTime)[0].rows {
       found[RunnerName(trusted: row.text(0)!), default: EndedJobs()]
         .add(JobStatus(number: row.int(1)!), Int(row.int(2)!))
     }

@@ -14,7 +14,7 @@ final class HostAddresses: Sendable {
   private let known = Mutex<[ExactText: [String]]>([:])
 
   /// The lookup timeout: long enough for a healthy name server, too short for a retransmission.
-  private static var patience: Duration { .seconds(2) }
+  private static var timeout: Duration { .seconds(2) }
 
   init(
     by lookUp: @escaping LookUp = { (host, loop) async throws(UVError) in
@@ -56,7 +56,7 @@ final class HostAddresses: Sendable {
         do throws(UVError) { return .success(try await lookUp(host, loop)) } catch { return .failure(error) }
       }
       group.addTask {
-        try? await loop.sleep(for: Self.patience)
+        try? await loop.sleep(for: Self.timeout)
         return .failure(UVError(code: UVError.timedOut, operation: "look up the host \"\(host)\""))
       }
       defer { group.cancelAll() }

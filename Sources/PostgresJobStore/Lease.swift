@@ -16,7 +16,7 @@ struct Lease: Sendable {
   let length: Duration
   /// When this process last told a peer that the lease is over. Renewals sent before then do not count: they may
   /// already be in the database, and the peer must be able to end the lease with the beat that it read before asking.
-  private var saidOver: ContinuousClock.Instant?
+  private var declaredOver: ContinuousClock.Instant?
 
   init(length: Duration) { self.length = length }
 
@@ -30,11 +30,11 @@ struct Lease: Sendable {
   /// Records a successful renewal.
   /// - Parameter sent: an instant taken before the renewal was sent.
   /// - Returns: until when this process may work; `nil` if the response came too late or the renewal predates
-  ///   `saidOver`.
+  ///   `declaredOver`.
   mutating func renewed(sent: ContinuousClock.Instant, now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     let until = sent + length - margin
     if until <= now { return nil }
-    if let saidOver, sent <= saidOver { return nil }
+    if let declaredOver, sent <= declaredOver { return nil }
     state = .held(until: until)
     return until
   }
@@ -42,12 +42,12 @@ struct Lease: Sendable {
   mutating func lose(_ reason: String) { state = .lost(reason: reason) }
 
   /// Records that the lease was released voluntarily.
-  mutating func giveBack() { state = .none }
+  mutating func release() { state = .none }
 
   /// Returns whether a peer may be told that the lease is over. If so, renewals in flight no longer count.
-  mutating func sayOver(now: ContinuousClock.Instant) -> Bool {
+  mutating func declareOver(now: ContinuousClock.Instant) -> Bool {
     guard case .lost = state else { return false }
-    saidOver = now
+    declaredOver = now
     return true
   }
 }

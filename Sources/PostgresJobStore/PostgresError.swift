@@ -1,3 +1,5 @@
+import Supervisor
+
 /// Why a request to PostgreSQL failed.
 enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   /// There is no connection; nothing was sent.
@@ -66,7 +68,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
 
   /// Whether the statement is valid and may succeed later: cancellation, lock timeout, missing privilege or internal
   /// error.
-  var isPassing: Bool { ["57014", "55P03", "42501", "XX000"].contains(state ?? "") }
+  var isTransient: Bool { ["57014", "55P03", "42501", "XX000"].contains(state ?? "") }
 
   /// Whether a fence failed: this connection may no longer write (`Batch`), or another node migrated first.
   var isFenced: Bool {
@@ -74,4 +76,11 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   }
   /// Whether a table or column is missing, so that the schema is not the expected one.
   var isForeignSchema: Bool { state == "42P01" || state == "42703" }
+}
+
+extension JobStoreError {
+  /// The `unavailable` error for a failed request, or with `nil` for a missing connection.
+  static func database(_ error: PostgresError?) -> JobStoreError {
+    .unavailable("the database is not available: \(error?.description ?? "not connected")")
+  }
 }

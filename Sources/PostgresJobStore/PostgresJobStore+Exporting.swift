@@ -27,7 +27,7 @@ extension PostgresJobStore {
           ) AS j
         ) AS j WHERE j.total - j.size <= $1 ORDER BY \(order)
         """, parameters: parameters)
-    let rows = try await ask([query], within: .seconds(300))[0]
+    let rows = try await pool.read([query], within: .seconds(300))[0]
     var jobs: [ExportedJob] = []
     var last = position.place
     for row in rows.rows where jobs.count < limit {

@@ -28,7 +28,6 @@ extension PostgresJobStore {
   /// Notifies the owners of these runners that their backlogs have new jobs. A node that misses the notification finds
   /// the jobs when it takes the runner over.
   public func tellOwners(of runners: Set<RunnerName>) async {
-    news.queued.formUnion(runners)
-    await tell()
+    await notifier.send(queued: runners)
   }
 }

@@ -9,7 +9,7 @@ extension PostgresJobStore {
   public func history(_ id: JobID) async throws(JobStoreError) -> [JobEvent] {
     let query = Statement(
       name: "history", sql: "SELECT history FROM hero_jobs WHERE id = $1", parameters: [.text(id.rawValue)])
-    guard let row = try await ask([query])[0].first else { throw .notFound(id) }
+    guard let row = try await pool.read([query])[0].first else { throw .notFound(id) }
     if let history = row.text(0) { return JobEvent.list(history) }
     // The job predates the history column.
     return JobEvent.creation(of: try await record(id), at: options.node)
@@ -34,7 +34,7 @@ extension PostgresJobStore {
         )
       }
     let (condition, values) = Self.condition(filter)
-    let results = try await ask([
+    let results = try await pool.read([
       Statement(
         sql: """
           SELECT COALESCE(min(seq), 0), COALESCE(max(seq), 0), \(start) FROM hero_log WHERE node = $1
@@ -81,19 +81,4 @@ extension PostgresJobStore {
     return (sql, values)
   }
 
-  /// Deletes this node's events beyond the count limit, and other nodes' events beyond the age limit.
-  func truncateLog() async {
-    guard let connection = writerLine.connection else { return }
-    _ = await connection.run([
-      Statement(
-        sql: """
-          DELETE FROM hero_log WHERE node = $1
-            AND seq <= (SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)
-          """,
-        parameters: [.text(options.node.rawValue), .int(Int64(clamping: options.retention.events))]),
-      Statement(
-        sql: "DELETE FROM hero_log WHERE node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
-        parameters: [.text(options.node.rawValue), .double(options.retention.days * 86_400)]),
-    ])
-  }
 }

@@ -1,112 +1,17 @@
-import EventLoop
 import JobStoreSupport
 import Supervisor
 
-// Reads return committed state. Lookups of single jobs accumulate while a read is in flight, then share one statement.
+// Reads return committed state.
 
 extension PostgresJobStore {
   public func record(_ id: JobID) async throws(JobStoreError) -> JobRecord {
-    guard let record = try await find(id) else { throw .notFound(id) }
+    guard let record = try await records.find(id) else { throw .notFound(id) }
     return record
-  }
-
-  /// The record as it is committed, `nil` when there is none.
-  func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
-    try await withCheckedContinuation {
-      (continuation: CheckedContinuation<Result<JobRecord?, JobStoreError>, Never>) in
-      if isClosed { return continuation.resume(returning: .failure(.closed)) }
-      reads[id, default: []].append(continuation)
-      readSoon()
-    }.get()
-  }
-
-  private func readSoon() {
-    guard readingCount < readers.count, !reads.isEmpty else { return }
-    readingCount += 1
-    Task(executorPreference: loop) { await self.readAll() }
-  }
-
-  private static let readsAtOnce = 256
-
-  private func readAll() async {
-    while !reads.isEmpty {
-      // Limit the batch, because the records include their payloads.
-      let ids = Array(reads.keys.prefix(Self.readsAtOnce))
-      var asked: [JobID: [CheckedContinuation<Result<JobRecord?, JobStoreError>, Never>]] = [:]
-      for id in ids { asked[id] = reads.removeValue(forKey: id) }
-      let query = Statement(
-        name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
-        parameters: [.texts(ids.map(\.rawValue))])
-      let answer: Result<[JobID: JobRecord], JobStoreError>
-      do throws(JobStoreError) {
-        let rows = try await ask([query])[0].rows
-        answer = .success(Dictionary(rows.map(JobColumns.record).map { ($0.job.id, $0) }, uniquingKeysWith: { $1 }))
-      } catch {
-        answer = .failure(error)
-        // Fail the queued lookups too, which have also been waiting, unless another connection is responsive.
-        if !readers.contains(where: { $0.isAnswering(within: Self.patience / 2) }) {
-          for waiters in reads.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
-          reads = [:]
-        }
-      }
-      statistics.reads += ids.count
-      for (id, waiters) in asked {
-        for waiter in waiters { waiter.resume(returning: answer.map { $0[id] }) }
-      }
-    }
-    readingCount -= 1
-    progress.resumeAll()
-  }
-
-  /// Runs read-only statements on a reader connection, or on the writer's if no reader is connected.
-  /// - Parameter limit: the timeout. The server's statement timeout is raised to match if necessary.
-  func ask(_ statements: [Statement], within limit: Duration = PostgresJobStore.patience) async throws(JobStoreError)
-    -> [QueryResult]
-  {
-    guard !isClosed else { throw .closed }
-    let deadline = ContinuousClock.now + limit
-    var outage: PostgresError?
-    // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
-    // attempts.
-    var refusals = 0
-    while refusals < 3, ContinuousClock.now < deadline {
-      guard let line = await ready(readers, or: writerLine, until: deadline) else { break }
-      line.use += 1
-      defer { line.use -= 1 }
-      let isLong = limit > SessionSettings.readingTime
-      let time = Statement(sql: "SET LOCAL statement_timeout = \(limit.components.seconds * 1000)")
-      let all = isLong ? [.begin, time] + statements + [.commit] : statements
-      switch await line.connection!.run(all, within: ContinuousClock.now.duration(to: deadline)) {
-      case .success(let results): return isLong ? Array(results.dropFirst(2).dropLast()) : results
-      case .failure(let error):
-        if isClosed { throw .closed }
-        outage = error
-        if line.connection != nil { refusals += 1 }
-        if error.isLockedOut || error.isUnanswered { throw Self.unavailable(error) }
-        if case .refused = error, !error.isOutage, !error.isConflict { throw Self.unavailable(error) }
-      }
-    }
-    throw Self.unavailable(outage ?? readers.first?.outage ?? .notConnected("not connected"))
-  }
-
-  /// Returns the least loaded connected line, waiting until `deadline` if one is reconnecting.
-  /// - Parameter spare: the fallback if none of `lines` is connected.
-  func ready(
-    _ lines: [ConnectionLine], or spare: ConnectionLine? = nil, until deadline: ContinuousClock.Instant
-  ) async -> ConnectionLine? {
-    func found() -> ConnectionLine? {
-      let connected = lines.filter { $0.connection != nil }
-      return connected.min { $0.load < $1.load } ?? (spare?.connection == nil ? nil : spare)
-    }
-    await arrivals.waitUnlessCancelled(
-      while: { found() == nil && !isClosed && lines.contains { $0.outage == nil } },
-      atMost: ContinuousClock.now.duration(to: deadline))
-    return found()
   }
 
   public func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput {
     let wanted = Parameter.int(Int64(attempt ?? 0))
-    let results = try await ask([
+    let results = try await pool.read([
       Statement(
         name: "output",
         sql: """
@@ -147,7 +52,7 @@ extension PostgresJobStore {
     }
     guard !lists.isEmpty else { return nil }
     let query = Statement(sql: lists.joined(separator: " UNION ALL ") + " LIMIT 1", parameters: parameters)
-    return try await ask([query])[0].first?.text(0).map { JobID(trusted: $0) }
+    return try await pool.read([query])[0].first?.text(0).map { JobID(trusted: $0) }
   }
 
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
@@ -157,12 +62,12 @@ extension PostgresJobStore {
           SELECT payload FROM hero_jobs WHERE caller_id = $1 AND status IN (0, 1) LIMIT $2
         ) AS x
         """, parameters: [.data(Array(callerID.utf8)), .int(Int64(most))])
-    let row = try await ask([query])[0].first
+    let row = try await pool.read([query])[0].first
     return CallerLoad(jobs: Int(row?.int(0) ?? 0), bytes: Int(row?.int(1) ?? 0))
   }
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
-    let rows = try await ask([try Self.statement(query)], within: SessionSettings.readingTime)[0]
+    let rows = try await pool.read([try Self.statement(query)], within: SessionSettings.readingTime)[0]
     var jobs: [JobRecord] = []
     var positions: [String] = []
     for row in rows.rows where jobs.count < query.limit {
@@ -235,70 +140,30 @@ extension PostgresJobStore {
         """, parameters: parameters)
   }
 
+  public func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord { try await ends.finished(id) }
+
+  public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
+    try await endedCounter.endedJobs(of: runners)
+  }
+
   // MARK: For the owners of runners
 
   public func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
-    // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.
-    let query = Statement(
-      name: "backlog",
-      sql: """
-        (SELECT \(Self.waitingColumns), j.status, j.step, FALSE, FALSE, FALSE
-        FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
-          SELECT * FROM hero_jobs WHERE \(Schema.waits(for: "x.runner"))
-          ORDER BY queue_order LIMIT $2
-        ) AS j ORDER BY j.queue_order LIMIT $2)
-        UNION ALL
-        SELECT \(Self.waitingColumns), j.status, j.step, coalesce(j.session = $3, FALSE),
-          j.session IS DISTINCT FROM $3
-            AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over),
-          j.lease IS NOT NULL
-        FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
-          SELECT * FROM hero_jobs WHERE runner = x.runner AND status = 2
-        ) AS j
-        """,
-      parameters: [.texts(runners.map(\.rawValue)), .int(Int64(limit)), .int(session)])
-    let reopenings = readings.reopenings
-    var waiting: [WaitingJob] = []
-    var running: [RunningJob] = []
-    for row in try await ask([query])[0].rows {
-      let job = WaitingJob(row)
-      if JobStatus(number: row.int(7)!) == .queued {
-        waiting.append(job)
-      } else {
-        running.append(
-          RunningJob(
-            id: job.id, runner: job.runner, start: row.int(8)!, isMine: row.bool(9)!, isLost: row.bool(10)!,
-            isLeased: row.bool(11)!))
-      }
-    }
-    let backlog = SharedBacklog(waiting: waiting.sorted { $0.position < $1.position }, running: running)
-    readings.read(runners, backlog, since: reopenings)
-    return backlog
+    try await backlogs.backlog(of: runners, limit: limit)
   }
 
   public func waiting(
     _ runners: [RunnerName], after position: Int64, limit: Int
   ) async throws(JobStoreError) -> [WaitingJob] {
-    let query = Statement(
-      name: "waiting",
-      sql: """
-        SELECT \(Self.waitingColumns) FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
-          SELECT id, runner, executor, queue_order, not_before, options, caller_id FROM hero_jobs
-          WHERE \(Schema.waits(for: "x.runner")) AND queue_order > $2
-          ORDER BY queue_order LIMIT $3
-        ) AS j ORDER BY j.queue_order LIMIT $3
-        """,
-      parameters: [.texts(runners.map(\.rawValue)), .int(position), .int(Int64(limit))])
-    return try await ask([query])[0].rows.map { WaitingJob($0) }
+    try await backlogs.waiting(runners, after: position, limit: limit)
   }
 
-  /// What `WaitingJob.init` reads.
-  static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id"
+  public func check() async throws(JobStoreError) -> SharedStoreCheck { try await backlogs.check() }
 
   public func place(_ id: JobID) async throws(JobStoreError) -> JobPlace {
     let query = Statement(
       name: "place", sql: "SELECT runner, status, node FROM hero_jobs WHERE id = $1", parameters: [.text(id.rawValue)])
-    guard let row = try await ask([query])[0].first else { throw .notFound(id) }
+    guard let row = try await pool.read([query])[0].first else { throw .notFound(id) }
     return JobPlace(
       runner: RunnerName(trusted: row.text(0)!), status: JobStatus(number: row.int(1)!),
       node: row.text(2).map { NodeName(trusted: $0) })

@@ -25,7 +25,7 @@ struct ArrivalTests {
       await owner.observe { told.note($0) }
       _ = try await owner.claim([RegisteredRunner(name: Self.name, queue: QueueName(trusted: "q"))], consented: false)
       // Without it a store tells nobody.
-      if !isHeard { await Task(executorPreference: fixture.loop) { await other.controlLine.close() }.value }
+      if !isHeard { await Task(executorPreference: fixture.loop) { await other.controlConnector.close() }.value }
       try await body(fixture, owner, told, other)
     }
   }

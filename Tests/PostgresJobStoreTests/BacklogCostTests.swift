@@ -79,9 +79,9 @@ struct BacklogCostTests {
       let store = try await fixture.open()
       _ = try await store.claim([runner], consented: false)
       _ = try await store.backlog(of: [runner.name], limit: 100)
-      #expect(await store.readings.look.floors.keys.map(\.self) == [runner.name])
+      #expect(await store.readings.scan.floors.keys.map(\.self) == [runner.name])
       try await store.forget(runner.name)
-      #expect(await store.readings.look.floors.isEmpty)
+      #expect(await store.readings.scan.floors.isEmpty)
     }
   }
 
@@ -105,9 +105,9 @@ struct BacklogCostTests {
     _ store: PostgresJobStore, _ connection: PostgresConnection, _ fixture: StoreFixture
   ) async throws -> [String: Int] {
     #expect(try await store.create(.queued(.sample("next"))).isNew)
-    let look = await store.readings.look
+    let scan = await store.readings.scan
     let writer = await store.writer
-    var statements = PostgresJobStore.checks(look, store.session)
+    var statements = BacklogReader.checks(scan, store.session)
     let id = JobID(trusted: "next")
     let kinds: [PendingStep.Kind] = [
       .transition(.start(at: .at(1))), .transition(.spawned(.sample, at: .at(2))), .transition(.completed()),

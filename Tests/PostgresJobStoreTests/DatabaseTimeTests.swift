@@ -87,17 +87,17 @@ struct DatabaseTimeTests {
       for number in stride(from: 0, to: 1200, by: 2) {
         _ = try await store.transition(JobID(trusted: "\(number)"), .completed(at: .at(-864_000_000)))
       }
-      await store.retain()
+      await store.sweep()
       #expect(await store.statistics.writes.expiredJobs == 0)
       #expect(try await count(store) == 1200)
       try await age(store, "id::bigint < 1100", hours: 25)
       try await age(store, "id::bigint >= 1100", hours: 23)
-      await store.retain()
+      await store.sweep()
       #expect(await store.statistics.writes.expiredJobs == 550)
       #expect(try await count(store) == 650)
       // Not one that runs.
       _ = try await store.transition(JobID(trusted: "1"), .start(at: .at(1)))
-      await store.retain()
+      await store.sweep()
       #expect(try await count(store) == 650)
     }
   }
@@ -111,19 +111,19 @@ struct DatabaseTimeTests {
       for number in 0..<20 { _ = try await store.create(.queued(.sample("\(number)")), output: nil) }
       for number in (5..<20).reversed() { _ = try await store.transition(JobID(trusted: "\(number)"), .completed()) }
       try await age(store, "status = 3", by: "id::bigint * INTERVAL '1 second'")
-      await store.retain()
+      await store.sweep()
       let left = try await store.query(JobQuery()).jobs.map { Int($0.job.id.rawValue)! }
       #expect(left.sorted() == [0, 1, 2, 3, 4, 5, 6, 7])
     }
   }
 
   private func now(_ store: PostgresJobStore) async throws -> Timestamp {
-    let answer = try await store.ask([Statement(sql: "SELECT \(SQL.now)")])
+    let answer = try await store.read([Statement(sql: "SELECT \(SQL.now)")])
     return Timestamp(milliseconds: answer[0].first!.time(0)!)
   }
 
   private func count(_ store: PostgresJobStore) async throws -> Int64 {
-    try await store.ask([Statement(sql: "SELECT count(*) FROM hero_jobs")])[0].first!.int(0)!
+    try await store.read([Statement(sql: "SELECT count(*) FROM hero_jobs")])[0].first!.int(0)!
   }
 
   private func age(_ store: PostgresJobStore, _ filter: String, hours: Int) async throws {
@@ -133,6 +133,6 @@ struct DatabaseTimeTests {
   /// Makes jobs older than they are.
   private func age(_ store: PostgresJobStore, _ filter: String, by interval: String) async throws {
     let statement = Statement(sql: "UPDATE hero_jobs SET completed_at = completed_at - \(interval) WHERE \(filter)")
-    _ = try await store.ask([statement])
+    _ = try await store.read([statement])
   }
 }

@@ -257,7 +257,7 @@ private struct LeaseHistory {
       case .end: plan(.end(peer, beat: seen.beat, server: database.server), in: delay())
       }
     case .asked(let peer, let seen):
-      let answer: LeaseState = lease.sayOver(now: instant(now)) && !works ? .over : chance(5) ? .unknown : .inForce
+      let answer: LeaseState = lease.declareOver(now: instant(now)) && !works ? .over : chance(5) ? .unknown : .inForce
       if chance(90) { plan(.answered(peer, seen, answer), in: delay()) }
     case .answered(let peer, let seen, let answer):
       guard seen.connection == peers[peer].watch.connection else { return nil }

@@ -161,7 +161,7 @@ struct OutageTests {
       // Only renewals write this.
       await proxy.silence("renew\0")
       #expect(await eventually { await proxy.hasSilenced() })
-      #expect(await eventually { await store.controlLine.connection == nil })
+      #expect(await eventually { await store.controlConnector.connection == nil })
       // Renewed for longer than a lease.
       let database = String(fixture.url.split(separator: "/").last!)
       let server = try PostgresServer.shared.get()
@@ -171,7 +171,7 @@ struct OutageTests {
       }
       #expect(!events.contains { if case .leaseLost = $0 { true } else { false } })
       #expect(await store.leaseLoss() == nil)
-      #expect(await store.controlLine.connection == nil)
+      #expect(await store.controlConnector.connection == nil)
     }
   }
 

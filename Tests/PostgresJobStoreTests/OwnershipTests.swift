@@ -134,7 +134,7 @@ struct OwnershipTests {
       // Somebody forgets the row, and has not said so yet: the renewal waits.
       try await run([.begin, Statement(sql: "DELETE FROM hero_nodes")])
       let renewal = Task { await store.renew() }
-      let control = try #require(await store.controlLine.connection)
+      let control = try #require(await store.controlConnector.connection)
       #expect(
         await eventually { await Task(executorPreference: fixture.loop) { control.busySince != nil }.value })
       let end = Task { await fixture.close(store) }
@@ -192,7 +192,7 @@ struct OwnershipTests {
       let lease = NodeLease(try #require(try await b.peerLeases().first))
       #expect(lease.session == a.session)
       #expect(try await b.end([lease]) == [lease])
-      let reader = await Task(executorPreference: fixture.loop) { await b.controlLine.connection?.server?.session }
+      let reader = await Task(executorPreference: fixture.loop) { await b.controlConnector.connection?.server?.session }
         .value
       let writer = try PostgresServer.shared.get().sql("SELECT session FROM endings", database: database)
       #expect(writer == reader.map { "\($0)" })

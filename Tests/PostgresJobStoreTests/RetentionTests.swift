@@ -54,7 +54,7 @@ struct RetentionTests {
         FROM hero_jobs AS j, generate_series(1, 1200) AS g WHERE j.id = 'old-failed'
         """, database: Self.database(fixture))
       #expect(try ids(fixture).count == 1212)
-      await store.retain()
+      await store.sweep()
       #expect(try ids(fixture) == names("old", Self.unfinished).union(names("new", JobStatus.allCases)))
       await expect(.notFound(JobID(trusted: "old-completed"))) {
         _ = try await store.record(JobID(trusted: "old-completed"))
@@ -77,7 +77,7 @@ struct RetentionTests {
       try PostgresServer.shared.get().sql(
         "UPDATE hero_jobs SET completed_at = completed_at - interval '1 hour' * (status - 3)",
         database: Self.database(fixture))
-      await store.retain()
+      await store.sweep()
       let ended = names("d1", [.completed, .failed, .timeout]).union(names("d2", [.completed]))
       #expect(try ids(fixture) == ended.union((1...4).flatMap { names("d\($0)", Self.unfinished) }))
     }
@@ -91,7 +91,7 @@ struct RetentionTests {
       options.retention.interval = .seconds(3600)
       let keeper = try await fixture.open(options)
       try await makeOneOfEach(keeper, "old", days: 3000, in: fixture)
-      await keeper.retain()
+      await keeper.sweep()
       #expect(try ids(fixture).count == JobStatus.allCases.count)
       options = fixture.options(node: "another")
       options.retention.days = 7

@@ -295,7 +295,7 @@ struct StallTests {
         END $$;
         CREATE TRIGGER check_job BEFORE INSERT ON hero_jobs FOR EACH ROW EXECUTE FUNCTION check_job();
         """, database: Self.database(fixture.url))
-      let writer = try #require(await store.writerLine.connection)
+      let writer = try #require(await store.writerConnector.connection)
       let hold = Task(executorPreference: fixture.loop) {
         await writer.run([Statement(sql: "SELECT pg_sleep(0.5)")])
       }
@@ -333,7 +333,7 @@ struct StallTests {
     try server.sql("ALTER DATABASE \(Self.database(url)) SET default_transaction_isolation = 'serializable'")
     try await StoreFixture.with(url: url) { fixture in
       let store = try await fixture.open()
-      for line in [await store.writerLine!, await store.controlLine!] + (await store.readers) {
+      for line in [await store.writerConnector, await store.controlConnector] + (await store.readers) {
         let answer = await Task(executorPreference: fixture.loop) {
           await line.connection!.run([.begin, Statement(sql: "SHOW transaction_isolation"), .commit])
         }.value
@@ -365,7 +365,7 @@ struct StallTests {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
       let connection = try await PostgresConnection.open(
-        { fixture.url }, defaults: PostgresJobStore.defaults(node: NodeName(trusted: "x")), on: fixture.loop)
+        { fixture.url }, defaults: PostgresJobStore.Options.defaults(node: NodeName(trusted: "x")), on: fixture.loop)
       let number = await store.writer.number
       let batch = Batch(
         [],

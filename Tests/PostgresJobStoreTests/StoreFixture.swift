@@ -54,9 +54,24 @@ final class StoreFixture: Sendable {
   func close(_ store: PostgresJobStore) async { await stores.close(store) }
 }
 
+// The parts of a store can be reached only on its actor.
 extension PostgresJobStore {
   /// How many calls wait for the end of a job.
   var waits: Int { ends.count }
+  var hasUnseenWaits: Bool { ends.hasUnseenWaits }
+  var writerConnector: Connector { pool.writer }
+  var controlConnector: Connector { pool.control }
+  var readers: [Connector] { pool.readers }
+  var writer: Writer { pool.writerIdentity }
+  var schema: Schema.State { pool.schema }
+  var isClosed: Bool { pool.isClosed }
+  var steps: (inFlight: [PendingStep], waiting: [PendingStep]) { (committer.steps.inFlight, committer.steps.waiting) }
+  var readings: BacklogReadings { backlogs.readings }
+
+  @discardableResult
+  func renew() async -> Bool { await lease.renew() }
+  func sweep() async { await retention.sweep() }
+  func read(_ statements: [Statement]) async throws -> [QueryResult] { try await pool.read(statements) }
 }
 
 private actor OpenStores {

@@ -1,14 +1,13 @@
 import EventLoop
-import Logging
 
-/// A connection that reconnects automatically until it is closed. Use it on its loop only.
+/// Holds one connection, and reconnects automatically until it is closed. Use it on its loop only.
 ///
-/// Losing an idle connection is not an outage: the line reconnects at once, and reports only if that fails.
-final class ConnectionLine: @unchecked Sendable {
+/// Losing an idle connection is not an outage: the connector reconnects at once, and reports only if that fails.
+final class Connector: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
   let loop: EventLoop
-  private let open: @Sendable () async throws(PostgresError) -> PostgresConnection
+  private let open: () async throws(PostgresError) -> PostgresConnection
   /// Prepares a fresh connection for use.
   private let setUp: (PostgresConnection) async -> PostgresError?
   private let isUp: () -> Void
@@ -23,23 +22,23 @@ final class ConnectionLine: @unchecked Sendable {
   /// An estimate of the work ahead of a new call. A slow call tends to stay slow, so each 100 ms of its age counts as
   /// one more call.
   var load: Int { max(use, connection?.busySince == nil ? 0 : 1) + Int(age / .milliseconds(100)) }
-  /// Whether the line is connected, and is idle or has been busy for less than `time`.
+  /// Whether the connector is connected, and is idle or has been busy for less than `time`.
   func isAnswering(within time: Duration) -> Bool { connection != nil && age < time }
   /// Why connecting failed; `nil` while connected and during the first attempt to reconnect.
   private(set) var outage: PostgresError? = .notConnected("not connected yet")
   private var task: Task<Void, Never>?
-  /// Resumed when the connection has ended, it is worth another try, or the line is closed.
+  /// Resumed when the connection has ended, it is worth another try, or the connector is closed.
   private let changes: Waiters
   /// Why the connection that was used last has ended.
   private var lastEnd: PostgresError?
-  private var isWorthATry = false
+  private var skipsBackoff = false
   private var isClosed = false
 
   /// - Parameters:
   ///   - setUp: prepares a new connection, and returns an error if it is unusable.
   ///   - isDown: called after each failed attempt to connect.
   init(
-    on loop: EventLoop, open: @escaping @Sendable () async throws(PostgresError) -> PostgresConnection,
+    on loop: EventLoop, open: @escaping () async throws(PostgresError) -> PostgresConnection,
     setUp: @escaping (PostgresConnection) async -> PostgresError?, isUp: @escaping () -> Void,
     isDown: @escaping (PostgresError) -> Void
   ) {
@@ -54,9 +53,9 @@ final class ConnectionLine: @unchecked Sendable {
   /// Whether `start` has been called.
   var isStarted: Bool { task != nil }
 
-  func start() { task = Task(executorPreference: loop) { await self.live() } }
+  func start() { task = Task(executorPreference: loop) { await self.run() } }
 
-  private func live() async {
+  private func run() async {
     var pause = Duration.milliseconds(20)
     while !isClosed {
       do throws(PostgresError) {
@@ -77,20 +76,20 @@ final class ConnectionLine: @unchecked Sendable {
         guard !isClosed else { return }
         outage = error
         isDown(error)
-        await rest(pause)
+        await backOff(pause)
         pause = min(pause * 2, .seconds(1))
       }
     }
   }
 
-  private func rest(_ time: Duration) async {
-    isWorthATry = false
-    await changes.waitUnlessCancelled(while: { !isWorthATry && !isClosed }, atMost: time)
+  private func backOff(_ time: Duration) async {
+    skipsBackoff = false
+    await changes.waitUnlessCancelled(while: { !skipsBackoff && !isClosed }, atMost: time)
   }
 
-  /// Skips the current backoff, because another line has reached the server.
+  /// Skips the current backoff, because another connector has reached the server.
   func retryNow() {
-    isWorthATry = true
+    skipsBackoff = true
     changes.resumeAll()
   }
 
@@ -126,7 +125,7 @@ final class ConnectionLine: @unchecked Sendable {
     changes.resumeAll()
   }
 
-  /// Ends the line and waits for its task to finish.
+  /// Ends the connector and waits for its task to finish.
   func close() async {
     end()
     // Abandon a connection attempt in progress.

@@ -1,0 +1,69 @@
+import EventLoop
+import Supervisor
+
+/// Fetches the jobs that other nodes enqueued for this node's runners.
+///
+/// A node that reaches the database but not a runner's owner enqueues jobs directly in the store. The owner learns of
+/// them from its next transaction or a notification or, if that is lost, from its next read of the runners' rows
+/// (`ownedRunners`).
+final class ArrivalReader {
+  var onEvent: (SharedStoreEvent) -> Void = { _ in }
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private let backlogs: BacklogReader
+  private var arrivals = Arrivals()
+  private var isReading = false
+
+  init(_ context: StoreContext, pool: ConnectionPool, backlogs: BacklogReader) {
+    self.context = context
+    self.pool = pool
+    self.backlogs = backlogs
+  }
+
+  func begin(_ runner: RunnerName, last: Int64) { arrivals.begin(runner, last: last) }
+  func forget(_ runner: RunnerName) { arrivals.forget(runner) }
+  func assigned(_ position: Int64, of runner: RunnerName) { arrivals.assigned(position, of: runner) }
+  func checkSoon(_ runners: [RunnerName]) { context.spawn { await self.check(runners) } }
+
+  /// Starts fetching the unread jobs that these runner rows reveal. Jobs behind them wait until they are fetched.
+  func saw(_ rows: [(runner: RunnerName, last: Int64)]) {
+    for (runner, last) in rows {
+      if let floor = arrivals.saw(last, of: runner) { onEvent(.arriving(runner, after: floor)) }
+    }
+    guard !isReading, arrivals.gap != nil else { return }
+    isReading = true
+    context.spawnBackground { await self.readArrivals() }
+  }
+
+  /// Checks whether other nodes have enqueued jobs for these runners.
+  private func check(_ runners: [RunnerName]) async {
+    let query = Statement(
+      name: "arrivals", sql: "SELECT name, last_arrival FROM hero_runners WHERE name = ANY($1) AND session = $2",
+      parameters: [.texts(runners.map(\.rawValue)), .int(context.session)])
+    // If this fails, the next check finds the jobs.
+    guard let rows = try? await pool.read([query])[0].rows else { return }
+    saw(rows.map { (RunnerName(trusted: $0.text(0)!), $0.int(1)!) })
+  }
+
+  private static var arrivalsAtOnce: Int { 2000 }
+
+  private func readArrivals() async {
+    while !pool.isClosed, let gap = arrivals.gap {
+      do throws(JobStoreError) {
+        var jobs: [WaitingJob] = []
+        var position = gap.after
+        while position < gap.upTo {
+          let page = try await backlogs.waiting([gap.runner], after: position, limit: Self.arrivalsAtOnce)
+          jobs += page.prefix { $0.position <= gap.upTo }
+          position = page.count < Self.arrivalsAtOnce ? gap.upTo : page.last!.position
+        }
+        let isLast = arrivals.read(gap)
+        onEvent(.arrived(jobs, of: gap.runner, isLast: isLast))
+      } catch {
+        guard (try? await context.loop.sleep(for: .milliseconds(500))) != nil else { break }
+      }
+    }
+    isReading = false
+  }
+}

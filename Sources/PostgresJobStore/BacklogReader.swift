@@ -1,0 +1,117 @@
+import JobStoreSupport
+import Supervisor
+
+/// Reads the waiting and running jobs of runners for their owner, starting each scan where the last one ended.
+final class BacklogReader {
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private(set) var readings = BacklogReadings()
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+  }
+
+  func assigned(_ position: Int64?) { readings.assigned(position) }
+  func reopen(_ runner: RunnerName, at position: Int64?) { readings.reopen(runner, at: position) }
+  func reopenAll() { readings.reopenAll() }
+  func forget(_ runners: [RunnerName]) { readings.forget(runners) }
+
+  /// What `WaitingJob.init` reads.
+  private static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id"
+
+  func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
+    // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.
+    let query = Statement(
+      name: "backlog",
+      sql: """
+        (SELECT \(Self.waitingColumns), j.status, j.step, FALSE, FALSE, FALSE
+        FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
+          SELECT * FROM hero_jobs WHERE \(Schema.waits(for: "x.runner"))
+          ORDER BY queue_order LIMIT $2
+        ) AS j ORDER BY j.queue_order LIMIT $2)
+        UNION ALL
+        SELECT \(Self.waitingColumns), j.status, j.step, coalesce(j.session = $3, FALSE),
+          j.session IS DISTINCT FROM $3
+            AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over),
+          j.lease IS NOT NULL
+        FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
+          SELECT * FROM hero_jobs WHERE runner = x.runner AND status = 2
+        ) AS j
+        """,
+      parameters: [.texts(runners.map(\.rawValue)), .int(Int64(limit)), .int(context.session)])
+    let reopenings = readings.reopenings
+    var waiting: [WaitingJob] = []
+    var running: [RunningJob] = []
+    for row in try await pool.read([query])[0].rows {
+      let job = WaitingJob(row)
+      if JobStatus(number: row.int(7)!) == .queued {
+        waiting.append(job)
+      } else {
+        running.append(
+          RunningJob(
+            id: job.id, runner: job.runner, start: row.int(8)!, isMine: row.bool(9)!, isLost: row.bool(10)!,
+            isLeased: row.bool(11)!))
+      }
+    }
+    let backlog = SharedBacklog(waiting: waiting.sorted { $0.position < $1.position }, running: running)
+    readings.read(runners, backlog, since: reopenings)
+    return backlog
+  }
+
+  func waiting(
+    _ runners: [RunnerName], after position: Int64, limit: Int
+  ) async throws(JobStoreError) -> [WaitingJob] {
+    let query = Statement(
+      name: "waiting",
+      sql: """
+        SELECT \(Self.waitingColumns) FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
+          SELECT id, runner, executor, queue_order, not_before, options, caller_id FROM hero_jobs
+          WHERE \(Schema.waits(for: "x.runner")) AND queue_order > $2
+          ORDER BY queue_order LIMIT $3
+        ) AS j ORDER BY j.queue_order LIMIT $3
+        """,
+      parameters: [.texts(runners.map(\.rawValue)), .int(position), .int(Int64(limit))])
+    return try await pool.read([query])[0].rows.map { WaitingJob($0) }
+  }
+
+  func check() async throws(JobStoreError) -> SharedStoreCheck {
+    let scan = readings.nextScan()
+    let results = try await pool.read(Self.checks(scan, context.session))
+    let first = results[1].rows.map { WaitingJob($0) }
+    readings.found(first, by: scan)
+    return SharedStoreCheck(
+      lost: results[0].rows.map { RunnerName(trusted: $0.text(0)!) }, first: first)
+  }
+
+  /// Returns two queries: the runners with running jobs of dead nodes, and the first waiting job of each runner.
+  static func checks(_ scan: BacklogReadings.Scan, _ session: Int64) -> [Statement] {
+    let read = Parameter.texts(scan.floors.keys.map(\.rawValue))
+    return [
+      // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.
+      Statement(
+        name: "lost",
+        sql: """
+          SELECT DISTINCT j.runner FROM hero_jobs AS j JOIN hero_runners AS r ON r.name = j.runner
+          WHERE j.status IN (1, 2) AND j.status = 2 AND r.session = $1 AND NOT r.name = ANY($2)
+            AND j.session IS DISTINCT FROM $1
+            AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)
+          UNION
+          SELECT j.runner FROM hero_jobs AS j JOIN hero_runners AS r ON r.name = j.runner
+          WHERE j.id = ANY($3) AND (j.status * 1) = 2 AND r.session = $1 AND j.session IS DISTINCT FROM $1
+            AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)
+          """, parameters: [.int(session), read, .texts(scan.elsewhere.map(\.rawValue))]),
+      Statement(
+        name: "heads",
+        sql: """
+          SELECT \(waitingColumns)
+          FROM hero_runners AS r LEFT JOIN unnest($2::text[], $3::bigint[]) AS x(name, floor) ON x.name = r.name
+          CROSS JOIN LATERAL (
+            SELECT id, runner, executor, queue_order, not_before, options, caller_id FROM hero_jobs
+            WHERE \(Schema.waits(for: "r.name")) AND queue_order >= coalesce(x.floor, 0)
+            ORDER BY queue_order LIMIT 1
+          ) AS j WHERE r.session = $1
+          """, parameters: [.int(session), read, .ints(scan.floors.values.map { $0 })]),
+    ]
+  }
+}

@@ -1,0 +1,313 @@
+import EventLoop
+import JobStoreSupport
+import Logging
+import Supervisor
+
+/// Writes steps in group commits: they accumulate while the previous transaction is in flight.
+///
+/// Steps that changed no row are diagnosed afterwards. If the connection ends during a transaction, its steps are in
+/// doubt: they are resent, and those already applied are recognized by their tokens.
+final class Committer {
+  /// Called after each commit with the `last_arrival` of its runners, before `onApplied`.
+  var onArrivals: ([(runner: RunnerName, last: Int64)]) -> Void = { _ in }
+  /// Called for each committed step, before its caller resumes.
+  var onApplied: (PendingStep, JobRecord) -> Void = { _, _ in }
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private let stalls: StallDetector
+  private let logSignal: ChangeSignal
+  private(set) var steps = StepQueue<PendingStep>()
+  private(set) var statistics = WriteStatistics()
+  private var stepCount: UInt64 = 0
+  private var commits: Task<Void, Never>?
+  /// Whether the node is shutting down and no longer waits for the database.
+  private var isAborted = false
+  /// Resumed when steps have left `steps`, or the writer's connection was lost.
+  private let progress: Waiters
+
+  init(_ context: StoreContext, pool: ConnectionPool, stalls: StallDetector, logSignal: ChangeSignal) {
+    self.context = context
+    self.pool = pool
+    self.stalls = stalls
+    self.logSignal = logSignal
+    progress = Waiters(on: context.loop)
+  }
+
+  /// Returns when the step is on disk, or refused.
+  func submit(
+    _ id: JobID, _ kind: PendingStep.Kind, isForOwner: Bool = false, accepted: (@Sendable () -> Void)? = nil
+  ) async -> Result<JobRecord, JobStoreError> {
+    await withCheckedContinuation { continuation in
+      stepCount += 1
+      let step = PendingStep(
+        id: id, kind: kind, number: stepCount, token: .random(in: .min ... .max), caller: StepCaller(continuation),
+        isForOwner: isForOwner)
+      if pool.isClosed || isAborted { return step.refuse(.closed) }
+      if !pool.schema.isWritable { return step.refuse(pool.foreignSchema) }
+      if !step.isEssential, let outage = pool.writer.outage ?? stalls.stall.map(PostgresError.unanswered) {
+        return step.refuse(.database(outage))
+      }
+      stalls.expectAnswer()
+      steps.add(step)
+      accepted?()
+      commitSoon()
+    }
+  }
+
+  /// Waits until all earlier steps are committed or refused, so that they cannot land after a later write. Stops
+  /// waiting if the writer loses its connection.
+  /// - Returns: `false` on timeout, for example when the server keeps rejecting a step.
+  @discardableResult
+  func flush(within time: Duration = .seconds(5)) async -> Bool {
+    let count = stepCount
+    return await progress.waitUnlessCancelled(
+      while: { pool.writer.connection != nil && steps.first.map { $0.number <= count } == true }, atMost: time)
+  }
+
+  /// Runs statements in one transaction on the writer connection. On a reader connection they would bypass the fence.
+  func write(_ statements: [Statement]) async throws(JobStoreError) -> [QueryResult] {
+    guard !pool.isClosed else { throw .closed }
+    guard pool.schema.isWritable else { throw pool.foreignSchema }
+    if let stall = stalls.stall { throw .database(.unanswered(stall)) }
+    let deadline = ContinuousClock.now + ConnectionPool.timeout
+    var outage = pool.writer.outage
+    for _ in 0..<3 {
+      guard let connection = await pool.ready([pool.writer], until: deadline)?.connection else { break }
+      let time = ContinuousClock.now.duration(to: deadline)
+      switch await connection.run([.begin] + statements + [.commit], within: time) {
+      case .success(let results): return Array(results.dropFirst().dropLast())
+      case .failure(let error):
+        // A retry would exceed the caller's timeout.
+        if error.isLockedOut || error.isUnanswered || error.isShortage { throw .database(error) }
+        if error.isOutage { pool.replaceWriter(connection, because: error) }
+        outage = error
+      }
+    }
+    throw .database(outage)
+  }
+
+  func writerFailed(_ error: PostgresError) {
+    failNonessential(error)
+    progress.resumeAll()
+  }
+
+  /// Fails all nonessential steps after a timeout. The outcome of those already sent is unknown.
+  func timeOut() {
+    let reason = "the database has not answered for \(ConnectionPool.timeout)"
+    for step in steps.inFlight + steps.waiting.filter(\.isInDoubt) where !step.isEssential {
+      step.refuse(.unavailable("\(reason): the outcome is unknown; the call may be repeated with the same id"))
+    }
+    steps.refuse(.unavailable(reason), unless: \.isEssential)
+    progress.resumeAll()
+  }
+
+  /// Fails all pending and future steps.
+  func abort() {
+    isAborted = true
+    for step in steps.inFlight { step.refuse(.closed) }
+    steps.refuse(.closed)
+    progress.resumeAll()
+  }
+
+  /// Waits for the transaction in flight, if any. Call it after the pool has disconnected.
+  func waitForCommits() async { await commits?.value }
+
+  /// Fails the steps that are still queued.
+  func close() { steps.refuse(.closed) }
+
+  // MARK: Commits
+
+  func commitSoon() {
+    guard commits == nil, !steps.waiting.isEmpty, pool.writer.connection != nil else { return }
+    commits = context.spawn { await self.commitAll() }
+  }
+
+  private func commitAll() async {
+    while !steps.waiting.isEmpty, let connection = pool.writer.connection {
+      steps.begin(upTo: batchCount)
+      let batch = Batch(steps.inFlight, by: pool.writerIdentity)
+      let start = ContinuousClock.now
+      // No timeout: never abandon a session while the server is still working on it.
+      let answer = await connection.run(batch.statements, within: nil)
+      statistics.noteCommit(start.duration(to: .now))
+      switch answer {
+      case .success(let results):
+        stalls.answered()
+        await committed(batch, results, connection)
+      case .failure(let error): await refused(batch, error, connection)
+      }
+      steps.end()
+      progress.resumeAll()
+    }
+    commits = nil
+  }
+
+  /// The number of steps in the next transaction: at most one per job, within the size limits. Steps keep their request
+  /// order, so a job's start never precedes the end that freed its slot.
+  private var batchCount: Int {
+    var jobs: Set<JobID> = []
+    var bytes = 0
+    return steps.waiting.prefix(Self.batchSteps).prefix { step in
+      defer { bytes += step.bytes }
+      return bytes < Self.batchBytes && step.isForOwner == steps.waiting[0].isForOwner && jobs.insert(step.id).inserted
+    }.count
+  }
+
+  private static var batchSteps: Int { 1000 }
+  private static var batchBytes: Int { 16 << 20 }
+
+  private func committed(_ batch: Batch, _ results: [QueryResult], _ connection: PostgresConnection) async {
+    statistics.commits += 1
+    statistics.steps += batch.steps.count
+    // Do this before resuming callers, so that jobs enqueued earlier by other nodes stay ahead of theirs.
+    onArrivals(batch.arrivals(results))
+    let changed = batch.changed(results)
+    var unresolved: [PendingStep] = []
+    for step in batch.steps {
+      if let record = changed[step.id] { done(step, record) } else { unresolved.append(step) }
+    }
+    logSignal.signal()
+    if !unresolved.isEmpty { await resolve(unresolved, on: connection) }
+  }
+
+  /// Finds out why steps changed nothing.
+  private func resolve(_ steps: [PendingStep], on connection: PostgresConnection) async {
+    let creations = steps.compactMap { step in
+      if case .create(let record, _) = step.kind { record.job.runner.rawValue } else { nil as String? }
+    }
+    let answer = await connection.run(
+      [
+        Statement(
+          name: "settle",
+          sql: """
+            SELECT \(JobColumns.all), j.step, NOT EXISTS (
+                SELECT 1 FROM hero_runners r WHERE r.name = j.runner AND r.session <> $1)
+              AND (j.status <> 2 OR j.session = $1 OR NOT EXISTS (
+                SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)) AS is_ours
+            FROM hero_jobs AS j WHERE j.id = ANY($2)
+            """, parameters: [.int(context.session), .texts(steps.map(\.id.rawValue))]),
+        Statement(
+          name: "runners of creations", sql: "SELECT name, session = $2 FROM hero_runners WHERE name = ANY($1)",
+          parameters: [.texts(creations), .int(context.session)]),
+      ], within: nil)
+    guard case .success(let results) = answer else {
+      // Resend on the next connection; tokens identify the steps that were already applied.
+      return putBack(steps.map(\.doubted))
+    }
+    var found: [JobID: (record: JobRecord, token: Int64)] = [:]
+    var ours: [JobID: Bool] = [:]
+    for row in results[0].rows {
+      let record = JobColumns.record(row)
+      found[record.job.id] = (record, row.int(JobColumns.count)!)
+      ours[record.job.id] = row.bool(JobColumns.count + 1) ?? false
+    }
+    var runners: [RunnerName: Bool] = [:]
+    for row in results[1].rows { runners[RunnerName(trusted: row.text(0)!)] = row.bool(1)! }
+    var again: [PendingStep] = []
+    for step in steps {
+      // If enqueuing on behalf of an owner failed, the runner has no owner.
+      var isOurs = !step.isForOwner && ours[step.id] ?? true
+      if case .create(let record, _) = step.kind {
+        let isMine = runners[record.job.runner]
+        isOurs = context.options.createsForOwners || (step.isForOwner ? isMine != nil : isMine != false)
+      }
+      switch StepResolution(step, found: found[step.id], isOurs: isOurs) {
+      case .done(let record): done(step, record)
+      case .refused(let error): step.refuse(error)
+      case .again: again.append(step)
+      }
+    }
+    putBack(again)
+  }
+
+  private func done(_ step: PendingStep, _ record: JobRecord) {
+    onApplied(step, record)
+    step.caller.resume(returning: .success(record))
+  }
+
+  // MARK: Refusals
+
+  private func refused(_ batch: Batch, _ error: PostgresError, _ connection: PostgresConnection) async {
+    statistics.failedCommits += 1
+    if error.isDoubtful { return putBack(batch.steps.map(\.doubted)) }
+    if error.isLockedOut { return blocked(batch.steps, error) }
+    if error.isShortage { return await backOff(batch.steps, error) }
+    if error.isConflict { return putBack(batch.steps) }
+    if error.isFenced || error.isOutage {
+      // This connection is fenced or the server cannot write, so reconnect.
+      pool.replaceWriter(connection, because: error)
+      return putBack(batch.steps)
+    }
+    stalls.answered()
+    // Retry the steps one by one, so that a rejected step does not fail the others.
+    var kept: [PendingStep] = []
+    guard batch.steps.count > 1 else {
+      if let step = await refused(batch.steps[0], error) { putBack([step]) }
+      return
+    }
+    for (place, step) in batch.steps.enumerated() {
+      let alone = Batch([step], by: pool.writerIdentity)
+      switch await connection.run(alone.statements, within: nil) {
+      case .success(let results):
+        stalls.answered()
+        await committed(alone, results, connection)
+      case .failure(let error) where error.isLockedOut:
+        return blocked(kept + batch.steps[place...], error)
+      case .failure(let error) where error.isShortage:
+        return await backOff(kept + batch.steps[place...], error)
+      // It may succeed the next time.
+      case .failure(let error) where error.isConflict: kept.append(step)
+      case .failure(let error) where error.isDoubtful || error.isOutage || error.isFenced:
+        // The connection is at fault, not the step. The remaining steps wait for the next connection.
+        pool.replaceWriter(connection, because: error)
+        return putBack(kept + [error.isDoubtful ? step.doubted : step] + batch.steps[(place + 1)...])
+      case .failure(let error):
+        stalls.answered()
+        if let step = await refused(step, error) { kept.append(step) }
+      }
+    }
+    putBack(kept)
+  }
+
+  /// Handles a step that the server rejected on its own.
+  /// - Returns: the step to resend, or `nil` if the caller has received an error.
+  private func refused(_ step: PendingStep, _ error: PostgresError) async -> PendingStep? {
+    context.logger.error("the database refused a step", metadata: ["job": "\(step.id)", "reason": "\(error)"])
+    if step.isEssential, error.isTransient {
+      try? await context.loop.sleep(for: .milliseconds(200))
+      return step
+    }
+    // A job that has ended must not stay marked as running.
+    if case .transition(.finish(_, _, .some, let at)) = step.kind {
+      let reason = JobResult.error("its result could not be stored: \(error)")
+      return step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))
+    }
+    step.refuse(.unavailable("the database refused it: \(error)"))
+    return nil
+  }
+
+  /// Puts steps back at the front of the queue. During an outage, only essential and in-doubt steps stay queued.
+  private func putBack(_ steps: [PendingStep]) {
+    self.steps.putBack(steps)
+    if let outage = pool.writer.outage { failNonessential(outage) }
+  }
+
+  /// Handles a lock timeout or resource shortage, after which nothing was committed. Essential and in-doubt steps are
+  /// retried; the others fail.
+  private func blocked(_ steps: [PendingStep], _ error: PostgresError) {
+    self.steps.putBack(steps)
+    failNonessential(error)
+    stalls.stalled(because: error.isShortage ? "\(error)" : "somebody else's lock is in the way: \(error)")
+  }
+
+  private func backOff(_ steps: [PendingStep], _ error: PostgresError) async {
+    blocked(steps, error)
+    // The server reports a shortage immediately, so pause to avoid a busy loop.
+    try? await context.loop.sleep(for: .milliseconds(500))
+  }
+
+  private func failNonessential(_ outage: PostgresError) {
+    steps.refuse(.database(outage), unless: { $0.isEssential || $0.isInDoubt })
+  }
+}

@@ -1,0 +1,349 @@
+import EventLoop
+import JobStoreSupport
+import Logging
+import Supervisor
+
+/// A store's connections: one writes, the control connection renews the lease and listens, and the others read.
+///
+/// The pool keeps all of them on the server that accepts the writes. PostgreSQL notifies a session when its server
+/// becomes read-only (`PostgresConnection.refusesWrites`); the pool detects that the writer has moved to another
+/// server.
+final class ConnectionPool {
+  enum Event {
+    /// Any connection was established. Precedes the event for its role.
+    case connected
+    case writerConnected, controlConnected
+    /// The writer has connected after an outage. Precedes `writerConnected`.
+    case outageEnded
+    /// An attempt to connect the writer failed.
+    case writerFailed(PostgresError)
+    /// The writer found a schema that this node must not write to.
+    case schemaTooNew
+    case notification(payload: String)
+  }
+
+  /// For how long a caller waits for the database.
+  static let timeout = Duration.seconds(4)
+
+  var onEvent: (Event) -> Void = { _ in }
+  /// Returns whether connections to a read-only server must be rejected.
+  var requiresPrimary: () -> Bool = { false }
+
+  private let context: StoreContext
+  private(set) var writer: Connector!
+  /// The lease has its own connection, so renewals do not queue behind other calls.
+  private(set) var control: Connector!
+  private(set) var readers: [Connector] = []
+  /// The schema state, refreshed each time the writer connects.
+  private(set) var schema: Schema.State
+  private(set) var writerIdentity: Writer
+  /// Whether new calls are rejected. The connections stay open until `disconnect`.
+  private(set) var isClosed = false
+  private(set) var statistics = (connections: 0, serverChanges: 0)
+  /// Where the writer was connected last.
+  private var lastServer: DatabaseServer?
+  private var wasDown = false
+  /// The connection errors logged since all connections were last up.
+  private var reasonsLogged: Set<String> = []
+  /// Resumed when an attempt to connect has succeeded or failed.
+  private let attempts: Waiters
+  /// Readers that let the writer connect first.
+  private let connecting: Waiters
+
+  init(_ context: StoreContext, schema: Schema.State) {
+    self.context = context
+    self.schema = schema
+    attempts = Waiters(on: context.loop)
+    connecting = Waiters(on: context.loop)
+    writerIdentity = Writer(
+      session: context.session, node: context.options.node.rawValue, number: 0,
+      createsForOwners: context.options.createsForOwners,
+      keepsTimes: context.options.keepsTimes)
+    writer = Connector(
+      on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
+      setUp: { [unowned self] in await setUpWriter($0) },
+      isUp: { [unowned self] in writerIsUp() }, isDown: { [unowned self] in writerIsDown($0) })
+    control = Connector(
+      on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
+      setUp: { [unowned self] in await setUpControl($0) },
+      isUp: { [unowned self] in controlIsUp() }, isDown: { [unowned self] in controlIsDown($0) })
+    readers = (0..<max(1, context.options.connections - 2)).map { _ in
+      Connector(
+        on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await openReader() },
+        setUp: { [unowned self] in await setUpFollower($0, as: .reader) },
+        isUp: { [unowned self] in isUp() }, isDown: { [unowned self] in isDown($0) })
+    }
+  }
+
+  private var followers: [Connector] { [control] + readers }
+  private var all: [Connector] { [writer] + followers }
+
+  /// Connects all but the writer, which needs a lease, and waits up to 10 seconds for them.
+  func start() async {
+    for connector in followers { connector.start() }
+    context.spawnBackground { await self.watchSilence() }
+    await attempts.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
+  }
+
+  func waitForWriter(atMost time: Duration) async {
+    await attempts.waitUnlessCancelled(while: { writer.connection == nil && !isClosed }, atMost: time)
+  }
+
+  func rejectNewCalls() { isClosed = true }
+
+  /// Closes the connections and stops reconnecting. Call `close` afterwards.
+  func disconnect() {
+    for connector in all { connector.end() }
+    attempts.resumeAll()
+    connecting.resumeAll()
+  }
+
+  /// Waits for the connectors' tasks to finish.
+  func close() async {
+    for connector in all { await connector.close() }
+  }
+
+  // MARK: Calls
+
+  /// Runs read-only statements on a reader connection, or on the writer's if no reader is connected.
+  /// - Parameter limit: the timeout. The server's statement timeout is raised to match if necessary.
+  func read(_ statements: [Statement], within limit: Duration = ConnectionPool.timeout) async throws(JobStoreError)
+    -> [QueryResult]
+  {
+    guard !isClosed else { throw .closed }
+    let deadline = ContinuousClock.now + limit
+    var outage: PostgresError?
+    // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
+    // attempts.
+    var refusals = 0
+    while refusals < 3, ContinuousClock.now < deadline {
+      guard let connector = await ready(readers, or: writer, until: deadline) else { break }
+      connector.use += 1
+      defer { connector.use -= 1 }
+      let isLong = limit > SessionSettings.readingTime
+      let time = Statement(sql: "SET LOCAL statement_timeout = \(limit.components.seconds * 1000)")
+      let all = isLong ? [.begin, time] + statements + [.commit] : statements
+      switch await connector.connection!.run(all, within: ContinuousClock.now.duration(to: deadline)) {
+      case .success(let results): return isLong ? Array(results.dropFirst(2).dropLast()) : results
+      case .failure(let error):
+        if isClosed { throw .closed }
+        outage = error
+        if connector.connection != nil { refusals += 1 }
+        if error.isLockedOut || error.isUnanswered { throw .database(error) }
+        if case .refused = error, !error.isOutage, !error.isConflict { throw .database(error) }
+      }
+    }
+    throw .database(outage ?? readers.first?.outage)
+  }
+
+  /// Returns the least loaded connected connector, waiting until `deadline` if one is reconnecting.
+  /// - Parameter spare: the fallback if none of `connectors` is connected.
+  func ready(
+    _ connectors: [Connector], or spare: Connector? = nil, until deadline: ContinuousClock.Instant
+  ) async -> Connector? {
+    func found() -> Connector? {
+      let connected = connectors.filter { $0.connection != nil }
+      return connected.min { $0.load < $1.load } ?? (spare?.connection == nil ? nil : spare)
+    }
+    await attempts.waitUnlessCancelled(
+      while: { found() == nil && !isClosed && connectors.contains { $0.outage == nil } },
+      atMost: ContinuousClock.now.duration(to: deadline))
+    return found()
+  }
+
+  /// The error for a write while the schema is not writable.
+  var foreignSchema: JobStoreError {
+    .unavailable(
+      "the database's schema is version \(schema.version), and this node knows \(Schema.migrations.count): it only reads",
+      retryAfterMilliseconds: 60_000)
+  }
+
+  // MARK: Connecting
+
+  private func open() async throws(PostgresError) -> PostgresConnection {
+    try await context.options.connect(on: context.loop)
+  }
+
+  /// Opens a reader connection. If connections are scarce, the writer goes first and the control connection second,
+  /// since reads can fall back to the writer.
+  private func openReader() async throws(PostgresError) -> PostgresConnection {
+    await connecting.waitUnlessCancelled(
+      while: {
+        guard !isClosed else { return false }
+        return writer.isStarted && writer.connection == nil || control.outage?.isOutOfConnections == true
+      }, atMost: .seconds(2))
+    guard !isClosed else { throw .notConnected("the store is closed") }
+    return try await open()
+  }
+
+  /// Applies the session settings to a new connection and identifies its server.
+  private func configure(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
+    await settings.apply(to: connection)
+    do throws(PostgresError) { connection.server = try await DatabaseServer.ask(connection) } catch { return error }
+    return nil
+  }
+
+  /// Makes this connection the process's only writer, after any transaction of an older connection has finished.
+  private func setUpWriter(_ connection: PostgresConnection) async -> PostgresError? {
+    if let error = await configure(connection, as: .writer) { return error }
+    do throws(PostgresError) {
+      if let state = try await Schema.read(connection) { schema = state }
+    } catch {
+      return error
+    }
+    guard schema.isWritable else {
+      onEvent(.schemaTooNew)
+      return .notConnected("\(foreignSchema)")
+    }
+    // Block until any transaction of the previous connection releases the fence.
+    let wait = Statement(
+      sql: "SELECT 1 FROM hero_nodes WHERE session = $1 FOR UPDATE", parameters: [.int(context.session)])
+    let take = Statement(
+      sql: "UPDATE hero_nodes SET writer = writer + 1 WHERE session = $1 RETURNING writer",
+      parameters: [.int(context.session)])
+    // Do not wait for the standby: the writer number matters only for connections to this server.
+    switch await connection.run([.begin, .localCommit, wait, take, .commit]) {
+    case .success(let results):
+      guard let number = results[3].first?.int(0) else { return .notConnected("this node has no lease yet") }
+      writerIdentity.number = number
+      return nil
+    case .failure(let error): return error
+    }
+  }
+
+  /// Sets up a reader or control connection. Returns an error if it leads to a different server than the writer's.
+  private func setUpFollower(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
+    if let error = await configure(connection, as: settings) { return error }
+    guard let server = connection.server else { return nil }
+    // A read-only process (an export) may use a standby.
+    if server.isReadOnly, requiresPrimary() {
+      return .refused(state: "25006", message: "\(server.name) takes no writes")
+    }
+    guard let current = writer.connection, server.differs(from: current.server) else { return nil }
+    // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
+    if case .failure(let error) = await current.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
+      replaceWriter(current, because: error)
+    }
+    guard writer.connection != nil else { return nil }
+    return .notConnected("\(server.name) is another server than \(current.server?.name ?? "") that takes the writes")
+  }
+
+  private func setUpControl(_ connection: PostgresConnection) async -> PostgresError? {
+    if let error = await setUpFollower(connection, as: .control) { return error }
+    connection.onNotification = { [weak self] payload in self?.onEvent(.notification(payload: payload)) }
+    switch await connection.run([Statement(sql: "LISTEN \(Notifications.channel)")]) {
+    case .success: return nil
+    // The database does not support LISTEN, so rely on polling.
+    case .failure(.refused(let state, _)) where state == "0A000" || state == "42601": return nil
+    case .failure(let error): return error
+    }
+  }
+
+  /// Called when any connector has connected.
+  private func isUp() {
+    statistics.connections += 1
+    followWriter()
+    for connector in all { connector.retryNow() }
+    if all.allSatisfy({ $0.connection != nil }) { reasonsLogged = [] }
+    attempts.resumeAll()
+    onEvent(.connected)
+  }
+
+  /// Logs each new reason for a failure to connect once.
+  private func isDown(_ error: PostgresError) {
+    attempts.resumeAll()
+    guard reasonsLogged.count < 20, reasonsLogged.insert("\(error)").inserted else { return }
+    context.logger.error("cannot connect to the database, trying on", metadata: ["reason": "\(error)"])
+  }
+
+  private func writerIsUp() {
+    isUp()
+    if wasDown {
+      wasDown = false
+      context.logger.notice("the database accepts writes again")
+      onEvent(.outageEnded)
+    }
+    connecting.resumeAll()
+    onEvent(.writerConnected)
+  }
+
+  private func writerIsDown(_ error: PostgresError) {
+    if !wasDown {
+      reasonsLogged.insert("\(error)")
+      context.logger.error("the database is not available", metadata: ["reason": "\(error)"])
+    }
+    wasDown = true
+    freeConnection(error)
+    isDown(error)
+    onEvent(.writerFailed(error))
+  }
+
+  private func controlIsUp() {
+    isUp()
+    connecting.resumeAll()
+    onEvent(.controlConnected)
+  }
+
+  private func controlIsDown(_ error: PostgresError) {
+    freeConnection(error)
+    isDown(error)
+  }
+
+  /// Closes a reader connection if the server is out of connections, to free one for the writer or control connector.
+  /// Other connectors can serve reads, but no other connector writes or listens.
+  private func freeConnection(_ error: PostgresError) {
+    guard error.isOutOfConnections, let connector = readers.first(where: { $0.connection != nil }) else { return }
+    connector.replace(connector.connection!, because: error)
+  }
+
+  // MARK: Failover
+
+  /// Reconnects every connector that leads to a different server than the writer's. Called after each new connection.
+  private func followWriter() {
+    guard let server = writer.connection?.server else { return }
+    if server.differs(from: lastServer) {
+      statistics.serverChanges += 1
+      context.logger.notice(
+        "the database is another server, or was restarted",
+        metadata: ["server": "\(server.name)", "before": "\(lastServer?.name ?? "")"])
+    }
+    lastServer = server
+    for connector in followers {
+      guard let connection = connector.connection, connection.server?.differs(from: server) == true else { continue }
+      connector.replace(connection, because: .lost("the writes go to another server"))
+    }
+  }
+
+  /// Replaces the writer connection, possibly with one to another server. If the server has become read-only, replaces
+  /// the other connections too, to avoid stale reads.
+  func replaceWriter(_ connection: PostgresConnection, because error: PostgresError) {
+    writer.replace(connection, because: error)
+    guard error.state == "25006" else { return }
+    for connector in followers {
+      if let other = connector.connection { connector.replace(other, because: error) }
+    }
+  }
+
+  /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond. A
+  /// connection that waits for a lock or a standby is kept, because dropping it would orphan its session.
+  private func watchSilence() async {
+    while (try? await context.loop.sleep(for: .seconds(5))) != nil {
+      for connector in [writer!] + readers {
+        guard let connection = connector.connection, let since = connection.busySince,
+          since.duration(to: .now) > .seconds(10)
+        else { continue }
+        if let session = connection.server?.session {
+          let query = Statement(
+            sql: "SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state IS DISTINCT FROM 'idle'",
+            parameters: [.int(session)])
+          guard let asked = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
+            case .success(let results) = await asked.run([query], within: .seconds(3)), results[0].count == 0
+          else { continue }
+        } else if since.duration(to: .now) < .seconds(60) {
+          continue
+        }
+        if connection.busySince == since { connection.fail("its session at the server is gone") }
+      }
+    }
+  }
+}

@@ -1,0 +1,99 @@
+import EventLoop
+import JobStoreSupport
+import Supervisor
+
+/// Resumes the calls that wait for jobs to end.
+///
+/// A local step wakes its waiters on commit, and another node's step wakes them through NOTIFY. A periodic poll covers
+/// lost notifications and databases without NOTIFY.
+final class EndWatcher {
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private let records: RecordReader
+  private let ends: JobEnds
+  /// Whether the initial read for some waiter failed and must be repeated after reconnecting.
+  private(set) var hasUnseenWaits = false
+
+  init(_ context: StoreContext, pool: ConnectionPool, records: RecordReader) {
+    self.context = context
+    self.pool = pool
+    self.records = records
+    ends = JobEnds(on: context.loop)
+  }
+
+  /// The number of waiting calls.
+  var count: Int { ends.count }
+
+  func resolve(_ id: JobID, _ end: JobEnds.End) { ends.tell(id, end) }
+
+  func close() { ends.close() }
+
+  func connected() {
+    guard hasUnseenWaits else { return }
+    hasUnseenWaits = false
+    context.spawn { await self.compareAll() }
+  }
+
+  /// Handles another node's notification that these jobs have ended or, with `isAny`, that any job may have.
+  func notified(of ended: [JobID], isAny: Bool) {
+    let waited = ended.filter { ends.count(of: $0) > 0 }
+    if isAny {
+      context.spawn { await self.compareAll() }
+    } else if !waited.isEmpty {
+      context.spawn { await self.compare(waited) }
+    }
+  }
+
+  func pollPeriodically() async {
+    while (try? await context.loop.sleep(for: context.options.pollInterval)) != nil { await compareAll() }
+  }
+
+  func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord {
+    if pool.isClosed { throw .closed }
+    return try await ends.wait(for: id) { end in
+      context.spawn { await self.look(for: end, of: id) }
+    }
+  }
+
+  /// Resolves a new wait at once if the job has already ended or does not exist.
+  private func look(for end: Promise<JobEnds.End>, of id: JobID) async {
+    do throws(JobStoreError) {
+      if let found = JobEnds.end(id, found: try await records.find(id)) { end.resolve(found) }
+    } catch {
+      // Keep waiting during an outage; the store checks again when it reconnects.
+      hasUnseenWaits = true
+    }
+  }
+
+  /// Wakes the waiters of any of these jobs that have ended or been deleted.
+  func compare(_ ids: [JobID]) async {
+    // Concurrent lookups share one statement.
+    let lookups = ids.filter { ends.count(of: $0) > 0 }.map { id in context.spawn { await self.compare(id) } }
+    for lookup in lookups { await lookup.value }
+  }
+
+  private func compare(_ id: JobID) async {
+    do throws(JobStoreError) {
+      if let end = JobEnds.end(id, found: try await records.find(id)) { ends.tell(id, end) }
+    } catch {
+      // Keep waiting during an outage.
+    }
+  }
+
+  /// Checks all awaited jobs against the database, in batches.
+  func compareAll() async {
+    let ids = Array(ends.jobs)
+    guard !ids.isEmpty else { return }
+    var next = ids.startIndex
+    while next < ids.endIndex {
+      let part = ids[next..<min(next + 1000, ids.endIndex)]
+      next = part.endIndex
+      let query = Statement(
+        name: "unfinished", sql: "SELECT id FROM hero_jobs WHERE id = ANY($1) AND status IN (0, 1, 2)",
+        parameters: [.texts(part.map(\.rawValue))])
+      guard let rows = try? await pool.read([query])[0].rows else { return }
+      let unfinished = Set(rows.map { JobID(trusted: $0.text(0)!) })
+      await compare(part.filter { !unfinished.contains($0) })
+    }
+  }
+}

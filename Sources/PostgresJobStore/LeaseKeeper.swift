@@ -1,0 +1,222 @@
+import EventLoop
+import Logging
+import Supervisor
+
+/// Acquires, renews and releases the lease of this process.
+///
+/// The lease is a row of `hero_nodes`. No other process takes what this one owns until the row is marked `is_over`;
+/// `PeerLease` defines who may mark it. This process measures the lease on its own clock from the moment of the
+/// request, and stops a fifth of the lease early, so its jobs are dead before another node may start them. A lost lease
+/// can be regained: the process keeps each row that nobody took meanwhile. docs/decisions/0016 explains why leases do
+/// not use the database's clock.
+final class LeaseKeeper {
+  var onEvent: (SharedStoreEvent) -> Void = { _ in }
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private let time: StoreTime
+  private var lease: Lease
+  private var expiry: Timer?
+  /// The number of renewals in flight.
+  private var renewals = 0
+  private let renewalEnded: Waiters
+  /// The address at which peers reach this node; `nil` until it has joined.
+  private var address: String?
+
+  init(_ context: StoreContext, pool: ConnectionPool, time: StoreTime) {
+    self.context = context
+    self.pool = pool
+    self.time = time
+    lease = Lease(length: context.options.lease)
+    renewalEnded = Waiters(on: context.loop)
+  }
+
+  /// Whether the lease is held or lost, as opposed to never requested or released.
+  var hasBegun: Bool { if case .none = lease.state { false } else { true } }
+  /// For how long this process may still work; `nil` without a lease.
+  var remaining: Duration? { if case .held(let until) = lease.state { until - .now } else { nil } }
+
+  /// Remembers the node's address, in case the lease's row must be inserted again.
+  func noteJoined(at address: String) { self.address = address }
+
+  /// Acquires the lease and connects the writer.
+  func begin() async throws(JobStoreError) {
+    guard pool.schema.isWritable else { return loseToNewerSchema() }
+    let begun = ContinuousClock.now
+    // Ended leases are safe to delete: a process that resumes inserts its row again. Locked rows are skipped.
+    let forget = Statement(
+      sql: """
+        DELETE FROM hero_nodes WHERE instance = $1
+          OR session IN (SELECT session FROM hero_nodes WHERE is_over FOR UPDATE SKIP LOCKED)
+        """, parameters: [.text(context.options.instance)])
+    let deadline = begun + .seconds(10)
+    while true {
+      let connection = await pool.ready([pool.control], until: deadline)?.connection
+      let answer = await connection?.run([.begin, forget, addition, .commit], within: .seconds(5))
+      if case .success(let results)? = answer {
+        noteTime(results[2])
+        break
+      }
+      var outage = pool.control.outage ?? .notConnected("not connected")
+      if case .failure(let error) = answer { outage = error }
+      // A transaction of this node's previous process may still be running.
+      guard ContinuousClock.now < deadline, outage.isOutage || outage.isConflict || outage.isShortage else {
+        throw .database(outage)
+      }
+      try? await context.loop.sleep(for: .milliseconds(100))
+    }
+    renewed(begun)
+    if case .none = lease.state { lose("the database took longer than a lease to grant one") }
+    pool.writer.start()
+    context.spawnBackground { await self.renewPeriodically() }
+    // The first write must not be refused because the connection is just being made.
+    await pool.waitForWriter(atMost: .seconds(10) - begun.duration(to: .now))
+  }
+
+  /// A random value for each renewal, so that none repeats even after failover to a server that missed the last one.
+  private static var beat: Parameter { .int(.random(in: 0 ... .max)) }
+
+  private var addition: Statement {
+    Statement(
+      sql: """
+        INSERT INTO hero_nodes (session, name, instance, address, writer, length, beat)
+        VALUES ($1, $2, $3, $4, $5, $6, $7) RETURNING now()
+        """,
+      parameters: [
+        .int(context.session), .text(context.options.node.rawValue), .text(context.options.instance), .text(address),
+        .int(pool.writerIdentity.number),
+        .double(context.options.lease / .seconds(1)), Self.beat,
+      ])
+  }
+
+  /// Updates `time` from a result whose first column is the database's `now()`.
+  private func noteTime(_ answer: QueryResult) {
+    if let now = answer.first?.time(0) { time.set(Timestamp(milliseconds: now)) }
+  }
+
+  private func renewPeriodically() async {
+    let pause = context.options.lease / 3
+    let pauseAfterFailure = min(context.options.lease / 15, .seconds(1))
+    var next = pause
+    while (try? await context.loop.sleep(for: next)) != nil { next = await renew() ? pause : pauseAfterFailure }
+  }
+
+  /// The control connection, or any other that is free.
+  /// - Parameter tried: connectors that have failed just now.
+  private func freeConnector(besides tried: [Connector] = []) -> Connector? {
+    ([pool.control!] + pool.readers + [pool.writer!]).first { connector in
+      guard let connection = connector.connection, !tried.contains(where: { $0 === connector }) else { return false }
+      return connector === pool.control || connection.busySince == nil
+    }
+  }
+
+  /// Renews the lease, trying each connection in turn until one responds.
+  /// - Returns: `true` if it was renewed or there is nothing to renew; `false` if the caller should retry soon.
+  @discardableResult
+  func renew() async -> Bool {
+    if case .none = lease.state { return true }
+    guard pool.schema.isWritable else { return true }
+    renewals += 1
+    defer {
+      renewals -= 1
+      renewalEnded.resumeAll()
+    }
+    var tried: [Connector] = []
+    while !pool.isClosed, let connector = freeConnector(besides: tried), let connection = connector.connection {
+      do throws(PostgresError) {
+        return try await renew(on: connection)
+      } catch {
+        if pool.isClosed { break }
+        context.logger.warning("cannot renew the lease, trying again", metadata: ["reason": "\(error)"])
+        guard error.isOutage || error.isUnanswered else { return false }
+        // Reconnect this connector, possibly to another server, and try the next one meanwhile.
+        connector.replace(connection, because: error)
+        tried.append(connector)
+      }
+    }
+    return pool.isClosed
+  }
+
+  private func renew(on connection: PostgresConnection) async throws(PostgresError) -> Bool {
+    let limit = max(context.options.lease / 5, .seconds(1))
+    let begun = ContinuousClock.now
+    let renew = Statement(
+      name: "renew", sql: "UPDATE hero_nodes SET beat = $2 WHERE session = $1 AND NOT is_over RETURNING now()",
+      parameters: [.int(context.session), Self.beat])
+    let answer = try await connection.run([renew], within: limit).get()[0]
+    noteTime(answer)
+    if answer.affected == 1 { return renewed(begun) }
+    // The lease was released while the renewal was in flight.
+    if pool.isClosed { return true }
+    // Another node ended the lease because this one was silent or looked dead. Its jobs may now run elsewhere.
+    lose("another node has ended the lease")
+    let revived = ContinuousClock.now
+    let revive = Statement(
+      sql: "UPDATE hero_nodes SET beat = $2, is_over = false WHERE session = $1",
+      parameters: [.int(context.session), Self.beat])
+    if try await connection.run([revive], within: limit).get()[0].affected == 1 { return renewed(revived) }
+    if pool.isClosed { return true }
+    // Another node deleted the row at startup. Insert it again, unless another process now has this node's identity.
+    let others = Statement(
+      sql: "SELECT 1 FROM hero_nodes WHERE instance = $1", parameters: [.text(context.options.instance)])
+    guard try await connection.run([others], within: limit).get()[0].count == 0 else {
+      context.logger.error("another process uses the identity of this node's data directory; this one works no more")
+      return true
+    }
+    if pool.isClosed { return true }
+    let added = ContinuousClock.now
+    _ = try await connection.run([addition], within: limit).get()
+    return renewed(added)
+  }
+
+  /// Applies a renewal that was sent at `begun`, and returns whether it gives this process a valid lease.
+  @discardableResult
+  private func renewed(_ begun: ContinuousClock.Instant) -> Bool {
+    let wasLost = if case .lost = lease.state { true } else { false }
+    guard !pool.isClosed, let until = lease.renewed(sent: begun, now: .now) else { return false }
+    expiry = expiry ?? Timer(on: context.loop)
+    expiry?.schedule(after: until - .now) { [weak self] in
+      guard let self else { return }
+      lose("the database could not be reached for \(lease.length - lease.margin)")
+    }
+    onEvent(.leaseHeld(end: lease.end(sent: begun)))
+    if wasLost {
+      context.logger.notice("this node has a lease again")
+      onEvent(.leaseRegained)
+    }
+    return true
+  }
+
+  private func lose(_ reason: String) {
+    if case .lost = lease.state { return }
+    lease.lose(reason)
+    context.logger.error("the lease is lost, all jobs of this node are stopped", metadata: ["reason": "\(reason)"])
+    onEvent(.leaseLost(lossReason ?? reason))
+  }
+
+  func loseToNewerSchema() { lose("the database's schema is newer than this node") }
+
+  var lossReason: String? {
+    switch lease.state {
+    case .held: nil
+    case .none: "this node has no lease yet"
+    case .lost(let reason): "this node has lost its lease: \(reason)"
+    }
+  }
+
+  func declareOver() -> Bool { lease.declareOver(now: .now) }
+
+  /// Releases the lease, and deletes its row if the database is reachable.
+  func release() async {
+    expiry?.close()
+    expiry = nil
+    if case .none = lease.state { return }
+    lease.release()
+    // A renewal in flight must not arrive after the deletion.
+    await renewalEnded.waitUnlessCancelled(while: { renewals > 0 }, atMost: .seconds(2))
+    guard let connection = freeConnector()?.connection else { return }
+    _ = await connection.run(
+      [Statement(sql: "DELETE FROM hero_nodes WHERE session = $1", parameters: [.int(context.session)])],
+      within: .seconds(2))
+  }
+}

@@ -1,0 +1,62 @@
+import Supervisor
+
+/// The changes that one node announces to the others through NOTIFY.
+struct Notifications {
+  var ended: [JobID] = []
+  var queued: Set<RunnerName> = []
+  /// Whether too many jobs ended to list them.
+  var isAny = false
+  var isEmpty: Bool { ended.isEmpty && queued.isEmpty && !isAny }
+
+  static let channel = "hero_jobs"
+  /// A payload of NOTIFY is shorter than 8,000 bytes.
+  static let payloadBytes = 7800
+
+  /// Merges in notifications that could not be sent.
+  mutating func add(_ other: Notifications) {
+    ended += other.ended
+    queued.formUnion(other.queued)
+    isAny = isAny || other.isAny
+  }
+
+  /// Replaces a very long list of ended jobs with a wildcard.
+  mutating func shorten() {
+    guard ended.count > 5000 else { return }
+    ended = []
+    isAny = true
+  }
+
+  /// Encodes NOTIFY payloads: the sender's session, then one line per item. `e` precedes an ended job, `q` precedes a
+  /// runner with new jobs, and `*` means that too many jobs ended to list.
+  func payloads(from session: Int64) -> [String] {
+    var payloads: [String] = []
+    var payload = "\(session)"
+    let lines = (isAny ? ["*"] : []) + ended.map { "e\($0.rawValue)" } + queued.map { "q\($0.rawValue)" }
+    for line in lines {
+      if payload.utf8.count + line.utf8.count + 1 > Self.payloadBytes {
+        payloads.append(payload)
+        payload = "\(session)"
+      }
+      payload += "\n\(line)"
+    }
+    payloads.append(payload)
+    return payloads
+  }
+
+  /// Decodes a payload, or returns `nil` if `session` itself sent it.
+  static func decode(_ payload: String, for session: Int64) -> (ended: [JobID], queued: [RunnerName], isAny: Bool)? {
+    var lines = payload.utf8.split(separator: UInt8(ascii: "\n"))[...]
+    guard let sender = lines.popFirst(), !sender.elementsEqual("\(session)".utf8) else { return nil }
+    var ended: [JobID] = []
+    var queued: [RunnerName] = []
+    var isAny = false
+    for line in lines {
+      switch line.first {
+      case UInt8(ascii: "e"): ended.append(JobID(trusted: String(Substring(line.dropFirst()))))
+      case UInt8(ascii: "q"): queued.append(RunnerName(trusted: String(Substring(line.dropFirst()))))
+      default: isAny = true
+      }
+    }
+    return (ended, queued, isAny)
+  }
+}

@@ -1,0 +1,58 @@
+import Supervisor
+
+/// Reads and ends the leases of other processes, on the control connection.
+final class PeerLeaseMonitor {
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private var leaseWatch = LeaseWatch()
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+  }
+
+  func controlConnected() { leaseWatch.connected(at: .now) }
+
+  func read() async throws(JobStoreError) -> [PeerLease] {
+    guard let connection = pool.control.connection else { throw .database(pool.control.outage) }
+    let query = Statement(
+      name: "leases",
+      sql: "SELECT session, name, beat, length FROM hero_nodes WHERE NOT is_over AND session <> $1",
+      parameters: [.int(context.session)])
+    let rows: [LeaseWatch.Row]
+    do throws(PostgresError) {
+      rows = try await connection.run([query], within: ConnectionPool.timeout).get()[0].rows.map { row in
+        LeaseWatch.Row(
+          session: row.int(0)!, node: NodeName(trusted: row.text(1)!), beat: row.int(2)!,
+          length: .seconds(row.double(3)!))
+      }
+    } catch {
+      throw .database(error)
+    }
+    // Discard rows that were read on a connection that has since ended.
+    guard pool.control.connection === connection else { throw .database(.notConnected("not connected")) }
+    return leaseWatch.saw(rows, now: .now)
+  }
+
+  func end(_ leases: [NodeLease]) async throws(JobStoreError) -> [NodeLease] {
+    guard pool.schema.isWritable else { throw pool.foreignSchema }
+    // Use the connection that read the leases. Another may lead to a promoted standby that missed the last renewals,
+    // where an active lease still has the beat that was read here long ago.
+    guard let connection = pool.control.connection else { throw .database(pool.control.outage) }
+    let leases = leases.filter { $0.asRead.map { $0.connection == leaseWatch.connection } ?? true }
+    let end = Statement(
+      sql: """
+        UPDATE hero_nodes AS n SET is_over = true FROM unnest($1::bigint[], $2::bigint[]) AS x(session, beat)
+        WHERE n.session = x.session AND NOT n.is_over AND (x.beat < 0 OR n.beat = x.beat) RETURNING n.session
+        """,
+      parameters: [.ints(leases.map(\.session)), .ints(leases.map { $0.asRead?.beat ?? -1 })])
+    do throws(PostgresError) {
+      let rows = try await connection.run([.begin, .localCommit, end, .commit], within: ConnectionPool.timeout).get()[2]
+        .rows
+      let ended = Set(rows.map { $0.int(0)! })
+      return leases.filter { ended.contains($0.session) }
+    } catch {
+      throw .database(error)
+    }
+  }
+}

@@ -1,0 +1,71 @@
+import EventLoop
+import JobStoreSupport
+import Supervisor
+
+/// Looks up jobs by ID. Lookups accumulate while a read is in flight, then share one statement.
+final class RecordReader {
+  private typealias Lookup = CheckedContinuation<Result<JobRecord?, JobStoreError>, Never>
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private var reads: [JobID: [Lookup]] = [:]
+  private var tasks = 0
+  private let taskEnded: Waiters
+  /// The number of records looked up.
+  private(set) var count = 0
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+    taskEnded = Waiters(on: context.loop)
+  }
+
+  func waitUntilIdle() async { await taskEnded.wait(while: { tasks > 0 }) }
+
+  /// The record as it is committed, `nil` when there is none.
+  func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
+    try await withCheckedContinuation { (continuation: Lookup) in
+      if pool.isClosed { return continuation.resume(returning: .failure(.closed)) }
+      reads[id, default: []].append(continuation)
+      readSoon()
+    }.get()
+  }
+
+  private func readSoon() {
+    guard tasks < pool.readers.count, !reads.isEmpty else { return }
+    tasks += 1
+    context.spawn { await self.readAll() }
+  }
+
+  private static let readsAtOnce = 256
+
+  private func readAll() async {
+    while !reads.isEmpty {
+      // Limit the batch, because the records include their payloads.
+      let ids = Array(reads.keys.prefix(Self.readsAtOnce))
+      var asked: [JobID: [Lookup]] = [:]
+      for id in ids { asked[id] = reads.removeValue(forKey: id) }
+      let query = Statement(
+        name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
+        parameters: [.texts(ids.map(\.rawValue))])
+      let answer: Result<[JobID: JobRecord], JobStoreError>
+      do throws(JobStoreError) {
+        let rows = try await pool.read([query])[0].rows
+        answer = .success(Dictionary(rows.map(JobColumns.record).map { ($0.job.id, $0) }, uniquingKeysWith: { $1 }))
+      } catch {
+        answer = .failure(error)
+        // Fail the queued lookups too, which have also been waiting, unless another connection is responsive.
+        if !pool.readers.contains(where: { $0.isAnswering(within: ConnectionPool.timeout / 2) }) {
+          for waiters in reads.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
+          reads = [:]
+        }
+      }
+      count += ids.count
+      for (id, waiters) in asked {
+        for waiter in waiters { waiter.resume(returning: answer.map { $0[id] }) }
+      }
+    }
+    tasks -= 1
+    taskEnded.resumeAll()
+  }
+}

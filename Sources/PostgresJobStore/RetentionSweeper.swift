@@ -1,0 +1,84 @@
+import EventLoop
+import Logging
+import Supervisor
+
+/// Deletes expired jobs and events periodically, in small batches. Every node does so.
+final class RetentionSweeper {
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private(set) var expiredJobs = 0
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+  }
+
+  private static var jobsAtOnce: Int { 500 }
+
+  func sweepPeriodically() async {
+    // Add jitter, so that nodes that start together do not all scan at once.
+    var pause = context.options.retention.interval * Double.random(in: 0.05...0.15)
+    while (try? await context.loop.sleep(for: pause)) != nil {
+      pause = context.options.retention.interval
+      await sweep()
+    }
+  }
+
+  /// Deletes finished jobs that are too old, by the database's clock, or too many.
+  func sweep() async {
+    guard pool.schema.isWritable, !pool.isClosed else { return }
+    let before = expiredJobs
+    if context.options.retention.days > 0 {
+      await delete(before: "now() - $1 * INTERVAL '1 second'", .double(context.options.retention.days * 86_400))
+    }
+    do throws(JobStoreError) {
+      // Find when the newest job beyond the count limit ended.
+      let last = Statement(
+        sql: """
+          SELECT completed_at FROM hero_jobs WHERE status IN (3, 4, 5) ORDER BY completed_at DESC
+          LIMIT 1 OFFSET $1
+          """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs))])
+      if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
+        await delete(before: "$1::timestamptz", .time(time + 1))
+      }
+    } catch {
+      context.logger.debug("cannot look for old jobs, trying again later", metadata: ["reason": "\(error)"])
+    }
+    await truncateLog()
+    let count = expiredJobs - before
+    if count > 0 { context.logger.info("deleted finished jobs, as the retention says", metadata: ["jobs": "\(count)"]) }
+  }
+
+  /// Deletes the jobs that ended before an instant, in batches.
+  /// - Parameter instant: an SQL expression in which `$1` is `parameter`.
+  private func delete(before instant: String, _ parameter: Parameter) async {
+    let delete = Statement(
+      sql: """
+        DELETE FROM hero_jobs WHERE id IN (
+          SELECT id FROM hero_jobs WHERE status IN (3, 4, 5) AND completed_at < \(instant) ORDER BY completed_at
+          LIMIT \(Self.jobsAtOnce) FOR UPDATE SKIP LOCKED)
+        """, parameters: [parameter])
+    while !Task.isCancelled, let connection = pool.writer.connection,
+      case .success(let results) = await connection.run([delete])
+    {
+      expiredJobs += results[0].affected
+      if results[0].affected < Self.jobsAtOnce { return }
+    }
+  }
+
+  /// Deletes this node's events beyond the count limit, and other nodes' events beyond the age limit.
+  private func truncateLog() async {
+    guard let connection = pool.writer.connection else { return }
+    _ = await connection.run([
+      Statement(
+        sql: """
+          DELETE FROM hero_log WHERE node = $1
+            AND seq <= (SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)
+          """,
+        parameters: [.text(context.options.node.rawValue), .int(Int64(clamping: context.options.retention.events))]),
+      Statement(
+        sql: "DELETE FROM hero_log WHERE node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
+        parameters: [.text(context.options.node.rawValue), .double(context.options.retention.days * 86_400)]),
+    ])
+  }
+}

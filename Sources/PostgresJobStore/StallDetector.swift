@@ -1,0 +1,110 @@
+import EventLoop
+import Logging
+
+/// Detects that writes have stalled, and when they resume.
+///
+/// Writes can stall on another session's lock (VACUUM FULL, a manual migration), a lost standby, a frozen server or a
+/// full disk. The store keeps the blocked session: an abandoned one would go on waiting on the server, and replacements
+/// would pile up. Callers get an error within seconds, while essential steps keep waiting.
+final class StallDetector {
+  /// Called when pending steps have had no response for `ConnectionPool.timeout`.
+  var onTimeout: () -> Void = {}
+  var onRecovery: () -> Void = {}
+  /// Returns whether no step is waiting or in flight.
+  var isIdle: () -> Bool = { true }
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  /// Why writes are stalled; `nil` if they are not.
+  private(set) var stall: String?
+  /// The number of stalls so far.
+  private(set) var count = 0
+  private var isExpecting = false
+  private var isProbing = false
+  private var lastAnswer = ContinuousClock.now
+  private var timer: Timer?
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+  }
+
+  func close() {
+    timer?.close()
+    timer = nil
+  }
+
+  /// Arms the timeout for a step that is about to be queued.
+  func expectAnswer() {
+    // Idle time does not count towards the timeout.
+    if isIdle() { lastAnswer = .now }
+    guard !isExpecting else { return }
+    isExpecting = true
+    checkTimeout(after: ConnectionPool.timeout)
+  }
+
+  private func checkTimeout(after time: Duration) {
+    timer = timer ?? Timer(on: context.loop)
+    timer?.schedule(after: time) { [weak self] in self?.checkTimeout() }
+  }
+
+  private func checkTimeout() {
+    isExpecting = false
+    guard !isIdle() else { return }
+    let waited = lastAnswer.duration(to: .now)
+    guard waited >= ConnectionPool.timeout else {
+      isExpecting = true
+      return checkTimeout(after: ConnectionPool.timeout - waited)
+    }
+    onTimeout()
+    if pool.writer.connection != nil { stalled(because: "it has not answered for \(ConnectionPool.timeout)") }
+  }
+
+  /// Marks writes as stalled: new nonessential steps fail immediately until the database responds again.
+  func stalled(because reason: String) {
+    guard stall == nil else { return }
+    stall = reason
+    count += 1
+    context.logger.error("writes to the database wait", metadata: ["reason": "\(reason)"])
+    // Reuse the probe task if it is still running.
+    guard !isProbing else { return }
+    isProbing = true
+    context.spawnBackground { await self.probe() }
+  }
+
+  /// Records that the database responded to a transaction, which ends a stall.
+  func answered() {
+    lastAnswer = .now
+    guard stall != nil else { return }
+    stall = nil
+    context.logger.notice("writes to the database go on")
+    onRecovery()
+  }
+
+  /// Inserts a dummy job, which `probe` rolls back. It is larger than the free space in most pages.
+  private static let trial = """
+    INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
+      created_at, updated_at, step)
+    SELECT '/trial/' || $1, 0, '', '', '', '', string_agg(sha256(convert_to(g::text, 'UTF8')), ''), 0, 0, 0, now(), now(), 0
+    FROM generate_series(1, 50) AS g
+    """
+
+  /// Polls until the locks are released and space is available, so that a stall ends even without other writes.
+  private func probe() async {
+    defer { isProbing = false }
+    while stall != nil, !pool.isClosed, let connection = pool.writer.connection {
+      let probe = Statement(sql: "LOCK TABLE hero_nodes, hero_runners, hero_jobs IN ROW EXCLUSIVE MODE")
+      let trial = Statement(sql: Self.trial, parameters: [.text("\(context.session)")])
+      switch await connection.run([.begin, probe, trial, .rollback], within: nil) {
+      case .success where isIdle(): return answered()
+      // Pending steps may need more space than the probe, so let their commit end the stall.
+      case .success: break
+      case .failure(let error) where error.isLockedOut || error.isOutage || error.isShortage: break
+      // The database does not support such locks.
+      case .failure: return answered()
+      }
+      try? await context.loop.sleep(for: .milliseconds(500))
+      if Task.isCancelled { return }
+    }
+  }
+}
