@@ -1,0 +1,29 @@
+import Supervisor
+import Testing
+
+@testable import PostgresJobStore
+
+struct ArrivalsTests {
+  private let runner = RunnerName(trusted: "r")
+
+  @Test func `own jobs advance the floor, but not past unread arrivals`() {
+    var arrivals = Arrivals()
+    arrivals.begin(runner, last: 10)
+    arrivals.assigned(15, of: runner)
+    _ = arrivals.saw(20, of: runner)
+    arrivals.assigned(25, of: runner)
+    #expect(arrivals.gap?.after == 15)
+    #expect(arrivals.gap?.upTo == 20)
+  }
+
+  @Test func `an arrival during a read leaves another gap`() throws {
+    var arrivals = Arrivals()
+    arrivals.begin(runner, last: 10)
+    _ = arrivals.saw(20, of: runner)
+    let gap = try #require(arrivals.gap)
+    _ = arrivals.saw(30, of: runner)
+    let isLast = arrivals.read(gap)
+    #expect(!isLast)
+    #expect(arrivals.gap?.after == 20)
+  }
+}
