@@ -298,7 +298,7 @@ final class Committer {
   private func blocked(_ steps: [PendingStep], _ error: PostgresError) {
     self.steps.putBack(steps)
     failNonessential(error)
-    stalls.stalled(because: error.isShortage ? "\(error)" : "somebody else's lock is in the way: \(error)")
+    stalls.stalled(because: error.isShortage ? "\(error)" : "blocked by another session's lock: \(error)")
   }
 
   private func backOff(_ steps: [PendingStep], _ error: PostgresError) async {

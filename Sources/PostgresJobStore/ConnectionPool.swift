@@ -217,7 +217,7 @@ final class ConnectionPool {
     guard let server = connection.server else { return nil }
     // A read-only process (an export) may use a standby.
     if server.isReadOnly, requiresPrimary() {
-      return .refused(state: "25006", message: "\(server.name) takes no writes")
+      return .refused(state: "25006", message: "\(server.name) is read-only")
     }
     guard let current = writer.connection, server.differs(from: current.server) else { return nil }
     // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
@@ -225,7 +225,7 @@ final class ConnectionPool {
       replaceWriter(current, because: error)
     }
     guard writer.connection != nil else { return nil }
-    return .notConnected("\(server.name) is another server than \(current.server?.name ?? "") that takes the writes")
+    return .notConnected("\(server.name) is not the writer's server \(current.server?.name ?? "")")
   }
 
   private func setUpControl(_ connection: PostgresConnection) async -> PostgresError? {
@@ -253,7 +253,7 @@ final class ConnectionPool {
   private func isDown(_ error: PostgresError) {
     attempts.resumeAll()
     guard reasonsLogged.count < 20, reasonsLogged.insert("\(error)").inserted else { return }
-    context.logger.error("cannot connect to the database, trying on", metadata: ["reason": "\(error)"])
+    context.logger.error("cannot connect to the database, retrying", metadata: ["reason": "\(error)"])
   }
 
   private func writerIsUp() {
@@ -304,7 +304,7 @@ final class ConnectionPool {
     if server.differs(from: lastServer) {
       statistics.serverChanges += 1
       context.logger.notice(
-        "the database is another server, or was restarted",
+        "the database server has changed or restarted",
         metadata: ["server": "\(server.name)", "before": "\(lastServer?.name ?? "")"])
     }
     lastServer = server

@@ -160,7 +160,8 @@ final class LeaseKeeper {
     let others = Statement(
       sql: "SELECT 1 FROM hero_nodes WHERE instance = $1", parameters: [.text(context.options.instance)])
     guard try await connection.run([others], within: limit).get()[0].count == 0 else {
-      context.logger.error("another process uses the identity of this node's data directory; this one works no more")
+      context.logger.error(
+        "another process uses the identity of this node's data directory; this process no longer runs jobs")
       return true
     }
     if pool.isClosed { return true }

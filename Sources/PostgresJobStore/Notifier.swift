@@ -59,7 +59,7 @@ final class Notifier {
             Statement(name: "notify", sql: "SELECT pg_notify('\(Notifications.channel)', $1)", parameters: [.text($0)])
           } + [.commit])
       if case .failure(let error) = answer {
-        context.logger.debug("cannot tell other nodes", metadata: ["reason": "\(error)"])
+        context.logger.debug("cannot notify other nodes", metadata: ["reason": "\(error)"])
         pending.add(sent)
         break
       }

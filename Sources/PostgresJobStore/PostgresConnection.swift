@@ -338,7 +338,7 @@ final class PostgresConnection: @unchecked Sendable {
       return send([.rollback])
     }
     // Reads from this server may be stale and writes may be lost, so make the caller retry elsewhere.
-    if flight.error == nil, refusesWrites { return fail("the server takes no writes any more") }
+    if flight.error == nil, refusesWrites { return fail("the server has become read-only") }
     self.flight = nil
     let answer: Answer = flight.error.map { .failure($0) } ?? .success(flight.results)
     flight.call.answer(answer)

@@ -65,7 +65,7 @@ final class StallDetector {
     guard stall == nil else { return }
     stall = reason
     count += 1
-    context.logger.error("writes to the database wait", metadata: ["reason": "\(reason)"])
+    context.logger.error("writes to the database are stalled", metadata: ["reason": "\(reason)"])
     // Reuse the probe task if it is still running.
     guard !isProbing else { return }
     isProbing = true
@@ -77,7 +77,7 @@ final class StallDetector {
     lastAnswer = .now
     guard stall != nil else { return }
     stall = nil
-    context.logger.notice("writes to the database go on")
+    context.logger.notice("writes to the database have resumed")
     onRecovery()
   }
 

@@ -80,7 +80,7 @@ struct StallTests {
           }
         }
       }
-      #expect(await store.unavailability()?.contains("somebody else's lock") == true)
+      #expect(await store.unavailability()?.contains("another session's lock") == true)
       // Longer than the lease, with its connections counted all the time.
       var most = 0
       while try server.sql(locked, database: database) == "1" { most = max(most, try sessions(server, database)) }
