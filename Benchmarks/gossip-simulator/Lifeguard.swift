@@ -30,7 +30,7 @@ private func variants(of settings: GossipSettings) -> [(String, GossipSettings)]
     ("none", settings.withoutLifeguard),
     ("local health", only { $0.maximumHealthScore = settings.maximumHealthScore }),
     ("suspicion", only { $0.suspicionMaximumMultiplier = settings.suspicionMaximumMultiplier }),
-    ("buddy", only { $0.tellsSuspectFirst = true }),
+    ("buddy", only { $0.usesBuddySystem = true }),
     ("all", settings),
   ]
 }

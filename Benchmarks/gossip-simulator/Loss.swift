@@ -17,7 +17,7 @@ func loss(hours: Int, seeds: Int) {
         simulator.run(for: .seconds(3600 * hours))
         suspicions += simulator.changes.count { $0.member.state == .suspect }
         failures += simulator.falseFailures
-        bytes += simulator.bytes + simulator.exchangeBytes
+        bytes += simulator.bytes + simulator.pushPullBytes
       }
       let nodeHours = size * hours * seeds
       report(size, share, nodeHours, suspicions, failures, bytes / (nodeHours * 3600))

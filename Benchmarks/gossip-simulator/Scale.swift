@@ -14,10 +14,10 @@ func scale(sizes: [Int], seeds: Int) {
     for seed in 0..<seeds {
       var simulator = Simulator(count: size, seed: UInt64(seed), isAcquainted: true)
       simulator.run(for: .seconds(10))
-      let before = (simulator.packets, simulator.bytes + simulator.exchangeBytes)
+      let before = (simulator.packets, simulator.bytes + simulator.pushPullBytes)
       simulator.run(for: .seconds(60))
       packets += Double(simulator.packets - before.0) / Double(size * 60 * seeds)
-      bytes += Double(simulator.bytes + simulator.exchangeBytes - before.1) / Double(size * 60 * seeds)
+      bytes += Double(simulator.bytes + simulator.pushPullBytes - before.1) / Double(size * 60 * seeds)
 
       simulator.changeProfile(of: 0)
       news.append(observe(&simulator, size - 1) { $0.member.name == Simulator.name(0) }.last)

@@ -18,10 +18,11 @@ public enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .unreachable(_, let reason): reason
-    case .nodeLost(let node): "\(node) was lost while it was asked, and may have done it or not"
-    case .timedOut(let node): "\(node) did not answer in time, and may do it still"
-    case .overloaded(let node): "\(node) has too many calls under way"
-    case .invalidAnswer(let node, let reason): "\(node) answered something else: \(reason)"
+    case .nodeLost(let node):
+      "the connection to \(node) was lost while the call was in flight; it may have been executed"
+    case .timedOut(let node): "\(node) did not answer in time; the call may still be executed"
+    case .overloaded(let node): "\(node) has too many calls in flight"
+    case .invalidAnswer(let node, let reason): "invalid response from \(node): \(reason)"
     case .cancelled: "the call was cancelled"
     }
   }
@@ -52,7 +53,7 @@ public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
   /// It is this node itself.
   case isSelf
   /// It is another node of the same name.
-  case sameName(Introduction)
+  case sameName(Hello)
   /// It uses the name of a member that still responds at the given address.
   case nameTaken(by: MemberAddress)
   /// It did not answer in time.
@@ -65,7 +66,7 @@ public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case .connection(let reason): reason
     case .notListening: "connection refused"
     case .untrusted(let reason): reason
-    case .notOfThisCluster: "it has another cluster name or key, or is no node at all"
+    case .notOfThisCluster: "it has another cluster name or key, or is not a node"
     case .protocolVersions(let theirs, let ours):
       "it speaks versions \(theirs.lowerBound) to \(theirs.upperBound) of the protocol, this node \(ours.lowerBound) to \(ours.upperBound)"
     case .isSelf: "it is this node itself"

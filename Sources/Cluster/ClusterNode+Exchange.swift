@@ -5,14 +5,14 @@ import Logging
 // Push-pull with one member, and the snapshot of peers that persists across restarts.
 
 /// The first byte of a message on the exchange channel.
-enum Exchange {
+enum Mode {
   /// A push-pull: the receiver merges the state and responds with its own.
-  static let asking: UInt8 = 1
+  static let pushPull: UInt8 = 1
   /// A push only: the receiver merges the updates and sends an empty response.
-  static let telling: UInt8 = 2
+  static let push: UInt8 = 2
 }
 
-enum ExchangeResult: Sendable {
+enum PushPullResult: Sendable {
   case done
   /// The address is this node's own.
   case isSelf
@@ -22,28 +22,28 @@ enum ExchangeResult: Sendable {
 extension ClusterNode {
   /// Runs a push-pull with the node at an address.
   @discardableResult
-  func exchange(with address: MemberAddress) async -> ExchangeResult {
+  func pushPull(with address: MemberAddress) async -> PushPullResult {
     guard let links, let gossip else { return .failed("this node is not in a cluster") }
-    if address == introduction?.profile.address { return .isSelf }
+    if address == hello?.profile.address { return .isSelf }
     switch await links.dial(address, orUse: await name(at: address)) {
     case .failure(.isSelf): return .isSelf
     case .failure(let refusal):
-      logger.debug("cannot exchange", metadata: ["address": "\(address)", "reason": "\(refusal)"])
+      logger.debug("push-pull failed", metadata: ["address": "\(address)", "reason": "\(refusal)"])
       return .failed("\(address): \(refusal)")
     case .success(let link):
-      if introduction?.standing != .member, let refusal = await findNamesake(link) { return refusal }
+      if hello?.standing != .member, let refusal = await checkName(link) { return refusal }
       // Repeat once if the merge made this node refute something, so that the peer receives the refutation.
       for _ in 0..<2 {
         let before = await gossip.membership.me.incarnation
-        let message = [Exchange.asking] + (await gossip.membership.state.encoded())
+        let message = [Mode.pushPull] + (await gossip.membership.state.encoded())
         let answer: [UInt8]
         do throws(ClusterError) {
-          answer = try await link.request(.exchange, message, until: MonotonicClock.now + .seconds(10))
+          answer = try await link.request(.pushPull, message, until: MonotonicClock.now + .seconds(10))
         } catch {
           return .failed("\(address): \(error)")
         }
         guard let theirs = try? MembershipState(decoding: answer) else {
-          return .failed("\(address): it answers something else")
+          return .failed("\(address): invalid push-pull response")
         }
         await gossip.perform { $0.merge(theirs, at: $1) }
         if await gossip.membership.me.incarnation == before { break }
@@ -54,22 +54,22 @@ extension ClusterNode {
 
   /// Checks whether a member already has this node's name, before this node announces itself.
   /// - Returns: why it must not join, if so.
-  private func findNamesake(_ link: PeerLink) async -> ExchangeResult? {
-    let nothing = [Exchange.asking] + MembershipState(updates: [], claims: []).encoded()
-    guard let answer = try? await link.request(.exchange, nothing, until: MonotonicClock.now + .seconds(10)),
+  private func checkName(_ link: PeerLink) async -> PushPullResult? {
+    let nothing = [Mode.pushPull] + MembershipState(updates: [], claims: []).encoded()
+    guard let answer = try? await link.request(.pushPull, nothing, until: MonotonicClock.now + .seconds(10)),
       let known = try? MembershipState(decoding: answer)
-    else { return .failed("\(link.peer.profile.address): it does not say who is there") }
-    return await settleNamesakes(known.updates)
+    else { return .failed("\(link.peer.profile.address): it did not send its member list") }
+    return await resolveNameConflicts(known.updates)
   }
 
   /// Dials every present member in `updates` that has this node's name but another address.
   /// - Returns: why this node must not join, if so.
-  private func settleNamesakes(_ updates: [MemberUpdate]) async -> ExchangeResult? {
+  private func resolveNameConflicts(_ updates: [MemberUpdate]) async -> PushPullResult? {
     for update in updates where update.name == name && [.alive, .suspect].contains(update.state) {
       let address = update.profile.address
-      guard address != introduction?.profile.address else { continue }
-      // If that member is alive, the handshake reveals the conflict and `settleName` decides which node stops.
-      let result = await links?.dial(address, until: MonotonicClock.now + configuration.links.nameTime)
+      guard address != hello?.profile.address else { continue }
+      // If that member is alive, the handshake reveals the conflict and `resolveNameConflict` decides which node stops.
+      let result = await links?.dial(address, until: MonotonicClock.now + configuration.links.nameConflictTimeout)
       if hasToStop { return .failed("\(address): it has this node's name") }
       switch result {
       // The entry is from an earlier run of this node: the address is now unused or belongs to someone else.
@@ -90,15 +90,15 @@ extension ClusterNode {
     await gossip?.membership.members.first { $0.profile.address == address && $0.name != name }?.name
   }
 
-  /// - Parameter message: the channel byte, the `Exchange` byte, then the encoded state.
-  func answerExchange(_ message: [UInt8]) async -> [UInt8] {
+  /// - Parameter message: the channel byte, the `Mode` byte, then the encoded state.
+  func respond(_ message: [UInt8]) async -> [UInt8] {
     guard let gossip, message.count > 1, let state = try? MembershipState(decoding: Array(message[2...])) else {
       return []
     }
     // Check for a name conflict before joining, even if the peer started the push-pull.
-    if introduction?.standing != .member, await settleNamesakes(state.updates) != nil { return [] }
+    if hello?.standing != .member, await resolveNameConflicts(state.updates) != nil { return [] }
     await gossip.perform { $0.merge(state, at: $1) }
-    return message[1] == Exchange.asking ? await gossip.membership.state.encoded() : []
+    return message[1] == Mode.pushPull ? await gossip.membership.state.encoded() : []
   }
 
   // MARK: Peer snapshot
@@ -129,7 +129,7 @@ extension ClusterNode {
     guard let gossip else { return }
     repeat {
       memoryState = .writing
-      var next = PeerMemory()
+      var next = PeerSnapshot()
       next.incarnation = await gossip.membership.me.incarnation
       next.peers = await gossip.membership.members.filter { $0.name != name && $0.state != .left }.map(
         \.profile.address)
@@ -138,7 +138,7 @@ extension ClusterNode {
       memory = next
       let (written, path) = (next, configuration.memory)
       do { try await loop.blocking { try written.write(to: path) } } catch {
-        logger.warning("cannot write what to remember of the cluster", metadata: ["reason": "\(error)"])
+        logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])
       }
     } while memoryState == .stale
     memoryState = .written

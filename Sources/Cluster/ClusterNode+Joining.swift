@@ -24,20 +24,20 @@ extension ClusterNode {
     while !isClosed {
       let search = await seek(until: deadline)
       isAlone = search.isAlone
-      solitude.take(search.reasons, hasFound: search.hasFound)
+      failures.record(search.reasons, hasFound: search.hasFound)
       if search.hasFound || isAlone || hasToStop || MonotonicClock.now >= deadline { break }
       if isFirst { logger.info("no seed answers yet", metadata: ["reasons": "\(search.reasons)"]) }
       isFirst = false
       try? await loop.sleep(for: .milliseconds(500))
     }
     let others = await peers().count
-    await stand(others > 0 ? .member : .alone)
+    await promote(others > 0 ? .member : .alone)
     if others > 0 {
       logger.info("joined", metadata: ["members": "\(others + 1)"])
     } else if !isAlone && !isClosed && !hasToStop {
       logger.warning(
         "no seed answered, this node goes on alone and keeps trying",
-        metadata: ["reasons": "\(solitude.reason ?? "none of them in time")"])
+        metadata: ["reasons": "\(failures.reason ?? "timed out")"])
     }
     if !isSeeking {
       isSeeking = true
@@ -52,10 +52,10 @@ extension ClusterNode {
   /// resolves the seeds periodically for gossip: a seed that is not a member may belong to another partition.
   private func keepSeeking() async {
     for round in 1... {
-      if await !peers().isEmpty { solitude = Solitude() }
+      if await !peers().isEmpty { failures = JoinFailures() }
       guard (try? await loop.sleep(for: .seconds(5))) != nil, !isClosed else { return }
       if await peers().isEmpty {
-        sayWhyAlone(await seek(until: MonotonicClock.now + configuration.joinTimeout))
+        logFailures(await seek(until: MonotonicClock.now + configuration.joinTimeout))
       } else if round.isMultiple(of: 12) {
         for seed in configuration.seeds { _ = try? await lookUp(seed) }
       }
@@ -67,15 +67,15 @@ extension ClusterNode {
   /// Why this node is alone, though it was told to join others or knew some; `nil` when it is not.
   public var reasonForBeingAlone: String? {
     get async {
-      guard let reason = solitude.reason, await peers().isEmpty else { return nil }
+      guard let reason = failures.reason, await peers().isEmpty else { return nil }
       return reason
     }
   }
 
-  private func sayWhyAlone(_ search: Search) {
-    solitude.take(search.reasons, hasFound: search.hasFound)
-    guard let reason = solitude.reason, solitude.isDue(at: MonotonicClock.now), !isClosed else { return }
-    logger.warning("this node is still alone; it was told to join others", metadata: ["reasons": "\(reason)"])
+  private func logFailures(_ search: Search) {
+    failures.record(search.reasons, hasFound: search.hasFound)
+    guard let reason = failures.reason, failures.isDue(at: MonotonicClock.now), !isClosed else { return }
+    logger.warning("this node still cannot join its cluster", metadata: ["reasons": "\(reason)"])
   }
 
   // MARK: Seeking
@@ -101,7 +101,7 @@ extension ClusterNode {
   private enum SearchEvent {
     /// A seed's host name resolved to this many addresses.
     case lookedUp(Int)
-    case result(ExchangeResult, from: Source = Source())
+    case result(PushPullResult, from: Source = Source())
     case timeIsUp
   }
 
@@ -123,9 +123,9 @@ extension ClusterNode {
     timer.schedule(after: deadline - MonotonicClock.now) { event.yield(.timeIsUp) }
     var waiting = configuration.seeds.count + memory.peers.count
     for (number, seed) in configuration.seeds.enumerated() {
-      begin { await $0.exchange(withSeed: seed, number, event) }
+      begin { await $0.pushPull(withSeed: seed, number, event) }
     }
-    for peer in memory.peers { begin { event.yield(.result(await $0.exchange(with: peer))) } }
+    for peer in memory.peers { begin { event.yield(.result(await $0.pushPull(with: peer))) } }
     guard waiting > 0 else { return search }
     for await event in events {
       switch event {
@@ -148,7 +148,7 @@ extension ClusterNode {
     return search
   }
 
-  private func exchange(
+  private func pushPull(
     withSeed seed: (host: String, port: UInt16), _ number: Int, _ event: AsyncStream<SearchEvent>.Continuation
   ) async {
     do throws(UVError) {
@@ -157,7 +157,7 @@ extension ClusterNode {
       for address in addresses {
         let isLoopback = (try? SocketAddress(parsing: address.rawValue))?.isLoopback ?? false
         let source = Source(seed: number, isLoopback: isLoopback)
-        begin { event.yield(.result(await $0.exchange(with: address), from: source)) }
+        begin { event.yield(.result(await $0.pushPull(with: address), from: source)) }
       }
     } catch {
       event.yield(.result(.failed("\(error)")))

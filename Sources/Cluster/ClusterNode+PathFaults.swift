@@ -13,7 +13,7 @@ extension ClusterNode {
     while (try? await loop.sleep(for: Self.interval)) != nil, !isClosed {
       // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
       await links?.endExpired(at: MonotonicClock.wallMilliseconds / 1000)
-      await lookAtLinks()
+      await checkLinks()
     }
   }
 
@@ -23,7 +23,7 @@ extension ClusterNode {
   /// How long this node has had no link to any present peer; `nil` if it has a link or there are no peers.
   public var isolation: Duration? { faults.isolatedSince.map { MonotonicClock.now - $0 } }
 
-  func lookAtLinks() async {
+  func checkLinks() async {
     guard let gossip else { return }
     let linked = Set(await linked)
     var views: [PathFaults.View] = []
@@ -37,18 +37,18 @@ extension ClusterNode {
     let unlinked = Set(views.filter { !$0.hasLink }.map(\.peer))
     dialFailures = dialFailures.filter { unlinked.contains($0.key) }
     let report = faults.update(views, at: MonotonicClock.now)
-    if !report.said.isEmpty {
+    if !report.toLog.isEmpty {
       logger.warning(
-        "members are there, but not everything arrives; is a firewall between them?",
-        metadata: ["faults": "\(report.said.map(\.description).joined(separator: "; "))"])
+        "traffic between live members is being lost; is a firewall between them?",
+        metadata: ["faults": "\(report.toLog.map(\.description).joined(separator: "; "))"])
     }
     if !report.ended.isEmpty {
       logger.notice(
-        "works again between members, or they are gone",
+        "connectivity faults ended",
         metadata: ["faults": "\(report.ended.map(\.description).joined(separator: "; "))"])
     }
     if report.isDue { tell(of: faults.current) }
-    await sayIsolation()
+    await publishIsolation()
   }
 
   // MARK: Isolation
@@ -59,7 +59,7 @@ extension ClusterNode {
   }
 
   /// Tells all members when no peer can call this one any more, and when one can again.
-  private func sayIsolation() async {
+  private func publishIsolation() async {
     let isIsolated = isolation.map { $0 >= PathFaults.patience } ?? false
     guard await isolatedMembers.contains(name) != isIsolated else { return }
     let subject = SWIM.isolation(of: name)
@@ -74,7 +74,7 @@ extension ClusterNode {
       _ = try await records.change(subject) { (_, _) throws(Never) in isIsolated ? .state(body: []) : .remove(body: [])
       }
     } catch {
-      logger.debug("cannot say whether peers can call this node, trying again", metadata: ["reason": "\(error.reason)"])
+      logger.debug("cannot publish this node's isolation state, trying again", metadata: ["reason": "\(error.reason)"])
     }
   }
 }

@@ -11,7 +11,7 @@ extension ClusterNode {
 
   /// How many updates, claims and records were rejected for an implausibly high counter.
   public var refusedLeaps: Int {
-    get async { await gossip?.membership.refusedLeaps ?? 0 }
+    get async { await gossip?.membership.rejectedCounters ?? 0 }
   }
 
   /// Counts of the suspicions, failures and refutations that this node has seen.

@@ -35,7 +35,7 @@ public actor ClusterNode {
     public var version = ""
     /// The protocol versions to offer. Narrow the range only to pin a cluster to an old version.
     public var protocols = SWIM.supportedProtocols
-    /// The path of the peer snapshot (`PeerMemory`).
+    /// The path of the peer snapshot (`PeerSnapshot`).
     public var memory: String
     var links = LinkLimits()
     /// How long a node may have no peer link before it releases the runners that peers could take over.
@@ -76,7 +76,7 @@ public actor ClusterNode {
   let records: RecordKeeper?
   private(set) var gossip: GossipNode?
   private(set) var links: PeerLinks?
-  var introduction: Introduction?
+  var hello: Hello?
   var keyring: Keyring
   /// Peers for which a link is being made, until they have one or are gone.
   private var connecting: Set<MemberName> = []
@@ -84,18 +84,18 @@ public actor ClusterNode {
   public private(set) var isClosed = false
   /// Whether this node lost a name conflict and must not take part in the cluster.
   public private(set) var hasToStop = false
-  private var refusals = RefusalLog()
-  private var leaps = RefusalLog()
+  private var refusalLog = LogThrottle()
+  private var counterLog = LogThrottle()
   var faults = PathFaults()
   /// The last dial error of each peer.
   var dialFailures: [MemberName: String] = [:]
   /// Why this node has found none of its seeds or former peers.
-  var solitude = Solitude()
+  var failures = JoinFailures()
   /// Whether background discovery has started.
   var isSeeking = false
   /// Where each seed was when it was last looked up.
   var seedAddresses: [String: [MemberAddress]] = [:]
-  var memory: PeerMemory
+  var memory: PeerSnapshot
   var memoryState = MemoryState.written
   /// The background tasks, which `close` cancels and awaits.
   private var tasks: [UInt64: Task<Void, Never>] = [:]
@@ -120,7 +120,7 @@ public actor ClusterNode {
     self.server = server
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
-    memory = PeerMemory(reading: configuration.memory)
+    memory = PeerSnapshot(reading: configuration.memory)
   }
 
   // MARK: Start
@@ -128,7 +128,7 @@ public actor ClusterNode {
   /// Binds the cluster port and starts serving gossip and peer links.
   /// - Throws: the error of bind(2) or listen(2).
   public func start() async throws(UVError) {
-    var introduction = Introduction(
+    var hello = Hello(
       name: name,
       profile: MemberProfile(
         address: MemberAddress("0.0.0.0:0"), api: configuration.api, zone: configuration.zone,
@@ -136,25 +136,25 @@ public actor ClusterNode {
         startedAt: UInt64(max(0, MonotonicClock.wallMilliseconds))),
       instance: UInt64.random(in: 1 ... .max), standing: .joining)
     let links = PeerLinks(
-      introduction, keyring, configuration.certificates, on: loop, limits: configuration.links,
+      hello, keyring, configuration.certificates, on: loop, limits: configuration.links,
       server: { [weak self] channel, message in await self?.serve(channel, message) ?? [] },
-      onEvent: { [weak self] event in self?.assumeIsolated { $0.happened(event) } })
+      onEvent: { [weak self] event in self?.assumeIsolated { $0.handle(event) } })
     // Accepting a connection takes a loop iteration, so the hello has its real address before any peer sees it.
     let (bound, socket) = try bind(links)
     let address = MemberAddress(advertised(bound).description)
-    introduction.profile.address = address
-    await links.use(introduction)
+    hello.profile.address = address
+    await links.use(hello)
     memory.incarnation = Incarnation(memory.incarnation.rawValue + 1)
     await records?.attach(self)
     var swim = SWIM(
-      name: name, profile: introduction.profile, incarnation: memory.incarnation, settings: configuration.settings,
+      name: name, profile: hello.profile, incarnation: memory.incarnation, settings: configuration.settings,
       maximumPacketBytes: 1400 - Keyring.overhead, records: records?.rules ?? RecordRules(),
       seed: UInt64.random(in: .min ... .max), now: GossipNode.now, date: GossipNode.date)
     swim.restore(await records?.records ?? [])
     let gossip = GossipNode(swim, keyring: keyring, on: loop) { [weak self] directive in
-      self?.assumeIsolated { $0.follow(directive) }
+      self?.assumeIsolated { $0.handle(directive) }
     }
-    self.introduction = introduction
+    self.hello = hello
     self.links = links
     self.gossip = gossip
     // Catch up on records that changed since the restore above.
@@ -226,11 +226,11 @@ public actor ClusterNode {
   /// Pushes updates to all linked peers and waits up to a second for acknowledgements. Gossip reaches the rest.
   func tell(_ state: MembershipState) async {
     guard let links else { return }
-    let message = [Exchange.telling] + state.encoded()
+    let message = [Mode.push] + state.encoded()
     let deadline = MonotonicClock.now + .seconds(1)
     let peers = await links.usable
     await withDiscardingTaskGroup { group in
-      for link in peers { group.addTask { _ = try? await link.request(.exchange, message, until: deadline) } }
+      for link in peers { group.addTask { _ = try? await link.request(.pushPull, message, until: deadline) } }
     }
   }
 
@@ -241,7 +241,7 @@ public actor ClusterNode {
       profile.isDraining = isDraining
       return swim.update(profile, at: now)
     }
-    await tellOfSelf()
+    await pushOwnState()
   }
 
   /// Replaces the keys for packets and new links. Closes links that were authenticated with a removed key.
@@ -286,13 +286,13 @@ public actor ClusterNode {
   private func serve(_ channel: LinkChannel, _ message: [UInt8]) async -> [UInt8] {
     switch channel {
     case .invocation: await server(message)
-    case .exchange: await answerExchange(message)
+    case .pushPull: await respond(message)
     }
   }
 
   // MARK: Events
 
-  private func happened(_ event: PeerLinks.Event) {
+  private func handle(_ event: PeerLinks.Event) {
     switch event {
     case .up(let link):
       logger.debug(
@@ -312,30 +312,30 @@ public actor ClusterNode {
   }
 
   private func refused(_ refusal: LinkRefusal, _ address: String) {
-    if case .sameName(let other) = refusal { settleName(other) }
-    guard let omitted = refusals.admit(at: MonotonicClock.now) else { return }
+    if case .sameName(let other) = refusal { resolveNameConflict(other) }
+    guard let omitted = refusalLog.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",
       metadata: ["peer": "\(address)", "reason": "\(refusal)", "others": "\(omitted)"])
   }
 
   /// Decides which of two live nodes with this name stops. Both see the same two hellos, so they agree.
-  private func settleName(_ other: Introduction) {
-    guard let introduction, introduction.yields(to: other), !hasToStop else { return }
+  private func resolveNameConflict(_ other: Hello) {
+    guard let hello, hello.yields(to: other), !hasToStop else { return }
     hasToStop = true
     onEvent(
       .mustStop(
         """
         another live node at \(other.profile.address) is named \(name) as well, and keeps the name; give this one, at \
-        \(introduction.profile.address), another name
+        \(hello.profile.address), another name
         """))
   }
 
   /// Promotes this node's standing to `alone` or `member`; never demotes it.
-  func stand(_ standing: Introduction.Standing) async {
-    guard let present = introduction, standing < present.standing, !hasToStop else { return }
-    introduction!.standing = standing
-    await links?.use(introduction!)
+  func promote(_ standing: Hello.Standing) async {
+    guard let present = hello, standing < present.standing, !hasToStop else { return }
+    hello!.standing = standing
+    await links?.use(hello!)
   }
 
   private func tell(_ body: sending (inout SWIM, Duration) -> [SWIM.Directive]) {
@@ -344,23 +344,24 @@ public actor ClusterNode {
 
   func tell(of faults: [PathFault]) { onEvent(.faults(faults)) }
 
-  private func follow(_ directive: SWIM.Directive) {
+  private func handle(_ directive: SWIM.Directive) {
     guard !isClosed else { return }
     switch directive {
     case .send: break
     case .changed(let member): changed(member)
     case .claimed(let claim): onEvent(.claim(claim))
     case .forgotten(let peer): forgotten(peer)
-    case .leapRefused(let leap):
-      guard let omitted = leaps.admit(at: MonotonicClock.now) else { return }
+    case .counterRejected(let counter):
+      guard let omitted = counterLog.admit(at: MonotonicClock.now) else { return }
       logger.warning(
-        "a statement was refused: its counter is higher than time allows",
+        "an update was rejected: its counter is implausibly high",
         metadata: [
-          "about": "\(leap.subject)", "counter": "\(leap.value)", "source": "\(leap.source)", "others": "\(omitted)",
+          "about": "\(counter.subject)", "counter": "\(counter.value)", "source": "\(counter.source)",
+          "others": "\(omitted)",
         ])
     case .recorded(let record): records?.assumeIsolated { $0.learned(record) }
     case .probeByPeerLink(let number, let peer): begin { await $0.probe(peer, number) }
-    case .exchange(let address): begin { await $0.exchange(with: address) }
+    case .pushPull(let address): begin { await $0.pushPull(with: address) }
     case .nameConflict(let member):
       guard member.name == name else { return }
       // Dial the other node, so that the handshake resolves the conflict.
@@ -379,7 +380,7 @@ public actor ClusterNode {
     switch member.state {
     case .alive, .suspect:
       connect(member.name)
-      if introduction?.standing == .alone { begin { await $0.stand(.member) } }
+      if hello?.standing == .alone { begin { await $0.promote(.member) } }
     case .failed: links?.assumeIsolated { $0.drop(member.name, startedAt: member.profile.startedAt) }
     // Close gracefully: the member may still have to respond to calls in flight.
     case .left: links?.assumeIsolated { $0.retire(member.name) }
@@ -439,10 +440,10 @@ public actor ClusterNode {
   public func leave() async {
     guard let gossip, !isClosed else { return }
     await gossip.perform { $0.leave(at: $1) }
-    await tellOfSelf()
+    await pushOwnState()
   }
 
-  private func tellOfSelf() async {
+  private func pushOwnState() async {
     let updates = await gossip?.membership.state.updates.filter { $0.name == name } ?? []
     await tell(MembershipState(updates: updates, claims: []))
   }

@@ -133,7 +133,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   private func call(
     _ id: ActorID, _ target: RemoteCallTarget, _ invocation: InvocationEncoder
   ) async throws -> WireReader {
-    var writer = WireWriter(room: 160 + invocation.arguments.bytes.count)
+    var writer = WireWriter(capacity: 160 + invocation.arguments.bytes.count)
     writer.add(id)
     writer.add(target.identifier)
     writer.add(Self.origin)
@@ -242,7 +242,7 @@ public final class ClusterResultHandler: DistributedTargetInvocationResultHandle
   public func onThrow<Err: Error>(error: Err) async throws { fail(error) }
 
   func answer(_ value: some WireValue) {
-    var writer = WireWriter(room: 160)
+    var writer = WireWriter(capacity: 160)
     writer.addInteger(ClusterSystem.Outcome.value.rawValue)
     writer.add(value)
     outcome = writer.bytes

@@ -107,7 +107,7 @@ struct Assembly: Sendable {
 
   /// Adds a piece. The first one reserves memory for the whole message, so that nothing is copied as it grows.
   mutating func add(_ piece: some Collection<UInt8>) throws(LinkFault) {
-    guard piece.count <= missing else { throw LinkFault(reason: "more of a message than its length") }
+    guard piece.count <= missing else { throw LinkFault(reason: "a message exceeds its declared length") }
     if bytes.isEmpty { bytes.reserveCapacity(missing) }
     bytes.append(contentsOf: piece)
     missing -= piece.count
@@ -118,7 +118,7 @@ struct Assembly: Sendable {
 
   /// Counts a piece of a message that is not wanted.
   mutating func drop(_ count: Int) throws(LinkFault) {
-    guard count <= missing else { throw LinkFault(reason: "more of a message than its length") }
+    guard count <= missing else { throw LinkFault(reason: "a message exceeds its declared length") }
     missing -= count
   }
 }

@@ -21,7 +21,7 @@ public final class LinkCertificates: Sendable {
 }
 
 /// The credential with which a peer authenticated.
-enum LinkProof: Sendable {
+enum LinkCredential: Sendable {
   /// A cluster key, given by its pre-shared key identity.
   case key([UInt8])
   case certificate(PeerCertificate)

@@ -1,9 +1,9 @@
 /// Resource limits and timeouts for peer links and unauthenticated connections.
 struct LinkLimits: Sendable {
   /// The timeout for connecting, and again for the handshake.
-  var handshakeTime = Duration.seconds(5)
+  var handshakeTimeout = Duration.seconds(5)
   /// The maximum number of pending inbound handshakes; one more evicts the oldest. Legitimate ones take milliseconds.
-  var strangers = 256
+  var pendingHandshakes = 256
 
   /// The TCP maximum segment size: the minimum IPv6 MTU less two headers (RFC 8200, section 5: 1280 bytes). Many
   /// tunnels and overlays silently drop larger packets, and a system without `net.ipv4.tcp_mtu_probing` then
@@ -21,16 +21,16 @@ struct LinkLimits: Sendable {
   var controlBytes = 16 << 20
 
   /// How long a peer that owes a response may be silent before it is pinged; also the timeout of that ping.
-  var silence = Duration.seconds(5)
+  var pingTimeout = Duration.seconds(5)
   /// The keepalive interval of an idle link, so that a connection that a middlebox dropped is replaced before it is
   /// needed.
-  var rest = Duration.seconds(15)
+  var keepaliveInterval = Duration.seconds(15)
   /// How long a peer may read nothing before it is disconnected to free the data queued for it.
-  var stall = Duration.seconds(10)
+  var stallTimeout = Duration.seconds(10)
   /// A timer that fires later than this means that this process was paused, which must not count against the peer.
   var pauseTolerance = Duration.seconds(1)
   /// How long a member has to answer before somebody else may join under its name.
-  var nameTime = Duration.seconds(2)
+  var nameConflictTimeout = Duration.seconds(2)
   /// How long to wait for the last bytes to be delivered when a node stops.
-  var goodbyeTime = Duration.milliseconds(200)
+  var closeTimeout = Duration.milliseconds(200)
 }

@@ -41,14 +41,14 @@ struct LinkSecurity: Sendable {
   func dialling(_ tcp: TCPStream) -> TLSStream { TLSStream(connecting: tcp, dialler) }
 
   /// Returns the peer's credential, or `nil` if it presented none of the required kind.
-  func proof(of stream: TLSStream) -> LinkProof? {
+  func credential(of stream: TLSStream) -> LinkCredential? {
     guard authorities != nil else { return stream.keyIdentity.map { .key($0) } }
     return stream.peerCertificate.map { .certificate($0) }
   }
 
   /// Returns why the credential is not currently valid for the named member, or `nil` if it is.
-  func refusal(of proof: LinkProof, by name: MemberName) -> LinkRefusal? {
-    switch proof {
+  func refusal(of credential: LinkCredential, by name: MemberName) -> LinkRefusal? {
+    switch credential {
     case .key(let identity): return identities.contains(identity) ? nil : .notOfThisCluster
     case .certificate(let certificate):
       guard let authorities else { return .notOfThisCluster }
@@ -80,8 +80,8 @@ struct LinkSecurity: Sendable {
   }
 
   /// Whether a link dialled now would use the same key. Always true for certificates.
-  func prefers(_ proof: LinkProof) -> Bool {
-    if case .key(let identity) = proof { return identities.first == identity }
+  func prefers(_ credential: LinkCredential) -> Bool {
+    if case .key(let identity) = credential { return identities.first == identity }
     return true
   }
 }

@@ -65,8 +65,8 @@ struct Outbox: Sendable {
       guard let message = messages[key] else { continue }
       let isFirst = message.sent == 0
       // Its length and its channel take a few bytes of the first piece.
-      let room = isFirst && !message.isShort ? Frame.pieceBytes - Frame.lengthBytes - 1 : Frame.pieceBytes
-      let end = min(message.sent + room, message.body.count)
+      let capacity = isFirst && !message.isShort ? Frame.pieceBytes - Frame.lengthBytes - 1 : Frame.pieceBytes
+      let end = min(message.sent + capacity, message.body.count)
       let piece = Piece(
         key: key, channel: isFirst ? message.channel : nil, body: message.body, range: message.sent..<end)
       if message.isShort { bytesBeforeLong += end } else { bytesBeforeLong = 0 }

@@ -59,7 +59,7 @@ extension PathFault: WireValue {
     guard (1...MemberName.maximumBytes).contains(peer.utf8.count),
       let kind = Kind(rawValue: try reader.integer())
     else {
-      throw MalformedWire("no fault of a link")
+      throw MalformedWire("invalid path fault")
     }
     self.init(peer: MemberName(peer), kind: kind, reason: try reader.value())
   }
@@ -79,7 +79,7 @@ public struct PathFaults: Sendable {
   /// The faults to report after an update.
   struct Report: Hashable, Sendable {
     /// The new faults, or all current ones if the periodic reminder is due.
-    var said: [PathFault] = []
+    var toLog: [PathFault] = []
     var ended: [PathFault] = []
     /// Whether the current faults should be published.
     var isDue = false
@@ -94,10 +94,10 @@ public struct PathFaults: Sendable {
 
   private(set) var current: [PathFault] = []
   private var missing: [MemberName: Duration] = [:]
-  private var saidAt: Duration?
+  private var loggedAt: Duration?
   /// Since when this member has had peers but no link to any of them.
   private(set) var isolatedSince: Duration?
-  private var lastLook: Duration?
+  private var lastUpdate: Duration?
   /// A longer gap between updates means that this process was paused or starved, so the isolation timer restarts.
   static let longestGap = Duration.seconds(30)
 
@@ -106,10 +106,10 @@ public struct PathFaults: Sendable {
   mutating func update(_ views: [View], at now: Duration) -> Report {
     missing = Dictionary(
       uniqueKeysWithValues: views.filter { !$0.hasLink }.map { ($0.peer, missing[$0.peer] ?? now) })
-    let hasLooked = lastLook.map { now - $0 <= Self.longestGap } ?? false
-    lastLook = now
+    let isContinuous = lastUpdate.map { now - $0 <= Self.longestGap } ?? false
+    lastUpdate = now
     let isIsolated = !views.isEmpty && missing.count == views.count
-    isolatedSince = isIsolated ? (hasLooked ? isolatedSince : nil) ?? now : nil
+    isolatedSince = isIsolated ? (isContinuous ? isolatedSince : nil) ?? now : nil
     var faults: [PathFault] = []
     for view in views.sorted(by: { $0.peer < $1.peer }) {
       if let since = missing[view.peer], now - since >= Self.patience {
@@ -126,9 +126,9 @@ public struct PathFaults: Sendable {
     let ended = current.filter { old in !faults.contains { isSame($0, old) } }
     let begun = faults.filter { new in !current.contains { isSame($0, new) } }
     current = faults
-    let isDue = !faults.isEmpty && now - (saidAt ?? now) >= Self.interval
-    if isDue || !begun.isEmpty && saidAt == nil { saidAt = now }
-    if faults.isEmpty { saidAt = nil }
-    return Report(said: isDue ? faults : begun, ended: ended, isDue: isDue || !begun.isEmpty || !ended.isEmpty)
+    let isDue = !faults.isEmpty && now - (loggedAt ?? now) >= Self.interval
+    if isDue || !begun.isEmpty && loggedAt == nil { loggedAt = now }
+    if faults.isEmpty { loggedAt = nil }
+    return Report(toLog: isDue ? faults : begun, ended: ended, isDue: isDue || !begun.isEmpty || !ended.isEmpty)
   }
 }

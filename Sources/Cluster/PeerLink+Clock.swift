@@ -5,41 +5,41 @@ import Gossip
 
 extension PeerLink {
   /// The timer's granularity: deadlines this close together are handled in one pass.
-  private static let grain = Duration.milliseconds(2)
+  private static let granularity = Duration.milliseconds(2)
 
   /// Makes the timer fire no later than `deadline`.
-  func planClock(_ deadline: Duration?) {
-    guard let deadline, !hasEnded, deadline < clockDeadline ?? .seconds(Int64.max / 2) else { return }
-    clockDeadline = deadline
-    clock.schedule(after: max(.zero, deadline - MonotonicClock.now)) { self.assumeIsolated { $0.clockCame() } }
+  func armTimer(_ deadline: Duration?) {
+    guard let deadline, !hasEnded, deadline < timerDeadline ?? .seconds(Int64.max / 2) else { return }
+    timerDeadline = deadline
+    timer.schedule(after: max(.zero, deadline - MonotonicClock.now)) { self.assumeIsolated { $0.timerFired() } }
   }
 
   /// Makes the timer fire in time for the next liveness check.
-  func planClock() { planClock(watch.nextDeadline(isAwaited: isAwaited)) }
+  func armTimer() { armTimer(liveness.nextDeadline(isAwaited: isAwaited)) }
 
   private var isAwaited: Bool { !calls.isEmpty || !pings.isEmpty || awaitsRetirement }
 
-  private func clockCame() {
+  private func timerFired() {
     let now = MonotonicClock.now
-    let late = now - (clockDeadline ?? now)
-    clockDeadline = nil
+    let late = now - (timerDeadline ?? now)
+    timerDeadline = nil
     if late > limits.pauseTolerance {
       // This process was paused. Read the responses that arrived meanwhile before timing out any call.
-      watch.forgive(at: now)
-      return planClock(now + .milliseconds(50))
+      liveness.restart(at: now)
+      return armTimer(now + .milliseconds(50))
     }
-    watch.wrote(written, waiting: stream.queuedBytes, at: now)
-    switch watch.check(at: now, isAwaited: isAwaited) {
+    liveness.wrote(written, waiting: stream.queuedBytes, at: now)
+    switch liveness.check(at: now, isAwaited: isAwaited) {
     case .fine: break
-    case .ask: post(.ping, call: takeNumber())
+    case .ping: post(.ping, call: takeNumber())
     case .lost(let reason): return end(.lost(reason))
     }
     var next: Duration?
     for (number, call) in calls {
       guard let deadline = call.deadline else { continue }
-      if now >= deadline { giveUp(number, .timedOut(name)) } else { next = min(next ?? deadline, deadline) }
+      if now >= deadline { abandon(number, .timedOut(name)) } else { next = min(next ?? deadline, deadline) }
     }
-    planClock(next.map { max($0, now + Self.grain) })
-    planClock()
+    armTimer(next.map { max($0, now + Self.granularity) })
+    armTimer()
   }
 }

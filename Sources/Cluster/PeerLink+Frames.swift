@@ -18,11 +18,11 @@ extension PeerLink {
       }
     }
     rest.withUnsafeBytes { received($0) }
-    planClock()
+    armTimer()
   }
 
   private func received(_ bytes: UnsafeRawBufferPointer) {
-    watch.received(at: MonotonicClock.now)
+    liveness.received(at: MonotonicClock.now)
     do throws(LinkFault) {
       try frames.feed(bytes) { (bytes) throws(LinkFault) in
         if !hasEnded { try take(try Frame(bytes)) }
@@ -52,7 +52,7 @@ extension PeerLink {
   /// Appends a piece to a response, or ignores it if the call has already ended.
   private func answered(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
     guard calls[call] != nil else { return }
-    guard calls[call]!.answer != nil else { throw LinkFault(reason: "a piece of nothing") }
+    guard calls[call]!.answer != nil else { throw LinkFault(reason: "a continuation frame without a start frame") }
     try calls[call]!.answer!.add(piece)
     if calls[call]!.answer!.missing == 0 { finish(call, .success(calls[call]!.answer!.bytes)) }
   }
@@ -82,7 +82,7 @@ extension PeerLink {
         case .answer(let call): (.answer, call)
         }
       body.withUnsafeBytes { Frame.append(kind, call: call, channel: channel, $0, to: &outgoing) }
-      planFlush()
+      scheduleFlush()
     } else {
       outbox.add(key, channel: channel, body)
       pump()
@@ -127,25 +127,27 @@ extension PeerLink {
   /// Sends a control frame ahead of everything in the outbox.
   func post(_ kind: Frame.Kind, call: UInt64, _ payload: [UInt8] = []) {
     guard !hasEnded else { return }
-    guard stream.queuedBytes + outgoing.count < limits.controlBytes else { return end(.lost("it reads nothing")) }
+    guard stream.queuedBytes + outgoing.count < limits.controlBytes else {
+      return end(.lost("the peer stopped reading"))
+    }
     payload.withUnsafeBytes { Frame.append(kind, call: call, $0, to: &outgoing) }
-    planFlush()
+    scheduleFlush()
   }
 
-  private func planFlush() {
-    guard !isFlushPlanned else { return }
-    isFlushPlanned = true
+  private func scheduleFlush() {
+    guard !isFlushScheduled else { return }
+    isFlushScheduled = true
     loop.execute { self.assumeIsolated { $0.flush() } }
   }
 
   /// Writes the frames collected during this loop iteration.
   func flush() {
-    isFlushPlanned = false
+    isFlushScheduled = false
     guard !outgoing.isEmpty, !hasEnded else { return }
     stream.write(outgoing)
     // The stream keeps what it could not write.
     outgoing.removeAll(keepingCapacity: outgoing.count <= Frame.pieceBytes)
-    watch.wrote(written, waiting: stream.queuedBytes, at: MonotonicClock.now)
-    if stream.queuedBytes > 0 { planClock() }
+    liveness.wrote(written, waiting: stream.queuedBytes, at: MonotonicClock.now)
+    if stream.queuedBytes > 0 { armTimer() }
   }
 }

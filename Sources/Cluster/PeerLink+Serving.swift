@@ -13,18 +13,18 @@ extension PeerLink {
 
   func arrived(_ call: UInt64, whole message: [UInt8]) throws(LinkFault) {
     try checkIsNew(call)
-    guard hasRoom(for: message.count) else { return refuse(call) }
+    guard hasCapacity(for: message.count) else { return refuse(call) }
     requestBytes += message.count
     try serve(call, message)
   }
 
   func arrived(_ call: UInt64, start: [UInt8]) throws(LinkFault) {
     try checkIsNew(call)
-    guard arriving.count < 2 * limits.serving else { throw LinkFault(reason: "requests though they are refused") }
+    guard arriving.count < 2 * limits.serving else { throw LinkFault(reason: "too many incomplete requests") }
     var message = try Assembly(start)
     let length = message.bytes.count + message.missing
-    guard message.missing > 0 else { throw LinkFault(reason: "a message in one piece that says it has more") }
-    if hasRoom(for: length) {
+    guard message.missing > 0 else { throw LinkFault(reason: "a start frame that holds a whole message") }
+    if hasCapacity(for: length) {
       requestBytes += length
       arriving[call] = Arriving(message: message, length: length)
     } else {
@@ -35,7 +35,7 @@ extension PeerLink {
   }
 
   func arrived(_ call: UInt64, piece: [UInt8]) throws(LinkFault) {
-    guard arriving[call] != nil else { throw LinkFault(reason: "a piece of nothing") }
+    guard arriving[call] != nil else { throw LinkFault(reason: "a continuation frame without a start frame") }
     let isRefused = arriving[call]!.isRefused
     if isRefused { try arriving[call]!.message.drop(piece.count) } else { try arriving[call]!.message.add(piece) }
     guard arriving[call]!.message.missing == 0 else { return }
@@ -45,11 +45,11 @@ extension PeerLink {
 
   private func checkIsNew(_ call: UInt64) throws(LinkFault) {
     guard serving[call] == nil, arriving[call] == nil else {
-      throw LinkFault(reason: "a call that is under way already")
+      throw LinkFault(reason: "a duplicate call number")
     }
   }
 
-  private func hasRoom(for bytes: Int) -> Bool {
+  private func hasCapacity(for bytes: Int) -> Bool {
     running + arriving.count < limits.serving && requestBytes + bytes <= limits.requestBytes
       && outbox.answerBytes <= limits.answerBytes
   }

@@ -7,7 +7,7 @@ public enum LinkChannel: UInt8, Sendable {
   /// A distributed call.
   case invocation = 1
   /// A push or push-pull of membership state.
-  case exchange = 2
+  case pushPull = 2
 }
 
 /// An authenticated connection between two nodes that multiplexes calls in both directions.
@@ -18,7 +18,7 @@ actor PeerLink {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   /// The other end.
-  nonisolated let peer: Introduction
+  nonisolated let peer: Hello
   /// Whether this end made the connection.
   nonisolated let isDialler: Bool
   nonisolated var name: MemberName { peer.name }
@@ -43,13 +43,13 @@ actor PeerLink {
 
   let stream: TLSStream
   /// The credential with which the peer authenticated.
-  nonisolated let proof: LinkProof
+  nonisolated let credential: LinkCredential
   let limits: LinkLimits
   var frames = FrameBuffer()
   var outbox = Outbox()
   /// Frames that go out together at the end of this turn of the loop.
   var outgoing: [UInt8] = []
-  var isFlushPlanned = false
+  var isFlushScheduled = false
   var isPumping = false {
     didSet { progressClosing() }
   }
@@ -75,18 +75,18 @@ actor PeerLink {
   /// Whether the link refuses new calls. Each end sends `retire` after its last request; once both have, the link
   /// closes when the last call completes.
   private var isRetiring = false
-  private var hasSaidSo = false
+  private var hasSentRetire = false
   private var peerIsRetiring = false
   /// The timeout for cleanup after the link ends, and the tasks that wait for that cleanup.
   private var closing: Timer?
   private let closingWaiters: Waiters
 
-  let clock: Timer
-  var clockDeadline: Duration?
-  var watch: LinkWatch
+  let timer: Timer
+  var timerDeadline: Duration?
+  var liveness: LinkLiveness
 
   init(
-    _ stream: TLSStream, peer: Introduction, proof: LinkProof, version: UInt8, isDialler: Bool,
+    _ stream: TLSStream, peer: Hello, credential: LinkCredential, version: UInt8, isDialler: Bool,
     on loop: EventLoop, limits: LinkLimits, server: @escaping Server,
     onEnd: @escaping @Sendable (PeerLink, End) -> Void
   ) {
@@ -94,14 +94,14 @@ actor PeerLink {
     self.peer = peer
     self.version = version
     self.isDialler = isDialler
-    self.proof = proof
+    self.credential = credential
     self.loop = loop
     self.limits = limits
     self.server = server
     self.onEnd = onEnd
     closingWaiters = Waiters(on: loop)
-    clock = Timer(on: loop)
-    watch = LinkWatch(limits, at: MonotonicClock.now)
+    timer = Timer(on: loop)
+    liveness = LinkLiveness(limits, at: MonotonicClock.now)
   }
 
   /// Whether calls may be made on it.
@@ -123,15 +123,15 @@ actor PeerLink {
     let result = Promise<Result<[UInt8], ClusterError>>(on: loop)
     calls[call] = Call(result: result, deadline: deadline)
     send(.request(call), channel: channel, body)
-    planClock(deadline)
-    planClock()
+    armTimer(deadline)
+    armTimer()
     if let result = await result.valueUnlessCancelled() { return try result.get() }
-    giveUp(call, .cancelled)
+    abandon(call, .cancelled)
     throw .cancelled
   }
 
   /// Fails a call locally and tells the peer to cancel it.
-  func giveUp(_ call: UInt64, _ error: ClusterError) {
+  func abandon(_ call: UInt64, _ error: ClusterError) {
     guard calls[call] != nil else { return }
     // No cancel frame is needed if none of the request was sent.
     if outbox.remove(.request(call)) != 0 { post(.cancel, call: call) }
@@ -152,7 +152,7 @@ actor PeerLink {
     // Register before sending: a failed send ends the link, which must resolve this promise.
     pings[call] = pong
     post(.ping, call: call)
-    planClock()
+    armTimer()
     return await pong.valueUnlessCancelled(atMost: time) ?? false
   }
 
@@ -169,7 +169,7 @@ actor PeerLink {
     guard isUsable else { return }
     isRetiring = true
     progressRetirement()
-    planClock()
+    armTimer()
   }
 
   func peerRetired() {
@@ -183,12 +183,12 @@ actor PeerLink {
 
   func progressRetirement() {
     guard isRetiring, !hasEnded else { return }
-    if !hasSaidSo && outbox.requests == 0 {
-      hasSaidSo = true
+    if !hasSentRetire && outbox.requests == 0 {
+      hasSentRetire = true
       post(.retire, call: 0)
     }
-    if hasSaidSo && peerIsRetiring && calls.isEmpty && serving.isEmpty && arriving.isEmpty && outbox.isEmpty {
-      close(within: limits.stall)
+    if hasSentRetire && peerIsRetiring && calls.isEmpty && serving.isEmpty && arriving.isEmpty && outbox.isEmpty {
+      close(within: limits.stallTimeout)
     }
   }
 
@@ -207,22 +207,22 @@ actor PeerLink {
   private func end(_ end: End, closingWithin time: Duration?) {
     guard !hasEnded else { return }
     hasEnded = true
-    clock.close()
+    timer.close()
     let (calls, pings, tasks) = (calls, pings, serving)
     (self.calls, self.pings, serving, arriving, outbox, outgoing) = ([:], [:], [:], [:], Outbox(), [])
     for call in calls.values { call.result.resolve(.failure(.nodeLost(name))) }
     for ping in pings.values { ping.resolve(false) }
     for task in tasks.values { task.cancel() }
     closing = Timer(on: loop)
-    limitClosing(to: time ?? limits.goodbyeTime)
-    if time == nil { stream.close() } else { sayGoodbye() }
+    limitClosing(to: time ?? limits.closeTimeout)
+    if time == nil { stream.close() } else { halfClose() }
     onEnd(self, end)
     progressClosing()
   }
 
   /// Half-closes the stream and waits for the peer to close. Closing a socket while data still arrives would discard
   /// its unsent bytes (RFC 2525, §2.17).
-  private func sayGoodbye() {
+  private func halfClose() {
     stream.startReading { event in
       if case .bytes = event { return }
       self.assumeIsolated { link in

@@ -11,7 +11,7 @@ extension PeerLinks {
     /// Set while TCP is connecting.
     var attempt: Task<Result<TCPStream, UVError>, Never>?
     /// Set once TCP has connected.
-    var exchange: HandshakeExchange?
+    var handshake: Handshake?
   }
 
   // MARK: Dialling
@@ -61,7 +61,7 @@ extension PeerLinks {
 
   private func link(at address: MemberAddress) async -> Result<PeerLink, LinkRefusal> {
     guard let target = try? SocketAddress(parsing: address.rawValue) else {
-      return .failure(.connection("\(address) is no address"))
+      return .failure(.connection("\(address) is not a valid address"))
     }
     let attempt = Task(executorPreference: loop) { [loop] () -> Result<TCPStream, UVError> in
       do throws(UVError) { return .success(try await TCPStream.connect(to: target, on: loop)) } catch {
@@ -71,7 +71,7 @@ extension PeerLinks {
     dialling[address]!.attempt = attempt
     if isClosed { attempt.cancel() }
     let timer = Timer(on: loop)
-    timer.schedule(after: limits.handshakeTime) { attempt.cancel() }
+    timer.schedule(after: limits.handshakeTimeout) { attempt.cancel() }
     let outcome = await attempt.value
     timer.close()
     dialling[address]!.attempt = nil
@@ -84,9 +84,9 @@ extension PeerLinks {
         stream.close()
         return .failure(.closed)
       }
-      let exchange = HandshakeExchange(stream, .dialler, introduction, security, on: loop)
-      dialling[address]!.exchange = exchange
-      return await shakeHands(exchange, isDialler: true)
+      let handshake = Handshake(stream, .dialler, hello, security, on: loop)
+      dialling[address]!.handshake = handshake
+      return await shakeHands(handshake, isDialler: true)
     }
   }
 
@@ -108,38 +108,38 @@ extension PeerLinks {
 
   private func accepted(_ stream: TCPStream) {
     guard !isClosed else { return stream.reset() }
-    let exchange = HandshakeExchange(stream, .listener, introduction, security, on: loop)
+    let handshake = Handshake(stream, .listener, hello, security, on: loop)
     let from = stream.peerAddress?.description ?? "unknown"
-    if strangers.count >= limits.strangers {
-      strangers.removeValue(forKey: strangers.keys.min()!)!.assumeIsolated { $0.cancel() }
+    if pendingHandshakes.count >= limits.pendingHandshakes {
+      pendingHandshakes.removeValue(forKey: pendingHandshakes.keys.min()!)!.assumeIsolated { $0.cancel() }
     }
     let number = takeNumber()
-    strangers[number] = exchange
+    pendingHandshakes[number] = handshake
     begin { links in
-      let result = await links.shakeHands(exchange, isDialler: false)
-      links.strangers[number] = nil
+      let result = await links.shakeHands(handshake, isDialler: false)
+      links.pendingHandshakes[number] = nil
       if case .failure(let refusal) = result { links.tell(refusal, from) }
     }
   }
 
-  private func shakeHands(_ exchange: HandshakeExchange, isDialler: Bool) async -> Result<PeerLink, LinkRefusal> {
-    switch await exchange.run(within: limits.handshakeTime) {
+  private func shakeHands(_ handshake: Handshake, isDialler: Bool) async -> Result<PeerLink, LinkRefusal> {
+    switch await handshake.run(within: limits.handshakeTimeout) {
     case .failure(let refusal): return .failure(refusal)
     case .success(let outcome):
       // The ring may have changed meanwhile.
-      if let refusal = security.refusal(of: outcome.proof, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
-        exchange.stream.close()
+      if let refusal = security.refusal(of: outcome.credential, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
+        handshake.stream.close()
         return .failure(refusal)
       }
-      return .success(adopt(exchange.stream, outcome, isDialler: isDialler))
+      return .success(adopt(handshake.stream, outcome, isDialler: isDialler))
     }
   }
 
-  private func refusal(of peer: Introduction) -> LinkRefusal? {
+  private func refusal(of peer: Hello) -> LinkRefusal? {
     if isClosed { return .closed }
-    if peer.instance == introduction.instance { return .isSelf }
-    if peer.name == introduction.name { return .sameName(peer) }
-    let (theirs, ours) = (peer.profile.protocols, introduction.profile.protocols)
+    if peer.instance == hello.instance { return .isSelf }
+    if peer.name == hello.name { return .sameName(peer) }
+    let (theirs, ours) = (peer.profile.protocols, hello.profile.protocols)
     if !theirs.overlaps(ours) { return .protocolVersions(theirs: theirs, ours: ours) }
     return nil
   }

@@ -19,7 +19,7 @@ actor PeerLinks {
     case refused(LinkRefusal, from: String)
   }
 
-  var introduction: Introduction
+  var hello: Hello
   private(set) var security: LinkSecurity
   private var keyring: Keyring
   private var certificates: LinkCertificates?
@@ -33,7 +33,7 @@ actor PeerLinks {
   /// Links that have ended but still hold resources on the loop.
   private var ending: [ObjectIdentifier: PeerLink] = [:]
   /// Pending inbound handshakes, keyed by arrival order.
-  var strangers: [UInt64: HandshakeExchange] = [:]
+  var pendingHandshakes: [UInt64: Handshake] = [:]
   var dialling: [MemberAddress: Dial] = [:]
   /// The background tasks, which `close` awaits.
   private var tasks: [UInt64: Task<Void, Never>] = [:]
@@ -41,11 +41,11 @@ actor PeerLinks {
   private(set) var isClosed = false
 
   init(
-    _ introduction: Introduction, _ keyring: Keyring, _ certificates: LinkCertificates? = nil, on loop: EventLoop,
+    _ hello: Hello, _ keyring: Keyring, _ certificates: LinkCertificates? = nil, on loop: EventLoop,
     limits: LinkLimits,
     server: @escaping PeerLink.Server, onEvent: @escaping @Sendable (Event) -> Void
   ) {
-    self.introduction = introduction
+    self.hello = hello
     self.keyring = keyring
     self.certificates = certificates
     security = LinkSecurity(keyring, certificates)
@@ -55,34 +55,34 @@ actor PeerLinks {
     self.onEvent = onEvent
   }
 
-  func use(_ introduction: Introduction) { self.introduction = introduction }
+  func use(_ hello: Hello) { self.hello = hello }
   /// Replaces the keyring and ends links whose key was removed. The dialling end replaces a link whose key is no longer
   /// the first, so that removing that key later fails no call.
   func use(_ keyring: Keyring) {
     self.keyring = keyring
-    judgeAgain()
+    revalidate()
   }
   /// Replaces the certificates and ends links whose peer certificate is revoked or no longer trusted.
   func use(_ certificates: LinkCertificates) {
     self.certificates = certificates
-    judgeAgain()
+    revalidate()
   }
 
   /// Ends links whose peer certificate has expired. Their replacements must authenticate again.
   /// - Parameter date: the current time, in seconds since 1970.
   func endExpired(at date: Int64) {
     for link in all {
-      if let reason = link.proof.expiry(at: date) { link.assumeIsolated { $0.end(.lost(reason)) } }
+      if let reason = link.credential.expiry(at: date) { link.assumeIsolated { $0.end(.lost(reason)) } }
     }
   }
 
-  private func judgeAgain() {
+  private func revalidate() {
     security = LinkSecurity(keyring, certificates)
     for link in all {
-      if let refusal = security.refusal(of: link.proof, by: link.name) {
+      if let refusal = security.refusal(of: link.credential, by: link.name) {
         let reason = refusal == .notOfThisCluster ? "its key was taken out of the ring" : "\(refusal)"
         link.assumeIsolated { $0.end(.lost(reason)) }
-      } else if !security.prefers(link.proof), link.isDialler {
+      } else if !security.prefers(link.credential), link.isDialler {
         begin { _ = await $0.dial(link.peer.profile.address) }
       }
     }
@@ -100,16 +100,16 @@ actor PeerLinks {
   // MARK: Choosing
 
   /// Turns a connection into a link after its handshake.
-  func adopt(_ stream: TLSStream, _ outcome: HandshakeExchange.Outcome, isDialler: Bool) -> PeerLink {
-    let version = min(outcome.peer.profile.protocols.upperBound, introduction.profile.protocols.upperBound)
+  func adopt(_ stream: TLSStream, _ outcome: Handshake.Outcome, isDialler: Bool) -> PeerLink {
+    let version = min(outcome.peer.profile.protocols.upperBound, hello.profile.protocols.upperBound)
     let link = PeerLink(
-      stream, peer: outcome.peer, proof: outcome.proof, version: version, isDialler: isDialler, on: loop,
+      stream, peer: outcome.peer, credential: outcome.credential, version: version, isDialler: isDialler, on: loop,
       limits: limits, server: server, onEnd: { [weak self] link, end in self?.assumeIsolated { $0.ended(link, end) } })
     let (name, others) = (link.name, links[link.name] ?? [])
     if let member = self.link(to: name), member.peer.instance != link.peer.instance {
       // Insert it at the front, so that it gets no calls until the existing member is known to be gone.
       links[name] = [link] + others
-      begin { await $0.judge(link, against: member) }
+      begin { await $0.arbitrate(link, against: member) }
     } else {
       links[name] = others + [link]
       replace(others, by: link)
@@ -121,10 +121,10 @@ actor PeerLinks {
 
   /// Resolves a name conflict between a linked member and a new process. Whatever the newcomer's hello says, it takes
   /// over only if the member responds on none of its links.
-  private func judge(_ newcomer: PeerLink, against member: PeerLink) async {
+  private func arbitrate(_ newcomer: PeerLink, against member: PeerLink) async {
     var asked = [member]
     while true {
-      let lives = await asked.last!.ping(within: limits.nameTime)
+      let lives = await asked.last!.ping(within: limits.nameConflictTimeout)
       guard !isClosed, let all = links[newcomer.name], all.contains(where: { $0 === newcomer }) else { return }
       if lives {
         onEvent(.refused(.nameTaken(by: member.peer.profile.address), from: newcomer.peer.profile.address.rawValue))
@@ -150,7 +150,7 @@ actor PeerLinks {
     for other in others {
       if other.peer.instance != link.peer.instance {
         other.assumeIsolated { $0.end(.lost("its node was restarted")) }
-      } else if introduction.name < name {
+      } else if hello.name < name {
         other.assumeIsolated { $0.retire() }
       }
     }
@@ -193,10 +193,10 @@ actor PeerLinks {
     stopListening()
     for dial in dialling.values {
       dial.attempt?.cancel()
-      dial.exchange?.assumeIsolated { $0.cancel() }
+      dial.handshake?.assumeIsolated { $0.cancel() }
     }
-    for stranger in strangers.values { stranger.assumeIsolated { $0.cancel() } }
-    for link in all + ending.values { link.assumeIsolated { $0.close(within: limits.goodbyeTime) } }
+    for handshake in pendingHandshakes.values { handshake.assumeIsolated { $0.cancel() } }
+    for link in all + ending.values { link.assumeIsolated { $0.close(within: limits.closeTimeout) } }
   }
 
   func takeNumber() -> UInt64 {

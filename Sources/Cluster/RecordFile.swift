@@ -24,7 +24,7 @@ struct RecordFile: Sendable {
     guard bytes.count >= Self.head.count + SHA256.digestBytes, bytes.starts(with: Self.head),
       SHA256.digest(bytes.dropLast(SHA256.digestBytes)) == Array(bytes.suffix(SHA256.digestBytes))
     else {
-      throw RecordsUnreadable(path: path, reason: "it is damaged, or no file of records")
+      throw RecordsUnreadable(path: path, reason: "it is damaged, or not a records file")
     }
     do throws(MalformedPacket) {
       return try Record.decode(Array(bytes.dropFirst(Self.head.count).dropLast(SHA256.digestBytes)))

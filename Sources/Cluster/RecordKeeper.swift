@@ -17,7 +17,7 @@ public actor RecordKeeper {
   private let onChange: @Sendable (Record) -> Void
   private let onForget: @Sendable (Record) -> Void
   private let date: @Sendable () -> UInt64
-  private var believed: BelievedDate
+  private var trusted: TrustedDate
   private var map: RecordMap
   /// For each subject whose change is being written: the record before it, and those that peers have sent since. One of
   /// them is back in force if the write fails.
@@ -52,7 +52,7 @@ public actor RecordKeeper {
     self.onForget = onForget
     self.date = date
     file = RecordFile(path: path)
-    believed = BelievedDate(former: file.date, date: date(), at: MonotonicClock.now)
+    trusted = TrustedDate(former: file.date, date: date(), at: MonotonicClock.now)
     map = RecordMap(rules: rules)
     ends = Waiters(on: loop)
     for record in try file.read() where map.merge(record, date: Self.never) { onChange(record) }
@@ -109,10 +109,10 @@ public actor RecordKeeper {
       fallbacks[subject] = nil
       ends.resumeAll()
     }
-    guard learn(record) else { throw RecordsUnwritable(reason: "there are as many records as a node keeps") }
+    guard learn(record) else { throw RecordsUnwritable(reason: "the record limit is reached") }
     do throws(RecordsUnwritable) { try await write() } catch {
       if !record.isRemoved, map[subject] == record { rollBack(record) }
-      planWrite()
+      scheduleWrite()
       throw error
     }
   }
@@ -139,7 +139,7 @@ public actor RecordKeeper {
   /// Merges a record from gossip and schedules a write if it wins.
   func learned(_ record: Record) {
     fallbacks[record.subject]?.append(record)
-    if learn(record) { planWrite() }
+    if learn(record) { scheduleWrite() }
   }
 
   @discardableResult
@@ -153,7 +153,7 @@ public actor RecordKeeper {
   // MARK: The disk
 
   /// Schedules a delayed write, to batch bursts of records, and retries until it succeeds.
-  private func planWrite() {
+  private func scheduleWrite() {
     guard writer == nil, !isClosed else { return }
     writer = Task(executorPreference: loop) { await self.writeSoon() }
   }
@@ -182,7 +182,7 @@ public actor RecordKeeper {
 
   /// Drops the records that have expired by the trusted date.
   private func forget() {
-    let date = believed.advance(to: date(), at: MonotonicClock.now)
+    let date = trusted.advance(to: date(), at: MonotonicClock.now)
     for record in map.reap(date: date, keepingTrace: true) { onForget(record) }
   }
 

@@ -34,8 +34,8 @@ public struct WireWriter: Sendable {
   /// Creates an empty writer.
   @inlinable
   public init() {}
-  /// - Parameter room: the capacity to reserve, in bytes, to avoid reallocation.
-  init(room: Int) { written.reserveCapacity(room) }
+  /// - Parameter capacity: the capacity to reserve, in bytes, to avoid reallocation.
+  init(capacity: Int) { written.reserveCapacity(capacity) }
 
   /// Appends an integer at its full width, big-endian.
   @inlinable
@@ -132,7 +132,7 @@ extension Bool: WireValue {
   @inlinable
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let byte: UInt8 = try reader.integer()
-    guard byte <= 1 else { throw MalformedWire("not a truth value") }
+    guard byte <= 1 else { throw MalformedWire("not a Boolean") }
     self = byte == 1
   }
 }

@@ -9,44 +9,44 @@ struct AntiEntropy: Sendable {
   /// When a peer's digest last matched this member's.
   private var agreedAt: Duration?
   /// The earliest time at which a digest mismatch may start another push-pull, and the backoff after that.
-  private var nextExchange: Duration
+  private var nextPushPull: Duration
   private var delay: Duration
 
-  init(at now: Duration, settings: GossipSettings) { (nextExchange, delay) = (now, settings.probeInterval) }
+  init(at now: Duration, settings: GossipSettings) { (nextPushPull, delay) = (now, settings.probeInterval) }
 
   /// Compares the digest in a peer's acknowledgement with the local one; starts a push-pull if they differ.
   mutating func compare(_ theirs: UInt64, with mine: UInt64, of peer: MemberName, _ context: inout ProtocolContext) {
     if mine == theirs {
       agreedAt = context.now
       delay = context.settings.probeInterval
-    } else if context.now >= nextExchange, let member = context.members[peer] {
+    } else if context.now >= nextPushPull, let member = context.members[peer] {
       // Back off exponentially in case the push-pull does not help.
-      nextExchange = context.now + delay
+      nextPushPull = context.now + delay
       delay = min(delay * 2, context.settings.pushPullInterval)
-      context.emit(.exchange(with: member.profile.address))
+      context.emit(.pushPull(with: member.profile.address))
     }
   }
 
   /// Runs the periodic push-pull with a random peer, unless a digest matched recently: digests are no help in a cluster
   /// that never stops changing. Also contacts a failed member and a seed that is not a present member, so that
   /// partitions heal even if members have changed their addresses.
-  func exchange(_ context: inout ProtocolContext) {
+  func pushPull(_ context: inout ProtocolContext) {
     let interval = context.settings.pushPullInterval(members: context.members.presentCount)
     if agreedAt.map({ context.now - $0 > interval }) ?? true {
       for name in context.generator.choose(1, of: context.members.presentOthers) {
-        context.emit(.exchange(with: context.members[name]!.profile.address))
+        context.emit(.pushPull(with: context.members[name]!.profile.address))
       }
     }
     // A small sample suffices: either most departed members failed, or nearly all of them left.
     let gone = context.generator.choose(4, of: context.members.goneOthers)
     if let failed = gone.compactMap({ context.members[$0] }).first(where: { $0.state == .failed }) {
-      context.emit(.exchange(with: failed.profile.address))
+      context.emit(.pushPull(with: failed.profile.address))
     }
     guard !seeds.isEmpty else { return }
     let others = context.members.presentOthers.map { context.members[$0]!.profile.address }
     let known = Set(others).union([context.me.profile.address])
     if let seed = seeds.filter({ !known.contains($0) }).randomElement(using: &context.generator) {
-      context.emit(.exchange(with: seed))
+      context.emit(.pushPull(with: seed))
     }
   }
 }

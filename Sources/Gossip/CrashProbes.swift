@@ -29,20 +29,20 @@ struct CrashProbes: Sendable {
     }
   }
 
-  private var underWay: [ProbeNumber: Probe] = [:]
+  private var inFlight: [ProbeNumber: Probe] = [:]
 
-  var nextDeadline: Duration? { underWay.values.lazy.map(\.nextDeadline).min() }
+  var nextDeadline: Duration? { inFlight.values.lazy.map(\.nextDeadline).min() }
 
   /// Probes a member whose peer link broke without a leave announcement.
   mutating func start(_ target: MemberName, _ context: inout ProtocolContext) {
     guard let member = context.members[target], member.isPresent, target != context.name,
-      !underWay.values.contains(where: { $0.target == target })
+      !inFlight.values.contains(where: { $0.target == target })
     else { return }
     let number = context.takeNumber()
     let proxies = context.chooseProxies(for: target)
     let interval = context.health.scaled(context.settings.crashPingInterval)
     let now = context.now
-    underWay[number] = Probe(
+    inFlight[number] = Probe(
       target: target, incarnation: member.incarnation, interval: interval, pings: [now + interval, now + interval * 2],
       silentProxies: Set(proxies.map(\.profile.address)), directUntil: now + interval * 3, until: now + interval * 6)
     context.send(Packet(.ping(number, target: target)), to: member.profile.address)
@@ -54,17 +54,17 @@ struct CrashProbes: Sendable {
   /// - Returns: a suspicion or failure of an unresponsive target. Call repeatedly until it returns `nil`.
   mutating func advance(_ context: inout ProtocolContext) -> MemberUpdate? {
     // Sorted, so that runs with the same seed are reproducible.
-    for (number, probe) in underWay.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+    for (number, probe) in inFlight.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
       guard let member = context.members[probe.target], member.isPresent, member.incarnation == probe.incarnation else {
         // The target has a new incarnation, or is already known to be gone.
-        underWay[number] = nil
+        inFlight[number] = nil
         continue
       }
       if let time = probe.pings.first, context.now >= time {
-        underWay[number]!.pinged(at: context.now)
+        inFlight[number]!.pinged(at: context.now)
         context.send(Packet(.ping(number, target: probe.target)), to: member.profile.address)
       } else if context.now >= probe.end {
-        underWay[number] = nil
+        inFlight[number] = nil
         // Declare failure only if every proxy reported the target unreachable; otherwise just suspect it.
         return context.accusation(probe.silentProxies.isEmpty ? .failed : .suspect, of: probe.target)
       }
@@ -73,19 +73,19 @@ struct CrashProbes: Sendable {
   }
 
   /// - Returns: whether the number belongs to a crash probe, in which case its target is alive.
-  mutating func acknowledge(_ number: ProbeNumber) -> Bool { underWay.removeValue(forKey: number) != nil }
+  mutating func acknowledge(_ number: ProbeNumber) -> Bool { inFlight.removeValue(forKey: number) != nil }
 
   /// A proxy could not reach the target.
   mutating func deny(_ number: ProbeNumber, by proxy: MemberAddress) {
-    underWay[number]?.silentProxies.remove(proxy)
+    inFlight[number]?.silentProxies.remove(proxy)
   }
 
   /// Extends all deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
-    for number in underWay.keys {
-      for index in underWay[number]!.pings.indices { underWay[number]!.pings[index] += pause }
-      underWay[number]!.directUntil += pause
-      underWay[number]!.until += pause
+    for number in inFlight.keys {
+      for index in inFlight[number]!.pings.indices { inFlight[number]!.pings[index] += pause }
+      inFlight[number]!.directUntil += pause
+      inFlight[number]!.until += pause
     }
   }
 }

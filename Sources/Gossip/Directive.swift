@@ -8,7 +8,7 @@ extension SWIM {
     /// not.
     case probeByPeerLink(ProbeNumber, MemberName)
     /// Run a push-pull with this address and pass the response to `merge`.
-    case exchange(with: MemberAddress)
+    case pushPull(with: MemberAddress)
     /// Another live process has this member's name. The two shells decide which process must stop.
     case nameConflict(Member)
     /// The member shares no protocol version with this one and was not added.
@@ -20,6 +20,6 @@ extension SWIM {
     /// A member that is gone was forgotten, because an operator asked for it.
     case forgotten(MemberName)
     /// An update, claim or record was rejected because a counter was implausibly high.
-    case leapRefused(Leap)
+    case counterRejected(RejectedCounter)
   }
 }

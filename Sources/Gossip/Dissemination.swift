@@ -2,9 +2,9 @@
 /// transmitted first and then newest first (SWIM, §4.1). `AntiEntropy` recovers those that get lost.
 struct Dissemination: Sendable {
   private let maximumPacketBytes: Int
-  private var updates = SpreadQueue<MemberUpdate>()
-  private var claims = SpreadQueue<RunnerClaim>()
-  private var records = SpreadQueue<Record>()
+  private var updates = BroadcastQueue<MemberUpdate>()
+  private var claims = BroadcastQueue<RunnerClaim>()
+  private var records = BroadcastQueue<Record>()
 
   /// - Parameter maximumPacketBytes: 1,400 less what encryption adds.
   init(maximumPacketBytes: Int) { self.maximumPacketBytes = maximumPacketBytes }
@@ -12,18 +12,18 @@ struct Dissemination: Sendable {
   var isEmpty: Bool { updates.isEmpty && claims.isEmpty && records.isEmpty }
 
   /// Enqueues an item, replacing any pending item about the same subject.
-  mutating func add(_ piece: MemberUpdate) { updates.add(piece) }
-  mutating func add(_ piece: RunnerClaim) { claims.add(piece) }
-  mutating func add(_ piece: Record) { records.add(piece) }
+  mutating func add(_ item: MemberUpdate) { updates.add(item) }
+  mutating func add(_ item: RunnerClaim) { claims.add(item) }
+  mutating func add(_ item: Record) { records.add(item) }
   mutating func remove(_ member: MemberName) { updates.remove(member) }
-  mutating func dropUpdates() { updates = SpreadQueue() }
+  mutating func dropUpdates() { updates = BroadcastQueue() }
 
   /// Fills packets with pending items.
   /// - Parameters:
   ///   - count: how many packets it may fill.
   ///   - bytes: how many bytes of the first packet are in use already.
   ///   - copies: to how many members the packets go.
-  ///   - limit: how often each piece is sent before it is dropped.
+  ///   - limit: how often each item is sent before it is dropped.
   mutating func packets(atMost count: Int, besides bytes: Int = 0, copies: Int = 1, limit: Int) -> [Packet] {
     guard !isEmpty else { return [] }
     var free = [Int](repeating: maximumPacketBytes - Packet.headerBytes, count: count)

@@ -31,8 +31,8 @@ struct FailureDetector: Sendable {
   mutating func advance(_ context: inout ProtocolContext) -> MemberUpdate? {
     while let event = suspicions.next(at: context.now) {
       switch event {
-      case .ask(let name, let number?): context.ping(name, number)
-      case .ask(let name, nil):
+      case .ping(let name, let number?): context.ping(name, number)
+      case .ping(let name, nil):
         let number = context.takeNumber()
         suspicions.expect(number, from: name)
         context.ping(name, number)
@@ -50,16 +50,16 @@ struct FailureDetector: Sendable {
 
   /// Probes a target on behalf of another member.
   /// - Parameters:
-  ///   - isDoubted: whether the requester suspects the target.
+  ///   - isSuspected: whether the requester suspects the target.
   ///   - isUrgent: whether its link to the target broke.
   mutating func relay(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
-    isDoubted: Bool = false, isUrgent: Bool = false, _ context: inout ProtocolContext
+    isSuspected: Bool = false, isUrgent: Bool = false, _ context: inout ProtocolContext
   ) {
     if isUrgent {
       relays.startAtOnce(number, target, address, for: requester, &context)
     } else {
-      relays.start(number, target, address, for: requester, isDoubted: isDoubted, &context)
+      relays.start(number, target, address, for: requester, isSuspected: isSuspected, &context)
     }
   }
 
@@ -105,7 +105,7 @@ struct FailureDetector: Sendable {
     let expected = present - 2 < settings.suspicionConfirmations ? 0 : settings.suspicionConfirmations
     return Suspicion(
       by: accuser, at: context.now, minimum: minimum, maximum: minimum * settings.suspicionMaximumMultiplier,
-      expected: expected, lead: settings.probeInterval, questions: settings.lastQuestions(members: present))
+      expected: expected, lead: settings.probeInterval, finalPings: settings.finalPings(members: present))
   }
 
   mutating func forget(_ member: MemberName) {

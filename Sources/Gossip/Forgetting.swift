@@ -11,9 +11,9 @@ extension RecordKind {
 
 extension RecordRule {
   /// An upper bound, in milliseconds, on how long a departed member stays known: `reapAfter` (72 hours) plus a margin.
-  static let longestMemory: UInt64 = 96 * 3_600_000
+  static let memberRetention: UInt64 = 96 * 3_600_000
 
-  static let forgottenMember = RecordRule(forgottenFrom: { $0.version + longestMemory })
+  static let forgottenMember = RecordRule(forgottenFrom: { $0.version + memberRetention })
 }
 
 extension Record {

@@ -50,7 +50,7 @@ public actor GossipNode {
   /// Members by advertised address. A packet from any other address may be an attacker's replay.
   private var names: [MemberAddress: MemberName] = [:]
   /// When a packet last arrived from each member's advertised address.
-  private var heard: [MemberName: Duration] = [:]
+  private var lastReceived: [MemberName: Duration] = [:]
   /// A cache of parsed peer addresses, mapped to this socket's address family.
   private var addresses: [MemberAddress: SocketAddress] = [:]
   private let onDirective: @Sendable (SWIM.Directive) -> Void
@@ -85,7 +85,7 @@ public actor GossipNode {
   /// - Parameter socket: bound to the address in the member's profile. The node takes ownership of it.
   public func start(_ socket: UDPSocket) {
     self.socket = socket
-    planTimer()
+    armTimer()
   }
 
   /// Replaces the keys for all subsequent packets.
@@ -101,13 +101,13 @@ public actor GossipNode {
   /// Returns the direction in which packets to or from a live peer are lost, or `nil` if no loss is detected.
   public func packetLoss(with name: MemberName) -> PacketLoss? {
     guard let since = swim.unansweredSince(name) else { return nil }
-    return heard[name].map { $0 > since } ?? false ? .outgoing : .incoming
+    return lastReceived[name].map { $0 > since } ?? false ? .outgoing : .incoming
   }
 
   /// Calls `body` with the state machine and the current time, then executes the directives that it returns.
   public func perform(_ body: (inout SWIM, Duration) -> [SWIM.Directive]) {
     follow(body(&swim, Self.now))
-    planTimer()
+    armTimer()
   }
 
   /// Closes the socket and the timer without notifying peers.
@@ -119,7 +119,7 @@ public actor GossipNode {
 
   // MARK: Time
 
-  private func planTimer() {
+  private func armTimer() {
     guard socket != nil else { return }
     timer.schedule(after: max(.zero, swim.nextDeadline - Self.now)) { self.assumeIsolated { $0.timerFired() } }
   }
@@ -154,7 +154,7 @@ public actor GossipNode {
 
   private func receive(_ packet: Packet, from sender: MemberAddress) {
     if isKnown(sender) {
-      if let name = names[sender], swim[name]?.isPresent == true { heard[name] = Self.now }
+      if let name = names[sender], swim[name]?.isPresent == true { lastReceived[name] = Self.now }
       return perform { $0.receive(packet, from: sender, at: $1) }
     }
     // The source address may be spoofed. To prevent amplification, ignore requests for indirect probes and strip
@@ -171,7 +171,7 @@ public actor GossipNode {
       }
     }
     follow(directives)
-    planTimer()
+    armTimer()
   }
 
   private func isKnown(_ address: MemberAddress) -> Bool {
@@ -187,7 +187,7 @@ public actor GossipNode {
       case .send(let packet, let address): send(packet, to: address)
       case .changed(let member):
         names[member.profile.address] = member.name
-        if !member.isPresent { heard[member.name] = nil }
+        if !member.isPresent { lastReceived[member.name] = nil }
         onDirective(directive)
       default: onDirective(directive)
       }

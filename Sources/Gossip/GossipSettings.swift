@@ -38,7 +38,7 @@ public struct GossipSettings: Hashable, Sendable {
   /// The cap on the local health score. Probe intervals and timeouts scale by score + 1 (Lifeguard, §III-A).
   public var maximumHealthScore: Int
   /// Whether every ping to a suspect carries the suspicion (Lifeguard, §III-C, "buddy system").
-  public var tellsSuspectFirst: Bool
+  public var usesBuddySystem: Bool
   /// How late a timer may fire before this member assumes that it was stopped or starved, and extends its deadlines
   /// instead of suspecting peers. It is above the usual scheduling delay of a busy machine.
   public var pauseTolerance: Duration
@@ -54,7 +54,7 @@ public struct GossipSettings: Hashable, Sendable {
     gossipInterval: .milliseconds(200), gossipFanout: 3, gossipPackets: 8, gossipToTheDead: .seconds(30),
     suspicionMultiplier: 3.5, suspicionMaximumMultiplier: 6, suspicionConfirmations: 2,
     retransmitMultiplier: 4, maximumHealthScore: 8,
-    tellsSuspectFirst: true, pauseTolerance: .milliseconds(500), pushPullInterval: .seconds(30),
+    usesBuddySystem: true, pauseTolerance: .milliseconds(500), pushPullInterval: .seconds(30),
     reapAfter: .seconds(72 * 3600))
 
   /// Several data centres: round trips of a tenth of a second, and lines that fail for seconds.
@@ -90,16 +90,16 @@ extension GossipSettings {
     var settings = self
     settings.maximumHealthScore = 0
     settings.suspicionMaximumMultiplier = 1
-    settings.tellsSuspectFirst = false
+    settings.usesBuddySystem = false
     return settings
   }
 
   /// How often a suspect is pinged just before its suspicion expires. Once is enough in a large cluster, where
   /// refutations are retransmitted more often and rarely miss anyone, and where every member would send these pings.
-  func lastQuestions(members: Int) -> Int { members <= 100 ? 4 : 1 }
+  func finalPings(members: Int) -> Int { members <= 100 ? 4 : 1 }
 
   /// The time for an update to reach thousands of members: log₄(members) rounds plus a margin.
-  var settleTime: Duration { gossipInterval * 15 }
+  var convergenceTime: Duration { gossipInterval * 15 }
 
   /// Scales the interval with the cluster's size, as memberlist does, because the state grows with it.
   func pushPullInterval(members: Int) -> Duration {

@@ -10,7 +10,7 @@ extension RecordKind {
 
 extension RecordRule {
   /// The record expires after 96 hours; a member that is still isolated publishes it again.
-  static let isolatedMember = RecordRule(forgottenFrom: { $0.version + longestMemory })
+  static let isolatedMember = RecordRule(forgottenFrom: { $0.version + memberRetention })
 }
 
 extension SWIM {

@@ -24,7 +24,7 @@ public struct Packet: Hashable, Sendable {
   }
 
   /// Whether the packet reports the named member as suspected, failed or left.
-  func doubts(_ name: MemberName) -> Bool { updates.contains { $0.name == name && $0.state != .alive } }
+  func accuses(_ name: MemberName) -> Bool { updates.contains { $0.name == name && $0.state != .alive } }
 }
 
 /// A request or response of the failure detector.

@@ -15,22 +15,22 @@ struct Probes: Sendable {
     var nextDeadline: Duration { directUntil ?? until }
   }
 
-  private var underWay: [Probe] = []
+  private var inFlight: [Probe] = []
   private var unanswered = UnansweredProbes()
 
-  var isEmpty: Bool { underWay.isEmpty }
-  var nextDeadline: Duration? { underWay.lazy.map(\.nextDeadline).min() }
+  var isEmpty: Bool { inFlight.isEmpty }
+  var nextDeadline: Duration? { inFlight.lazy.map(\.nextDeadline).min() }
 
-  func target(of number: ProbeNumber) -> MemberName? { underWay.first { $0.number == number }?.target }
+  func target(of number: ProbeNumber) -> MemberName? { inFlight.first { $0.number == number }?.target }
 
   /// See `SWIM.unansweredSince`.
   func unansweredSince(_ member: Member) -> Duration? { unanswered.since(member) }
 
   /// Probes the next member.
   mutating func start(_ context: inout ProtocolContext) {
-    guard let target = context.takeProbeTarget(), !underWay.contains(where: { $0.target == target }) else { return }
+    guard let target = context.takeProbeTarget(), !inFlight.contains(where: { $0.target == target }) else { return }
     let number = context.takeNumber()
-    underWay.append(
+    inFlight.append(
       Probe(
         number: number, target: target, directUntil: context.now + context.health.scaled(context.settings.probeTimeout),
         until: context.now + context.health.scaled(context.settings.probeInterval)))
@@ -40,14 +40,14 @@ struct Probes: Sendable {
   /// Starts indirect probes of targets that have not responded, and ends probes that have timed out.
   /// - Returns: a target that did not answer in time. To be called again until there is none.
   mutating func advance(_ context: inout ProtocolContext) -> MemberName? {
-    for index in underWay.indices {
-      guard let until = underWay[index].directUntil, context.now >= until else { continue }
-      underWay[index].directUntil = nil
-      underWay[index].proxies = Self.askProxies(underWay[index], &context)
-      underWay[index].silentProxies = underWay[index].proxies
+    for index in inFlight.indices {
+      guard let until = inFlight[index].directUntil, context.now >= until else { continue }
+      inFlight[index].directUntil = nil
+      inFlight[index].proxies = Self.askProxies(inFlight[index], &context)
+      inFlight[index].silentProxies = inFlight[index].proxies
     }
-    while let place = underWay.firstIndex(where: { context.now >= $0.until }) {
-      let probe = underWay.remove(at: place)
+    while let place = inFlight.firstIndex(where: { context.now >= $0.until }) {
+      let probe = inFlight.remove(at: place)
       let member = context.members[probe.target]
       unanswered.note(probe.target, member, isDirect: false, at: context.now)
       // When the proxies answered, the target alone is silent, and this member is healthy. When they are silent too, or
@@ -64,7 +64,7 @@ struct Probes: Sendable {
     let proxies = context.chooseProxies(for: probe.target)
     let request = Message.pingRequest(probe.number, target: member.name, address: member.profile.address)
     for proxy in proxies {
-      context.send(request, to: proxy.profile.address, first: context.doubt(of: probe.target))
+      context.send(request, to: proxy.profile.address, first: context.suspicion(of: probe.target))
     }
     context.emit(.probeByPeerLink(probe.number, member.name))
     return proxies.count
@@ -73,8 +73,8 @@ struct Probes: Sendable {
   /// Completes the probe that an acknowledgement belongs to.
   /// - Parameter sender: the packet's source address; `nil` if the response came over the peer link.
   mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?, _ context: inout ProtocolContext) {
-    guard let place = underWay.firstIndex(where: { $0.number == number }) else { return }
-    let probe = underWay.remove(at: place)
+    guard let place = inFlight.firstIndex(where: { $0.number == number }) else { return }
+    let probe = inFlight.remove(at: place)
     let member = context.members[probe.target]
     // Before proxies were asked only the target can have answered, from whatever address.
     let isDirect = sender != nil && (probe.directUntil != nil || sender == member?.profile.address)
@@ -84,20 +84,20 @@ struct Probes: Sendable {
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
   mutating func deny(_ number: ProbeNumber) {
-    guard let place = underWay.firstIndex(where: { $0.number == number }) else { return }
-    underWay[place].silentProxies = max(0, underWay[place].silentProxies - 1)
+    guard let place = inFlight.firstIndex(where: { $0.number == number }) else { return }
+    inFlight[place].silentProxies = max(0, inFlight[place].silentProxies - 1)
   }
 
   /// Cancels the probes of a target.
-  mutating func end(of target: MemberName) { underWay.removeAll { $0.target == target } }
+  mutating func end(of target: MemberName) { inFlight.removeAll { $0.target == target } }
 
   mutating func forget(_ member: MemberName) { unanswered.forget(member) }
 
   /// Extends all deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
-    for index in underWay.indices {
-      underWay[index].directUntil? += pause
-      underWay[index].until += pause
+    for index in inFlight.indices {
+      inFlight[index].directUntil? += pause
+      inFlight[index].until += pause
     }
   }
 }

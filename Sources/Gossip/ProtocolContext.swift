@@ -15,7 +15,7 @@ struct ProtocolContext: Sendable {
   /// When the replicated state last changed.
   private(set) var lastChange: Duration
   /// How many updates, claims and records were rejected for an implausibly high counter.
-  private(set) var refusedLeaps = 0
+  private(set) var rejectedCounters = 0
   var verdicts = Verdicts()
   private var lastNumber: UInt32
   private var directives: [SWIM.Directive] = []
@@ -90,7 +90,7 @@ struct ProtocolContext: Sendable {
   /// See `SWIM.acquaint`.
   mutating func acquaint(with other: ProtocolContext) {
     members.acquaint(with: other.members, using: &generator)
-    lastChange = now - settings.settleTime
+    lastChange = now - settings.convergenceTime
     dissemination.dropUpdates()
   }
 
@@ -113,16 +113,16 @@ struct ProtocolContext: Sendable {
   }
 
   /// Enqueues an item for gossip, except while joining, when the other members already have it.
-  mutating func passOn(_ update: MemberUpdate) { if !isJoining { dissemination.add(update) } }
-  mutating func passOn(_ claim: RunnerClaim) { if !isJoining { dissemination.add(claim) } }
-  mutating func passOn(_ record: Record) { if !isJoining { dissemination.add(record) } }
+  mutating func rebroadcast(_ update: MemberUpdate) { if !isJoining { dissemination.add(update) } }
+  mutating func rebroadcast(_ claim: RunnerClaim) { if !isJoining { dissemination.add(claim) } }
+  mutating func rebroadcast(_ record: Record) { if !isJoining { dissemination.add(record) } }
 
   /// Returns whether a counter is implausibly high, and reports it if so. Both received and locally published items
   /// pass through this check.
   mutating func refuses(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName) -> Bool {
     guard let value = counters.first(where: { $0 > SWIM.highestCounter(at: date) }) else { return false }
-    refusedLeaps += 1
-    emit(.leapRefused(SWIM.Leap(subject: subject(), value: value, source: source)))
+    rejectedCounters += 1
+    emit(.counterRejected(SWIM.RejectedCounter(subject: subject(), value: value, source: source)))
     return true
   }
 
@@ -143,12 +143,12 @@ struct ProtocolContext: Sendable {
 
   mutating func ping(_ target: MemberName, _ number: ProbeNumber) {
     guard let member = members[target] else { return }
-    send(.ping(number, target: target), to: member.profile.address, first: doubt(of: target))
+    send(.ping(number, target: target), to: member.profile.address, first: suspicion(of: target))
   }
 
   /// Returns the suspicion to send to a suspect so that it can refute it (Lifeguard, §III-C, "buddy system").
-  func doubt(of target: MemberName) -> MemberUpdate? {
-    guard let member = members[target], member.state == .suspect, settings.tellsSuspectFirst else { return nil }
+  func suspicion(of target: MemberName) -> MemberUpdate? {
+    guard let member = members[target], member.state == .suspect, settings.usesBuddySystem else { return nil }
     return update(of: member)
   }
 

@@ -1,10 +1,10 @@
 import ExactText
 
-// A record as bytes, in packets, in exchanges and on disk:
+// A record as bytes, in packets, in push-pulls and on disk:
 //
 //   kind (1)  flags (1: removed)  version (8)  name  author  length of the body (2)  body
 
-extension Record: Spreadable {
+extension Record: GossipItem {
   /// The encoded size with one-byte names and an empty body.
   static let smallestSize = 16
   /// The maximum encoded size. It fits into the smallest packet if that has no message.

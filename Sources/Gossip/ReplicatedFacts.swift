@@ -11,7 +11,7 @@ struct ReplicatedFacts: Sendable {
     if context.refuses(claim.epoch, claim.revision, of: "runner \(claim.runner)", by: claim.owner) { return }
     guard claims.merge(claim, at: context.now) else { return }
     context.noteChange()
-    context.passOn(claim)
+    context.rebroadcast(claim)
     context.emit(.claimed(claims[claim.runner]!))
   }
 
@@ -27,7 +27,7 @@ struct ReplicatedFacts: Sendable {
     }
     guard records.merge(record, date: context.date) else { return false }
     context.noteChange()
-    context.passOn(record)
+    context.rebroadcast(record)
     context.emit(.recorded(record))
     return true
   }

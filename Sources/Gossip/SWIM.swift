@@ -29,7 +29,7 @@ public struct SWIM: Sendable {
   private var hasLeft = false
   private var nextProbe: Duration
   private var nextGossip: Duration
-  private var nextExchange: Duration
+  private var nextPushPull: Duration
 
   /// Creates the state of a member that knows only itself.
   /// - Precondition: the name and the profile's strings are within their length limits.
@@ -56,7 +56,7 @@ public struct SWIM: Sendable {
     // Add jitter, so that members that start together do not send in lockstep.
     nextProbe = now + settings.probeInterval * Double.random(in: 0..<1, using: &context.generator)
     nextGossip = now + settings.gossipInterval * Double.random(in: 0..<1, using: &context.generator)
-    nextExchange = now + settings.pushPullInterval * Double.random(in: 0..<1, using: &context.generator)
+    nextPushPull = now + settings.pushPullInterval * Double.random(in: 0..<1, using: &context.generator)
     context.dissemination.add(context.update(of: me))
   }
 
@@ -83,7 +83,7 @@ public struct SWIM: Sendable {
   /// Lifeguard's local health score, as shown to operators; 0 is healthy.
   public var healthScore: Int { context.health.score }
   /// How many updates, claims and records were rejected for an implausibly high counter.
-  public var refusedLeaps: Int { context.refusedLeaps }
+  public var rejectedCounters: Int { context.rejectedCounters }
   /// Counts of the suspicions, failures and refutations that this member has seen.
   public var verdicts: Verdicts { context.verdicts }
 
@@ -108,10 +108,10 @@ public struct SWIM: Sendable {
   /// A hash that is equal for members with the same replicated state.
   var digest: UInt64 { context.members.digest &+ facts.digest }
   /// The digest to send in an acknowledgement; `nil` while a recent change may still be spreading.
-  private var settledDigest: UInt64? {
-    hasToSpread || context.now - context.lastChange < settings.settleTime ? nil : digest
+  private var stableDigest: UInt64? {
+    hasPendingGossip || context.now - context.lastChange < settings.convergenceTime ? nil : digest
   }
-  var hasToSpread: Bool { !context.dissemination.isEmpty }
+  var hasPendingGossip: Bool { !context.dissemination.isEmpty }
   var isProbing: Bool { detector.isProbing }
   var date: UInt64 { context.date }
   /// The highest counter value that is currently acceptable.
@@ -125,7 +125,7 @@ public struct SWIM: Sendable {
 
   /// When `advance` has something to do next.
   public var nextDeadline: Duration {
-    min(nextGossip, nextExchange, nextProbe, detector.nextDeadline ?? nextGossip)
+    min(nextGossip, nextPushPull, nextProbe, detector.nextDeadline ?? nextGossip)
   }
 
   /// Runs the timeouts, probes, gossip and push-pulls that are due. A late call does not make up for missed rounds.
@@ -140,11 +140,11 @@ public struct SWIM: Sendable {
       context.gossip()
       nextGossip = context.now + settings.gossipInterval
     }
-    if context.now >= nextExchange {
-      antiEntropy.exchange(&context)
+    if context.now >= nextPushPull {
+      antiEntropy.pushPull(&context)
       for name in context.reapMembers() { detector.forget(name) }
       facts.reap(context)
-      nextExchange = context.now + settings.pushPullInterval(members: present)
+      nextPushPull = context.now + settings.pushPullInterval(members: present)
     }
     return context.takeDirectives()
   }
@@ -173,15 +173,15 @@ public struct SWIM: Sendable {
     case .ping(let number, let target):
       if target == name && !hasLeft && !conflict.isOwnPing(number) {
         // A sender that suspects this member needs the refutation.
-        let refutation = packet.doubts(name) ? context.update(of: me) : nil
-        context.send(.acknowledge(number), to: sender, first: refutation, digest: settledDigest)
+        let refutation = packet.accuses(name) ? context.update(of: me) : nil
+        context.send(.acknowledge(number), to: sender, first: refutation, digest: stableDigest)
       }
     case .pingRequest(let number, let target, let address):
-      detector.relay(number, target, address, for: sender, isDoubted: packet.doubts(target), &context)
+      detector.relay(number, target, address, for: sender, isSuspected: packet.accuses(target), &context)
     case .crashPingRequest(let number, let target, let address):
       detector.relay(number, target, address, for: sender, isUrgent: true, &context)
     case .acknowledge(let number):
-      if let theirs = packet.digest, let mine = settledDigest, let peer = detector.target(of: number) {
+      if let theirs = packet.digest, let mine = stableDigest, let peer = detector.target(of: number) {
         antiEntropy.compare(theirs, with: mine, of: peer, &context)
       }
       acknowledge(number, by: sender)
@@ -283,7 +283,7 @@ public struct SWIM: Sendable {
 
   private mutating func apply(_ update: MemberUpdate) {
     if context.refuses(update.incarnation.rawValue, of: "member \(update.name)", by: update.source) { return }
-    if update.name == name { return defend(against: update) }
+    if update.name == name { return refuteIfWrong(update) }
     if incompatible.refuse(update, &context) { return }
     let known = self[update.name]
     if let known {
@@ -299,14 +299,14 @@ public struct SWIM: Sendable {
     let member = context.learn(update)
     context.verdicts.count(member, from: known)
     detector.changed(member, from: known, by: update.source, context)
-    context.passOn(update)
+    context.rebroadcast(update)
     if member != known { context.emit(.changed(member)) }
     dropIfForgotten(member)
   }
 
   /// Refutes an incorrect update about this member by gossiping a higher incarnation (SWIM, §4.2). Being suspected
   /// suggests that this member is slow, so it also worsens the health score.
-  private mutating func defend(against update: MemberUpdate) {
+  private mutating func refuteIfWrong(_ update: MemberUpdate) {
     conflict.examine(update, &context)
     // Refute a wrong profile too: within one incarnation, peers keep whichever profile they received first.
     let isWrong = update.state != me.state && !(hasLeft && update.state == .failed) || update.profile != me.profile

@@ -43,7 +43,7 @@ extension MembershipState {
   }
 }
 
-extension MemberUpdate: Spreadable {
+extension MemberUpdate: GossipItem {
   /// The largest accepted incarnation, epoch or revision. It leaves headroom for increments.
   static let maximumCounter = UInt64.max / 2
   /// The encoded size with one-byte names and a one-byte address.
@@ -97,7 +97,7 @@ extension MemberUpdate: Spreadable {
   }
 }
 
-extension RunnerClaim: Spreadable {
+extension RunnerClaim: GossipItem {
   /// The encoded size with one-byte names.
   static let smallestSize = 23
   /// The encoded size with all names at their maximum length.

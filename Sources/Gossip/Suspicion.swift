@@ -11,8 +11,8 @@ struct Suspicion: Hashable, Sendable {
   private var accusers: Set<MemberName>
   /// How long before the deadline the final pings begin.
   private let lead: Duration
-  private let questions: Int
-  private var asked = 0
+  private let finalPings: Int
+  private var pinged = 0
   /// The time added to the deadline for local pauses and for the final pings.
   private var postponed = Duration.zero
 
@@ -21,14 +21,14 @@ struct Suspicion: Hashable, Sendable {
   ///   - lead: how long before the deadline the final pings begin.
   init(
     by accuser: MemberName, at start: Duration, minimum: Duration, maximum: Duration, expected: Int,
-    lead: Duration = .zero, questions: Int = 0
+    lead: Duration = .zero, finalPings: Int = 0
   ) {
     self.start = start
     self.minimum = minimum
     self.maximum = maximum
     self.expected = expected
     self.lead = lead
-    self.questions = questions
+    self.finalPings = finalPings
     accusers = [accuser]
   }
 
@@ -40,24 +40,24 @@ struct Suspicion: Hashable, Sendable {
   }
 
   /// When to ping the suspect next, or else to declare it failed.
-  var nextEvent: Duration { hasQuestion ? deadline - lead / (questions + 1) * (questions - asked + 1) : deadline }
+  var nextEvent: Duration { hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pinged + 1) : deadline }
 
-  var hasQuestion: Bool { asked < questions }
+  var hasPendingPing: Bool { pinged < finalPings }
 
-  mutating func ask() { asked += 1 }
+  mutating func ping() { pinged += 1 }
 
   /// Records another member's confirmation.
   /// - Returns: whether the confirmation counted and should be gossiped.
   mutating func confirm(by accuser: MemberName, at now: Duration) -> Bool {
     guard accusers.count <= expected && accusers.insert(accuser).inserted else { return false }
-    if hasQuestion { postpone(by: .zero, atLeastUntil: now + lead) }
+    if hasPendingPing { postpone(by: .zero, atLeastUntil: now + lead) }
     return true
   }
 
   /// Extends the deadline and restarts the final pings, for a suspect that responded but whose refutation has not
   /// arrived.
   mutating func reprieve(at now: Duration) {
-    asked = 0
+    pinged = 0
     postpone(by: .zero, atLeastUntil: now + lead * 2)
   }
 

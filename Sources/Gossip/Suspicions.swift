@@ -4,7 +4,7 @@ import HeapModule
 struct Suspicions: Sendable {
   enum Event: Hashable {
     /// Ping the suspect again. The number is the one registered with `expect`, if any.
-    case ask(MemberName, ProbeNumber?)
+    case ping(MemberName, ProbeNumber?)
     /// The suspicion timed out: the member has failed.
     case fail(MemberName)
   }
@@ -20,7 +20,7 @@ struct Suspicions: Sendable {
   private var order = Heap<Due>()
   /// The probe number of each suspect's final pings.
   private var numbers: [MemberName: ProbeNumber] = [:]
-  private var asked: [ProbeNumber: MemberName] = [:]
+  private var pinged: [ProbeNumber: MemberName] = [:]
 
   /// When `next` may have something; perhaps earlier than needed, never later.
   var nextEvent: Duration? { order.min?.time }
@@ -32,7 +32,7 @@ struct Suspicions: Sendable {
 
   mutating func end(of name: MemberName) {
     byName[name] = nil
-    if let number = numbers.removeValue(forKey: name) { asked[number] = nil }
+    if let number = numbers.removeValue(forKey: name) { pinged[number] = nil }
     if byName.isEmpty { order = Heap() }
   }
 
@@ -48,13 +48,13 @@ struct Suspicions: Sendable {
     while let due = order.min, due.time <= now {
       order.removeMin()
       guard byName[due.name]?.nextEvent == due.time else { continue }
-      guard byName[due.name]!.hasQuestion else {
+      guard byName[due.name]!.hasPendingPing else {
         end(of: due.name)
         return .fail(due.name)
       }
-      byName[due.name]!.ask()
+      byName[due.name]!.ping()
       order.insert(Due(time: byName[due.name]!.nextEvent, name: due.name))
-      return .ask(due.name, numbers[due.name])
+      return .ping(due.name, numbers[due.name])
     }
     return nil
   }
@@ -62,12 +62,12 @@ struct Suspicions: Sendable {
   /// Registers the probe number with which the suspect is pinged.
   mutating func expect(_ number: ProbeNumber, from name: MemberName) {
     numbers[name] = number
-    asked[number] = name
+    pinged[number] = name
   }
 
   /// - Returns: whether the number belongs to a suspect's ping, in which case its deadline is extended.
   mutating func answered(_ number: ProbeNumber, at now: Duration) -> Bool {
-    guard let name = asked.removeValue(forKey: number) else { return false }
+    guard let name = pinged.removeValue(forKey: number) else { return false }
     numbers[name] = nil
     byName[name]?.reprieve(at: now)
     if let time = byName[name]?.nextEvent { order.insert(Due(time: time, name: name)) }

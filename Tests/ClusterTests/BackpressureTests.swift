@@ -9,7 +9,7 @@ import Testing
   private let big = [UInt8](repeating: 1, count: 64 << 20)
 
   @Test func `a call that is made later than a big one overtakes it`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       let link = try #require(await node.cluster.links!.link(to: MemberName("x")))
@@ -31,7 +31,7 @@ import Testing
   }
 
   @Test func `a call to a peer that does not read ends in its time, and nothing of it stays`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.stopReading()
@@ -57,7 +57,7 @@ import Testing
   }
 
   @Test func `a peer that reads nothing is lost, and all calls to it fail`() async throws {
-    try await withStrangers(limits: .with(\.stall, .milliseconds(300)).with(\.silence, .milliseconds(100))) {
+    try await withRawPeers(limits: .with(\.stallTimeout, .milliseconds(300)).with(\.pingTimeout, .milliseconds(100))) {
       node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
@@ -69,7 +69,7 @@ import Testing
   }
 
   @Test func `a silent peer is lost though nothing waits to be sent`() async throws {
-    try await withStrangers(limits: .with(\.silence, .milliseconds(50))) { node, connect in
+    try await withRawPeers(limits: .with(\.pingTimeout, .milliseconds(50))) { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       let call = Task { try await node.cluster.send([1], to: MemberName("x"), within: nil) }
@@ -82,7 +82,7 @@ import Testing
 
   @Test func `a peer that answers pings may take its time`() async throws {
     // Time for the answer, also on a busy machine.
-    try await withStrangers(limits: .with(\.silence, .seconds(4))) { node, connect in
+    try await withRawPeers(limits: .with(\.pingTimeout, .seconds(4))) { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       let call = Task { try await node.cluster.send([1], to: MemberName("x"), within: nil) }
@@ -99,7 +99,8 @@ import Testing
   }
 
   @Test func `a link at rest is asked now and then`() async throws {
-    try await withStrangers(limits: .with(\.rest, .milliseconds(50)).with(\.silence, .milliseconds(50))) {
+    try await withRawPeers(limits: .with(\.keepaliveInterval, .milliseconds(50)).with(\.pingTimeout, .milliseconds(50)))
+    {
       node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
@@ -109,7 +110,7 @@ import Testing
   }
 
   @Test func `answers for a peer that does not read are bounded`() async throws {
-    try await withStrangers(limits: .with(\.answerBytes, 4 << 20)) { node, connect in
+    try await withRawPeers(limits: .with(\.answerBytes, 4 << 20)) { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.stopReading()
@@ -133,7 +134,7 @@ import Testing
   }
 
   @Test func `a peer that goes on asking and never reads is cut off`() async throws {
-    try await withStrangers(limits: .with(\.controlBytes, 512 << 10)) { node, connect in
+    try await withRawPeers(limits: .with(\.controlBytes, 512 << 10)) { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.stopReading()
@@ -143,7 +144,7 @@ import Testing
       try await eventually { await link.waitingBytes > Frame.pieceBytes }
       for call in UInt64(10)..<20_000 { await peer.send(.ping, call: call) }
       try await eventually { await node.cluster.linked.isEmpty }
-      #expect(node.log.contains(.info, "it reads nothing"))
+      #expect(node.log.contains(.info, "the peer stopped reading"))
     }
   }
 }

@@ -26,13 +26,13 @@ struct CertificateTests {
     let address = try SocketAddress(parsing: node.address)
     let profile = MemberProfile(
       address: MemberAddress("127.0.0.1:1"), protocols: SWIM.supportedProtocols, startedAt: 1)
-    let introduction = Introduction(
+    let hello = Hello(
       name: MemberName(name), profile: profile, instance: UInt64.random(in: 1 ... .max))
     return try await Task(executorPreference: loop) {
       let tcp = try await TCPStream.connect(to: address, on: loop)
-      let exchange = HandshakeExchange(tcp, .dialler, introduction, security, on: loop)
-      guard case .success = await exchange.run(within: .seconds(60)) else { return true }
-      defer { exchange.stream.close() }
+      let handshake = Handshake(tcp, .dialler, hello, security, on: loop)
+      guard case .success = await handshake.run(within: .seconds(60)) else { return true }
+      defer { handshake.stream.close() }
       // The listener introduces itself to nobody but the member of that name.
       while await node.cluster.links!.link(to: MemberName(name)) == nil { try await loop.sleep(for: .milliseconds(5)) }
       return false

@@ -74,9 +74,9 @@ import Testing
       }
       await node.cluster.announce(claims)
       let ping = Packet(.ping(ProbeNumber(7), target: node.name))
-      let stranger = try await answers(ping, sender)
-      #expect(stranger.received.count == 1 && stranger.received[0].count <= stranger.sent)
-      let answer = try Packet(decoding: try #require(keyring.open(stranger.received[0])))
+      let rawPeer = try await answers(ping, sender)
+      #expect(rawPeer.received.count == 1 && rawPeer.received[0].count <= rawPeer.sent)
+      let answer = try Packet(decoding: try #require(keyring.open(rawPeer.received[0])))
       #expect(answer == Packet(.acknowledge(ProbeNumber(7))))
       // Nor does it get others to speak: to a third one it would be the node that sends.
       let sent = await node.cluster.statistics.sentPackets

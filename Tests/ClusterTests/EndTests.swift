@@ -13,9 +13,9 @@ import Testing
         let b = try await TestNode("b\(round)", join: [a.address], directory: directory)
         // On the loop's queue before anything of the end is: a stopped loop drops what it is given.
         let join = Task(executorPreference: b.loop) { await b.cluster.join() }
-        let strangers = try (0..<3).map { _ in try SocketAddress(parsing: b.address) }
+        let rawPeers = try (0..<3).map { _ in try SocketAddress(parsing: b.address) }
         let connections = Task(executorPreference: a.loop) {
-          for target in strangers { (try? await TCPStream.connect(to: target, on: a.loop))?.close() }
+          for target in rawPeers { (try? await TCPStream.connect(to: target, on: a.loop))?.close() }
         }
         // From nothing to all of it has happened.
         try await Task.sleep(for: .microseconds(round * 150))
@@ -82,8 +82,8 @@ import Testing
   @Test func `closing does not wait for a peer that reads nothing`() async throws {
     // All that would end the link by itself takes an hour: that closing returns at all shows that it does not wait.
     let hour = Duration.seconds(3600)
-    let limits = LinkLimits.with(\.silence, hour).with(\.rest, hour).with(\.stall, hour)
-    try await withStrangers(limits: limits) { node, connect in
+    let limits = LinkLimits.with(\.pingTimeout, hour).with(\.keepaliveInterval, hour).with(\.stallTimeout, hour)
+    try await withRawPeers(limits: limits) { node, connect in
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.stopReading()

@@ -42,7 +42,7 @@ struct FrameBytesTests {
     try isWritten(
       .request, call: 258, channel: .invocation, of: [1, 2], "0000000c 01000000 00000001 02010102", carries: [1, 1, 2])
     try isWritten(
-      .requestStart, call: 1, total: 70_000, channel: .exchange, of: [9], "0000000f 02000000 00000000 01000111 700209",
+      .requestStart, call: 1, total: 70_000, channel: .pushPull, of: [9], "0000000f 02000000 00000000 01000111 700209",
       carries: [0, 1, 0x11, 0x70, 2, 9])
     try isWritten(.requestPiece, call: 1, of: [8], "0000000a 03000000 00000000 0108", carries: [8])
     try isWritten(.answer, call: 2, of: [7], "0000000a 04000000 00000000 0207", carries: [7])
@@ -58,9 +58,9 @@ struct FrameBytesTests {
     try isWritten(.retire, call: 0, of: [], "00000009 0c000000 00000000 00", carries: [])
   }
 
-  @Test("of an introduction")
-  func introduction() throws {
-    let introduction = Introduction(
+  @Test("of a hello")
+  func hello() throws {
+    let hello = Hello(
       name: MemberName("n1"),
       profile: MemberProfile(
         address: MemberAddress("10.0.0.1:7946"), api: "10.0.0.1:8082", zone: "a", version: "0.1.0", protocols: 2...3,
@@ -70,9 +70,9 @@ struct FrameBytesTests {
       00480203 01020304 05060708 00000000 00000102 00000002 6e310000 000d3130 2e302e30 2e313a37 39343600
       00000d31 302e302e 302e313a 38303832 00000001 61000000 05302e31 2e30
       """)
-    #expect(introduction.framed == written)
-    let read = try Introduction.take(from: &written)
-    #expect(read == introduction && written.isEmpty)
+    #expect(hello.framed == written)
+    let read = try Hello.take(from: &written)
+    #expect(read == hello && written.isEmpty)
   }
 
   @Test("of the values that calls are made of, each of which comes back")

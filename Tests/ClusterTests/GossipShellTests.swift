@@ -84,7 +84,7 @@ import Testing
     let shell = Shell(on: loop)
     var settings = GossipSettings.local
     (settings.probeInterval, settings.probeTimeout) = (.milliseconds(100), .milliseconds(50))
-    // The protocol's own patience with pauses shall not hide it.
+    // The protocol's own tolerance of pauses shall not hide it.
     settings.pauseTolerance = .seconds(60)
     try await shell.start(settings, keyring, knowing: try await peer.bind())
     let deadline = ContinuousClock.now + .seconds(60)

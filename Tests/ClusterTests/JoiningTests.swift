@@ -67,7 +67,7 @@ import Testing
       try await withCluster(["a"]) { nodes, directory in
         // The handshake with the other one, and joining in vain, take an hour to fail.
         let b = try await TestNode("b", join: [hole, nodes[0].address], directory: directory) {
-          $0.links.handshakeTime = .seconds(3600)
+          $0.links.handshakeTimeout = .seconds(3600)
           $0.joinTimeout = .seconds(3600)
         }
         #expect(await b.cluster.join())
@@ -80,7 +80,7 @@ import Testing
     try await withBlackHole { hole in
       try await withDirectory { directory in
         let node = try await TestNode("a", join: [hole], directory: directory) {
-          $0.links.handshakeTime = .seconds(3600)
+          $0.links.handshakeTimeout = .seconds(3600)
           $0.joinTimeout = .milliseconds(200)
         }
         let start = ContinuousClock.now
@@ -96,7 +96,7 @@ import Testing
     try await withBlackHole { hole in
       try await withDirectory { directory in
         let node = try await TestNode("a", join: [hole], directory: directory) {
-          $0.links.handshakeTime = .seconds(3600)
+          $0.links.handshakeTimeout = .seconds(3600)
           $0.joinTimeout = .seconds(3600)
         }
         let join = Task { await node.cluster.join() }
@@ -181,8 +181,8 @@ import Testing
   @Test func `a node without seeds finds its cluster again, though all but one have moved`() async throws {
     try await withCluster(["a", "b", "c", "d"]) { nodes, directory in
       let d = nodes[3]
-      try await eventually { PeerMemory(reading: "\(directory)/d.peers").peers.count == 3 }
-      let before = PeerMemory(reading: "\(directory)/d.peers")
+      try await eventually { PeerSnapshot(reading: "\(directory)/d.peers").peers.count == 3 }
+      let before = PeerSnapshot(reading: "\(directory)/d.peers")
       await d.crash()
       for node in nodes.prefix(2) { await node.crash() }
       var moved: [TestNode] = []
@@ -199,27 +199,27 @@ import Testing
         try await node.sees(again.name, .alive)
         #expect(await again.cluster.member(node.name)?.profile.address.rawValue == node.address)
       }
-      let after = PeerMemory(reading: "\(directory)/d.peers")
+      let after = PeerSnapshot(reading: "\(directory)/d.peers")
       #expect(after.incarnation > before.incarnation)
       for node in moved + [again] { await node.stop() }
     }
   }
 
   @Test func `what is remembered of peers may be damaged`() throws {
-    let path = FileManager.default.temporaryDirectory.appending(path: "hero-memory-\(UUID())").path
+    let path = FileManager.default.temporaryDirectory.appending(path: "hero-snapshot-\(UUID())").path
     defer { try? FileManager.default.removeItem(atPath: path) }
-    var memory = PeerMemory()
-    memory.incarnation = Incarnation(7)
-    memory.peers = [MemberAddress("10.0.0.1:7946"), MemberAddress("[::1]:1")]
-    try memory.write(to: path)
-    #expect(PeerMemory(reading: path) == memory)
+    var snapshot = PeerSnapshot()
+    snapshot.incarnation = Incarnation(7)
+    snapshot.peers = [MemberAddress("10.0.0.1:7946"), MemberAddress("[::1]:1")]
+    try snapshot.write(to: path)
+    #expect(PeerSnapshot(reading: path) == snapshot)
     let damaged =
       "incarnation 18446744073709551615\npeer nowhere\npeer 10.0.0.1:7946 x\n\u{0}\u{FF}peer\npeer 1.2.3.4:5"
     try Data(damaged.utf8).write(to: URL(filePath: path))
-    let read = PeerMemory(reading: path)
+    let read = PeerSnapshot(reading: path)
     #expect(read.incarnation == Incarnation(0), "nothing could be counted on from there")
     #expect(read.peers == [MemberAddress("1.2.3.4:5")])
-    #expect(PeerMemory(reading: "\(path).absent") == PeerMemory())
+    #expect(PeerSnapshot(reading: "\(path).absent") == PeerSnapshot())
   }
 
   @Test("nodes meet over IPv6, and on every address of the machine", arguments: ["::1", "0.0.0.0", "::"])

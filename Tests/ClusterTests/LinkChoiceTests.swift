@@ -76,7 +76,7 @@ import Testing
 
   @Test func `a peer that has lost its link without this node's knowing gets another one`() async throws {
     // The node has the smaller name: it decides.
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let (first, second) = (try await connect(), try await connect())
       try await first.shakeHands(as: "x", instance: 5)
       try await eventually { await node.cluster.linked == [MemberName("x")] }
@@ -97,14 +97,14 @@ import Testing
   }
 
   @Test func `the greater name leaves the choice to the smaller one`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let (first, second) = (try await connect(), try await connect())
       try await first.shakeHands(as: "a", instance: 5)
       try await second.shakeHands(as: "a", instance: 5)
-      for stranger in [first, second] {
-        await stranger.send(.ping, call: 1)
-        try await stranger.gets(.pong)
-        #expect(await stranger.frames(.retire).isEmpty)
+      for rawPeer in [first, second] {
+        await rawPeer.send(.ping, call: 1)
+        try await rawPeer.gets(.pong)
+        #expect(await rawPeer.frames(.retire).isEmpty)
       }
       await second.send(.retire)
       try await second.gets(.goodbye)
@@ -151,7 +151,7 @@ import Testing
   }
 
   @Test func `a restarted peer takes the place of its former self, whose link still seems to live`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let (former, present) = (try await connect(), try await connect())
       try await former.shakeHands(as: "x", instance: 5)
       try await present.shakeHands(as: "x", instance: 6)
@@ -164,7 +164,7 @@ import Testing
 
   @Test func `a member that answers on one of its links keeps its name, though another link ends`() async throws {
     // The peer has the smaller name: both links stay until it chooses.
-    try await withStrangers(limits: .with(\.nameTime, .seconds(60))) { node, connect in
+    try await withRawPeers(limits: .with(\.nameConflictTimeout, .seconds(60))) { node, connect in
       let (first, second, other) = (try await connect(), try await connect(), try await connect())
       try await first.shakeHands(as: "a", instance: 5)
       try await second.shakeHands(as: "a", instance: 5)

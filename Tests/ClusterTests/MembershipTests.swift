@@ -13,7 +13,7 @@ import Testing
     try await withCluster(["a", "b"]) { nodes, _ in
       let a = nodes[0].cluster
       for name in [nodes[1].name, MemberName("gone")] { await a.noteFailure(of: name) }
-      await a.lookAtLinks()
+      await a.checkLinks()
       #expect(await a.dialFailures == [:])
     }
   }
@@ -131,12 +131,12 @@ import Testing
       let node = try await TestNode("n", directory: directory) {
         $0.keys = [new, old]
         // Nothing else ends a link.
-        ($0.links.rest, $0.links.silence) = (.seconds(3600), .seconds(3600))
+        ($0.links.keepaliveInterval, $0.links.pingTimeout) = (.seconds(3600), .seconds(3600))
       }
       let loop = try EventLoop()
       loop.start()
-      let late = try await Stranger(connectingTo: node.address, on: loop)
-      let early = try await Stranger(connectingTo: node.address, on: loop)
+      let late = try await RawPeer(connectingTo: node.address, on: loop)
+      let early = try await RawPeer(connectingTo: node.address, on: loop)
       try await late.shakeHands(as: "late", key: old)
       try await early.shakeHands(as: "early", key: new)
       try await eventually { await node.cluster.linked.count == 2 }
@@ -146,7 +146,7 @@ import Testing
       await early.send(.ping, call: 1)
       try await early.gets(.pong)
       await #expect(throws: (any Error).self) {
-        try await Stranger(connectingTo: node.address, on: loop).shakeHands(as: "late", key: old)
+        try await RawPeer(connectingTo: node.address, on: loop).shakeHands(as: "late", key: old)
       }
       await early.close()
       await late.close()
@@ -168,7 +168,7 @@ import Testing
       for node in nodes { try await node.cluster.use(keys: [new, old]) }
       try await eventually {
         guard let link = await nodes[0].cluster.links!.link(to: nodes[1].name) else { return false }
-        return !Self.isSameKey(link.proof, first.proof)
+        return !Self.isSameKey(link.credential, first.credential)
       }
       await nodes[1].greeter.release()
       try await waiting.value
@@ -241,7 +241,7 @@ import Testing
     }
   }
 
-  private static func isSameKey(_ one: LinkProof, _ other: LinkProof) -> Bool {
+  private static func isSameKey(_ one: LinkCredential, _ other: LinkCredential) -> Bool {
     if case (.key(let one), .key(let other)) = (one, other) { return one == other }
     return false
   }

@@ -52,7 +52,7 @@ struct NameTests {
       let elsewhere = "\(directory)/elsewhere"
       try FileManager.default.createDirectory(atPath: elsewhere, withIntermediateDirectories: true)
       let other = try await TestNode("b", join: [a.address], directory: elsewhere) {
-        $0.links.nameTime = .milliseconds(200)
+        $0.links.nameConflictTimeout = .milliseconds(200)
       }
       let goesOn = DispatchSemaphore(value: 0)
       b.loop.execute { _ = goesOn.wait(timeout: .now() + 60) }
@@ -86,7 +86,7 @@ struct NameTests {
       try FileManager.default.createDirectory(atPath: elsewhere, withIntermediateDirectories: true)
       let lone = try await TestNode("b", directory: elsewhere)
       #expect(await !lone.cluster.join())
-      #expect(await lone.cluster.introduction?.standing == .alone)
+      #expect(await lone.cluster.hello?.standing == .alone)
       let result: Result<Void, any Error>
       do { result = .success(try await body(nodes, lone)) } catch { result = .failure(error) }
       await lone.stop()
@@ -104,7 +104,7 @@ struct NameTests {
       try await eventually { await b.greeter.waitingHere == 1 }
       // The link may be refused before anything was asked on it.
       try await eventually {
-        await lone.cluster.exchange(with: MemberAddress(a.address))
+        await lone.cluster.pushPull(with: MemberAddress(a.address))
         return await lone.cluster.hasToStop
       }
       try await eventually { await a.cluster.links!.all.count == 1 }
@@ -122,7 +122,7 @@ struct NameTests {
       let (a, b) = (nodes[0], nodes[1])
       let before = await a.cluster.member(b.name)
       try await eventually {
-        let result = await a.cluster.exchange(with: MemberAddress(lone.address))
+        let result = await a.cluster.pushPull(with: MemberAddress(lone.address))
         if case .done = result { Issue.record("it has become a member") }
         return await lone.cluster.hasToStop
       }
@@ -153,8 +153,8 @@ struct NameTests {
 
   @Test("who has others stays, who is alone stops; of two with the same right the one with the greater address")
   func standing() throws {
-    func node(_ standing: Introduction.Standing, _ address: String, startedAt: UInt64 = 0) -> Introduction {
-      Introduction(
+    func node(_ standing: Hello.Standing, _ address: String, startedAt: UInt64 = 0) -> Hello {
+      Hello(
         name: MemberName("a"), profile: MemberProfile(address: MemberAddress(address), startedAt: startedAt),
         instance: 1, standing: standing)
     }
@@ -169,10 +169,10 @@ struct NameTests {
     }
     // Clocks are asked for nothing.
     #expect(node(.joining, "1", startedAt: 5).yields(to: node(.member, "2", startedAt: 500)))
-    for introduction in inOrder {
-      var bytes = introduction.framed
-      let read = try Introduction.take(from: &bytes)
-      #expect(read == introduction)
+    for hello in inOrder {
+      var bytes = hello.framed
+      let read = try Hello.take(from: &bytes)
+      #expect(read == hello)
     }
     // Versions that compare the times see the joiner as the younger one.
     let bytes = node(.joining, "1", startedAt: 5).wireBytes

@@ -45,10 +45,10 @@ import Testing
 
   @Test func `a channel is the first byte of a payload`() throws {
     var bytes: [UInt8] = []
-    [5, 6].withUnsafeBytes { Frame.append(.request, call: .max, channel: .exchange, $0, to: &bytes) }
+    [5, 6].withUnsafeBytes { Frame.append(.request, call: .max, channel: .pushPull, $0, to: &bytes) }
     let frame = try bytes.withUnsafeBytes { try Frame(UnsafeRawBufferPointer(rebasing: $0[4...])) }
     #expect(frame.kind == .request && frame.call == .max)
-    #expect(frame.payload.first == LinkChannel.exchange.rawValue)
+    #expect(frame.payload.first == LinkChannel.pushPull.rawValue)
   }
 
   // MARK: Outbox
@@ -101,12 +101,12 @@ import Testing
   // MARK: Watch
 
   @Test func `a silent peer is asked, and lost when it does not answer`() {
-    var watch = LinkWatch(LinkLimits(), at: .zero)
+    var watch = LinkLiveness(LinkLimits(), at: .zero)
     #expect(watch.nextDeadline(isAwaited: true) == .seconds(5))
     #expect(watch.nextDeadline(isAwaited: false) == .seconds(15))
     #expect(watch.check(at: .seconds(4), isAwaited: true) == .fine)
     #expect(watch.check(at: .seconds(6), isAwaited: false) == .fine)
-    #expect(watch.check(at: .seconds(6), isAwaited: true) == .ask)
+    #expect(watch.check(at: .seconds(6), isAwaited: true) == .ping)
     #expect(watch.nextDeadline(isAwaited: true) == .seconds(11))
     #expect(watch.check(at: .seconds(7), isAwaited: true) == .fine)
     var answered = watch
@@ -116,16 +116,16 @@ import Testing
   }
 
   @Test func `a pause of this process is no silence of the peer`() {
-    var watch = LinkWatch(LinkLimits(), at: .zero)
-    #expect(watch.check(at: .seconds(6), isAwaited: true) == .ask)
+    var watch = LinkLiveness(LinkLimits(), at: .zero)
+    #expect(watch.check(at: .seconds(6), isAwaited: true) == .ping)
     watch.wrote(100, waiting: 50, at: .seconds(6))
-    watch.forgive(at: .seconds(60))
+    watch.restart(at: .seconds(60))
     #expect(watch.check(at: .seconds(60), isAwaited: true) == .fine)
     #expect(watch.nextDeadline(isAwaited: true) == .seconds(65))
   }
 
   @Test func `a peer that takes nothing is lost, one that takes little is not`() {
-    var slow = LinkWatch(LinkLimits(), at: .zero)
+    var slow = LinkLiveness(LinkLimits(), at: .zero)
     for second in 1...60 {
       slow.wrote(1000, waiting: 1000 - second, at: .seconds(second))
       slow.received(at: .seconds(second))
@@ -134,13 +134,13 @@ import Testing
     slow.wrote(1000, waiting: 940, at: .seconds(69))
     #expect(slow.nextDeadline(isAwaited: false) == .seconds(70))
     slow.received(at: .seconds(69))
-    #expect(slow.check(at: .seconds(70), isAwaited: false) == .lost("it reads nothing"))
+    #expect(slow.check(at: .seconds(70), isAwaited: false) == .lost("the peer stopped reading"))
     slow.wrote(1000, waiting: 0, at: .seconds(70))
     #expect(slow.check(at: .seconds(70), isAwaited: false) == .fine)
   }
 
   @Test func `the log of refusals says how many it left out`() {
-    var log = RefusalLog()
+    var log = LogThrottle()
     #expect(log.admit(at: .seconds(1)) == 0)
     #expect(log.admit(at: .seconds(1.5)) == nil)
     #expect(log.admit(at: .seconds(1.9)) == nil)
@@ -162,10 +162,10 @@ struct PathFaultTests {
     var faults = PathFaults()
     let views = [view("b", link: false), view("a", .outgoing), view("c", .incoming), view("d")]
     let first = faults.update(views, at: .seconds(100))
-    #expect(first.said == [fault("a", .noUDPTo), fault("c", .noUDPFrom)] && first.isDue)
+    #expect(first.toLog == [fault("a", .noUDPTo), fault("c", .noUDPFrom)] && first.isDue)
     #expect(faults.update(views, at: .seconds(105)) == PathFaults.Report())
     let second = faults.update(views, at: .seconds(110))
-    #expect(second.said == [fault("b", .noLink)] && second.isDue)
+    #expect(second.toLog == [fault("b", .noLink)] && second.isDue)
     #expect(faults.current.count == 3)
     #expect("\(faults.current[1])" == "no link with b: timed out")
   }
@@ -175,12 +175,12 @@ struct PathFaultTests {
     var said = 0
     for second in 0..<600 {
       let report = faults.update([view("a", .incoming), view("b")], at: .seconds(second))
-      #expect(report.isDue == !report.said.isEmpty)
-      said += report.said.count
+      #expect(report.isDue == !report.toLog.isEmpty)
+      said += report.toLog.count
     }
     #expect(said == 10)
     let end = faults.update([view("a"), view("b")], at: .seconds(600))
-    #expect(end.ended == [fault("a", .noUDPFrom)] && end.said.isEmpty && end.isDue)
+    #expect(end.ended == [fault("a", .noUDPFrom)] && end.toLog.isEmpty && end.isDue)
     #expect(faults.update([], at: .seconds(601)) == PathFaults.Report())
   }
 
@@ -215,16 +215,16 @@ struct PathFaultTests {
   }
 
   @Test func `a node that stays alone says why, once a minute`() {
-    var solitude = Solitude()
+    var failures = JoinFailures()
     var said = 0
     for second in stride(from: 0, to: 300, by: 5) {
-      solitude.take(["a: refused", "b: another key", "a: refused"], hasFound: false)
-      if solitude.isDue(at: .seconds(second)) { said += 1 }
+      failures.record(["a: refused", "b: another key", "a: refused"], hasFound: false)
+      if failures.isDue(at: .seconds(second)) { said += 1 }
     }
-    #expect(said == 4 && solitude.reason == "a: refused; b: another key")
-    solitude.take([], hasFound: false)
-    #expect(solitude.reason != nil)
-    solitude.take([], hasFound: true)
-    #expect(solitude.reason == nil)
+    #expect(said == 4 && failures.reason == "a: refused; b: another key")
+    failures.record([], hasFound: false)
+    #expect(failures.reason != nil)
+    failures.record([], hasFound: true)
+    #expect(failures.reason == nil)
   }
 }

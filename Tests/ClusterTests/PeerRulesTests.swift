@@ -7,7 +7,7 @@ import Testing
 /// A peer that has the key and breaks the rules loses its link, and nothing else happens.
 @Suite(.timeLimit(.minutes(5))) struct PeerRulesTests {
   /// A peer that the node knows, with whom frames can be exchanged.
-  private func peer(_ name: String, _ connect: () async throws -> Stranger) async throws -> Stranger {
+  private func peer(_ name: String, _ connect: () async throws -> RawPeer) async throws -> RawPeer {
     let peer = try await connect()
     try await peer.shakeHands(as: name)
     await peer.send(.ping, call: 1)
@@ -49,7 +49,7 @@ import Testing
 
   @Test("a frame that is too long or too short, or of no known kind ends the link", arguments: 0..<5)
   func malformed(_ fault: Int) async throws {
-    try await withStrangers { _, connect in
+    try await withRawPeers { _, connect in
       let peer = try await peer("x", connect)
       switch fault {
       case 0: await peer.send([0xFF, 0xFF, 0xFF, 0xFF])
@@ -63,7 +63,7 @@ import Testing
   }
 
   @Test func `a request of another's call that is under way ends the link`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let peer = try await peer("x", connect)
       let call = try await node.request { try await $0.waitForEver() }
       await peer.send(.request, call: 2, call)
@@ -75,7 +75,7 @@ import Testing
   }
 
   @Test func `answers, cancellations and pongs that nobody waits for change nothing`() async throws {
-    try await withStrangers { _, connect in
+    try await withRawPeers { _, connect in
       let peer = try await peer("x", connect)
       for kind in [.answerPiece, .answer, .refusal, .cancel, .pong] as [Frame.Kind] {
         await peer.send(kind, call: 99, [1, 2, 3])
@@ -88,7 +88,7 @@ import Testing
   @Test func `requests that never end are bounded, refused at their first piece, and forgotten with the link`()
     async throws
   {
-    try await withStrangers(limits: .with(\.requestBytes, 1 << 20).with(\.serving, 64)) { node, connect in
+    try await withRawPeers(limits: .with(\.requestBytes, 1 << 20).with(\.serving, 64)) { node, connect in
       let peer = try await peer("x", connect)
       // Each says that it has 64 KiB.
       let start: [UInt8] = [0, 1, 0, 0, LinkChannel.invocation.rawValue]
@@ -122,7 +122,7 @@ import Testing
       [(.requestStart, [0, 0, 0, 2, 1]), (.request, [1])],
     ] as [[(Frame.Kind, [UInt8])]])
   func pieces(_ frames: [(Frame.Kind, [UInt8])]) async throws {
-    try await withStrangers { _, connect in
+    try await withRawPeers { _, connect in
       let peer = try await peer("x", connect)
       for (kind, payload) in frames { await peer.send(kind, call: 9, payload) }
       try await peer.waitsForItsEnd()
@@ -130,7 +130,7 @@ import Testing
   }
 
   @Test func `cancelled calls that go on working count until they end`() async throws {
-    try await withStrangers(limits: .with(\.serving, 4)) { node, connect in
+    try await withRawPeers(limits: .with(\.serving, 4)) { node, connect in
       let peer = try await peer("x", connect)
       let call = try await node.request { try await $0.stubborn() }
       for number in UInt64(10)..<30 {

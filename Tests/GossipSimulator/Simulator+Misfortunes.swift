@@ -9,7 +9,7 @@ extension Simulator {
   }
 
   private mutating func join(_ number: Int, by other: Int) {
-    perform([.exchange(with: Self.address(nodes[other].address))], of: number)
+    perform([.pushPull(with: Self.address(nodes[other].address))], of: number)
   }
 
   /// A new member joins by one of those that live.

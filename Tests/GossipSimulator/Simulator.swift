@@ -34,8 +34,8 @@ package struct Simulator {
   enum Event {
     case wake
     case packet([UInt8], from: Int)
-    /// The two halves of an exchange by a peer link.
-    case exchange(MembershipState, from: Int, isAnswer: Bool)
+    /// The two halves of a push-pull by a peer link.
+    case pushPull(MembershipState, from: Int, isAnswer: Bool)
     case linkProbe(ProbeNumber, from: Int)
     case linkAnswer(ProbeNumber)
     case linkLost(Int)
@@ -69,8 +69,8 @@ package struct Simulator {
   /// Packets sent by all, and their bytes, headers of IP and UDP not counted.
   package private(set) var packets = 0
   package private(set) var bytes = 0
-  /// Bytes of exchanges over peer links.
-  package private(set) var exchangeBytes = 0
+  /// Bytes of push-pulls over peer links.
+  package private(set) var pushPullBytes = 0
   /// Whether survivors adopt the runners of members that are gone, as a node does.
   package var adopts = false
   var recorder = PacketRecorder()
@@ -181,8 +181,8 @@ package struct Simulator {
     case .packet(let bytes, let sender):
       guard let packet = try? Packet(decoding: bytes) else { fatalError("a member sent a malformed packet") }
       perform(nodes[number].swim.receive(packet, from: Self.address(sender), at: time), of: number)
-    case .exchange(let state, let other, let isAnswer):
-      if !isAnswer { exchange(from: number, with: other, isAnswer: true) }
+    case .pushPull(let state, let other, let isAnswer):
+      if !isAnswer { pushPull(from: number, with: other, isAnswer: true) }
       perform(nodes[number].swim.merge(state, at: time), of: number)
     case .linkProbe(let probe, let other): sendByLink(.linkAnswer(probe), from: number, to: other)
     case .linkAnswer(let probe): perform(nodes[number].swim.acknowledged(probe, at: time), of: number)
@@ -197,7 +197,7 @@ package struct Simulator {
     for directive in directives {
       switch directive {
       case .send(let packet, let address): send(packet.encoded(), from: number, to: Self.number(address))
-      case .exchange(let address): exchange(from: number, with: Self.number(address), isAnswer: false)
+      case .pushPull(let address): pushPull(from: number, with: Self.number(address), isAnswer: false)
       case .probeByPeerLink(let probe, let name):
         let address = nodes[number].swim[name].map { Self.number($0.profile.address) }
         if let address { sendByLink(.linkProbe(probe, from: nodes[number].address), from: number, to: address) }
@@ -206,7 +206,7 @@ package struct Simulator {
           Change(time: now, observer: number, member: member, isFalseFailure: isFalse(member, by: number)))
         isUnsettled = true
       case .claimed, .recorded, .forgotten: isUnsettled = true
-      case .leapRefused: break
+      case .counterRejected: break
       case .nameConflict, .incompatible: fatalError("\(directive)")
       }
     }
@@ -235,10 +235,10 @@ package struct Simulator {
     post(.packet(encoded, from: nodes[number].address), from: number, to: address)
   }
 
-  private mutating func exchange(from number: Int, with address: Int, isAnswer: Bool) {
+  private mutating func pushPull(from number: Int, with address: Int, isAnswer: Bool) {
     let state = nodes[number].swim.state
-    exchangeBytes += state.encodedSize
-    sendByLink(.exchange(state, from: nodes[number].address, isAnswer: isAnswer), from: number, to: address)
+    pushPullBytes += state.encodedSize
+    sendByLink(.pushPull(state, from: nodes[number].address, isAnswer: isAnswer), from: number, to: address)
   }
 
   private mutating func sendByLink(_ event: Event, from number: Int, to address: Int) {

@@ -124,7 +124,7 @@ struct ClaimTests {
     #expect(time <= .milliseconds(1500), "\(seed)")
   }
 
-  @Test("a claim that was lost is found by its digest, in seconds, not by the next exchange")
+  @Test("a claim that was lost is found by its digest, in seconds, not by the next push-pull")
   func repair() throws {
     var simulator = Simulator(count: 5, seed: seed.value)
     simulator.joinAll()

@@ -17,12 +17,12 @@ struct PartsTests {
       by: MemberName("a"), at: .seconds(10), minimum: .seconds(2), maximum: .seconds(12), expected: 3)
     var deadlines = [suspicion.deadline]
     // An accuser counts once, and more than expected change nothing.
-    var areNews: [Bool] = []
+    var areNew: [Bool] = []
     for name in ["a", "b", "c", "d", "e"] {
-      areNews.append(suspicion.confirm(by: MemberName(name), at: .seconds(10)))
-      if areNews.last == true { deadlines.append(suspicion.deadline) }
+      areNew.append(suspicion.confirm(by: MemberName(name), at: .seconds(10)))
+      if areNew.last == true { deadlines.append(suspicion.deadline) }
     }
-    #expect(areNews == [false, true, true, true, false])
+    #expect(areNew == [false, true, true, true, false])
     #expect(deadlines.first == .seconds(22) && deadlines.last == .seconds(12))
     #expect(deadlines == deadlines.sorted(by: >) && Set(deadlines).count == 4)
     let alone = Suspicion(by: MemberName("a"), at: .zero, minimum: .seconds(2), maximum: .seconds(12), expected: 0)
@@ -40,7 +40,7 @@ struct PartsTests {
 
   @Test("what was sent least goes first, of that the newest, each as often as the limit says")
   func queue() {
-    var queue = SpreadQueue<MemberUpdate>()
+    var queue = BroadcastQueue<MemberUpdate>()
     for name in ["a", "b", "c"] { queue.add(update(name)) }
     var taken: [[MemberUpdate]] = []
     for _ in 0..<2 { taken.append(take(2 * update("a").encodedSize, from: &queue)) }
@@ -54,19 +54,19 @@ struct PartsTests {
     #expect(queue.count == 0)
   }
 
-  private func take(_ bytes: Int, from queue: inout SpreadQueue<MemberUpdate>) -> [MemberUpdate] {
-    var rooms = [bytes]
-    return queue.take(into: &rooms, limit: 2)[0]
+  private func take(_ bytes: Int, from queue: inout BroadcastQueue<MemberUpdate>) -> [MemberUpdate] {
+    var capacities = [bytes]
+    return queue.take(into: &capacities, limit: 2)[0]
   }
 
   @Test("several packets to one member carry each piece once, and a piece that is too large does not hold up others")
   func severalPackets() {
-    var queue = SpreadQueue<MemberUpdate>()
+    var queue = BroadcastQueue<MemberUpdate>()
     for number in 0..<10 { queue.add(update("n\(number)")) }
     let size = update("n0").encodedSize
-    var rooms = [3 * size, 3 * size + 1, 3 * size]
-    let packets = queue.take(into: &rooms, limit: 2)
-    #expect(packets.map(\.count) == [3, 3, 3] && rooms == [0, 1, 0])
+    var capacities = [3 * size, 3 * size + 1, 3 * size]
+    let packets = queue.take(into: &capacities, limit: 2)
+    #expect(packets.map(\.count) == [3, 3, 3] && capacities == [0, 1, 0])
     #expect(packets.joined().map(\.name.rawValue) == (1..<10).reversed().map { "n\($0)" })
     queue.add(update("large", zone: String(repeating: "z", count: 64)))
     #expect(take(size, from: &queue) == [update("n0")])
@@ -124,7 +124,7 @@ struct PartsTests {
     #expect(try MembershipState(decoding: state.encoded()) == state)
   }
 
-  @Test("the longest news and the longest claim fit beside the longest probe into the smallest packet")
+  @Test("the longest update and the longest claim fit beside the longest probe into the smallest packet")
   func largest() {
     func text(_ count: Int) -> String { String(repeating: "x", count: count) }
     var update = MemberUpdate(

@@ -111,9 +111,9 @@ struct RecordTests {
     }
     #expect(map.all.count == RecordMap.maximumOfUnknownKinds)
     for number in 0..<RecordMap.maximumOfKind + 10 {
-      let isNews = map.merge(
+      let isNew = map.merge(
         Record(kind: known, name: ExactText("r\(number)"), version: 1, author: MemberName("a"), body: []), date: 0)
-      #expect(isNews == (number < RecordMap.maximumOfKind))
+      #expect(isNew == (number < RecordMap.maximumOfKind))
     }
     #expect(map.all.count == RecordMap.maximumOfUnknownKinds + RecordMap.maximumOfKind)
   }

@@ -28,7 +28,7 @@ struct SWIMTests {
   }
 
   @Test(
-    "newer news overrides, older does not",
+    "a newer update overrides, an older one does not",
     arguments: [
       (.alive, 2, .alive, 1, true), (.alive, 1, .suspect, 1, false), (.alive, 2, .suspect, 1, true),
       (.alive, 1, .failed, 1, false), (.alive, 2, .failed, 1, true), (.suspect, 1, .alive, 1, true),

@@ -198,7 +198,7 @@ struct SimulationTests {
     #expect(without.atHealthy >= 200 && with.atHealthy * 50 <= without.atHealthy, "\(without) \(with), \(seed)")
   }
 
-  @Test("news reaches ten times as many members in a few rounds more")
+  @Test("an update reaches ten times as many members in a few rounds more")
   func logarithmic() throws {
     func rounds(_ count: Int) throws -> Double {
       var simulator = Simulator(count: count, seed: seed.value, isAcquainted: true)

@@ -97,7 +97,7 @@ struct ForgetClusterTests {
             "success": .string("\(number)\n")
           ])
         let log = await scene.log(name)
-        let lines = log.matches(of: /a statement was refused: its counter is higher than time allows/).count
+        let lines = log.matches(of: /an update was rejected: its counter is implausibly high/).count
         #expect((1...60).contains(lines), "\(name): \(lines) lines")
       }
       // The highest epoch that is let in, for an owner that is not there: the nodes take the runner themselves.

@@ -111,14 +111,14 @@ private func frames(_ bytes: [UInt8]) {
 
 /// What a peer says first, whole and byte by byte; what comes behind it stays.
 private func introductions(_ bytes: [UInt8]) {
-  func take(_ size: Int) -> (Introduction, rest: [UInt8])? {
+  func take(_ size: Int) -> (Hello, rest: [UInt8])? {
     var buffer: [UInt8] = []
     var rest = bytes[...]
     while !rest.isEmpty {
       buffer += rest.prefix(size)
       rest = rest.dropFirst(size)
       do {
-        if let introduction = try Introduction.take(from: &buffer) { return (introduction, buffer + rest) }
+        if let hello = try Hello.take(from: &buffer) { return (hello, buffer + rest) }
       } catch {
         return nil
       }
@@ -146,5 +146,5 @@ private func values(_ bytes: [UInt8]) {
   read(SupervisorError.self)
   read([RegisteredRunner].self)
   read([RunnerStatus].self)
-  read(Introduction.self)
+  read(Hello.self)
 }

@@ -1,7 +1,7 @@
 import HeapModule
 
-/// An item that a `SpreadQueue` can gossip.
-protocol Spreadable: Sendable {
+/// An item that a `BroadcastQueue` can gossip.
+protocol GossipItem: Sendable {
   associatedtype Subject: Hashable & Sendable
   /// The deduplication key: a later item replaces a pending one with the same subject.
   var subject: Subject { get }
@@ -13,9 +13,9 @@ protocol Spreadable: Sendable {
 
 /// A gossip queue with at most one item per subject, ordered least transmitted first and then newest first (SWIM,
 /// §4.1).
-struct SpreadQueue<Piece: Spreadable>: Sendable {
+struct BroadcastQueue<Item: GossipItem>: Sendable {
   private struct Entry {
-    let piece: Piece
+    let item: Item
     var sent: Int
     let number: Int
   }
@@ -24,12 +24,12 @@ struct SpreadQueue<Piece: Spreadable>: Sendable {
   private struct Place: Comparable {
     let sent: Int
     let number: Int
-    let subject: Piece.Subject
+    let subject: Item.Subject
     static func < (a: Place, b: Place) -> Bool { (a.sent, b.number) < (b.sent, a.number) }
     static func == (a: Place, b: Place) -> Bool { (a.sent, a.number) == (b.sent, b.number) }
   }
 
-  private var entries: [Piece.Subject: Entry] = [:]
+  private var entries: [Item.Subject: Entry] = [:]
   private var order = Heap<Place>()
   private var nextNumber = 0
 
@@ -37,40 +37,40 @@ struct SpreadQueue<Piece: Spreadable>: Sendable {
   var count: Int { entries.count }
 
   /// Enqueues an item, replacing any pending item about the same subject.
-  mutating func add(_ piece: Piece) {
-    entries[piece.subject] = Entry(piece: piece, sent: 0, number: nextNumber)
-    order.insert(Place(sent: 0, number: nextNumber, subject: piece.subject))
+  mutating func add(_ item: Item) {
+    entries[item.subject] = Entry(item: item, sent: 0, number: nextNumber)
+    order.insert(Place(sent: 0, number: nextNumber, subject: item.subject))
     nextNumber += 1
     // Stale elements are dropped only when popped, which may never happen, so rebuild a heap that has too many.
     if order.count > 2 * entries.count + 64 {
-      order = Heap(entries.values.map { Place(sent: $0.sent, number: $0.number, subject: $0.piece.subject) })
+      order = Heap(entries.values.map { Place(sent: $0.sent, number: $0.number, subject: $0.item.subject) })
     }
   }
 
-  mutating func remove(_ subject: Piece.Subject) { entries[subject] = nil }
+  mutating func remove(_ subject: Item.Subject) { entries[subject] = nil }
 
   /// Distributes items over packets, each at most once, and drops those that have been sent `limit` times.
   /// - Parameters:
-  ///   - rooms: the free bytes in each packet; reduced by the items taken.
+  ///   - capacities: the free bytes in each packet; reduced by the items taken.
   ///   - copies: to how many members these packets go.
-  mutating func take(into rooms: inout [Int], limit: Int, copies: Int = 1) -> [[Piece]] {
-    var packets = [[Piece]](repeating: [], count: rooms.count)
+  mutating func take(into capacities: inout [Int], limit: Int, copies: Int = 1) -> [[Item]] {
+    var packets = [[Item]](repeating: [], count: capacities.count)
     var packet = 0
     var taken: [Place] = []
     var tooLarge: [Place] = []
     // Try only a few items for the space left in the last packet; the queue may hold thousands.
-    while packet < rooms.count, tooLarge.count < 4, let place = order.popMin() {
+    while packet < capacities.count, tooLarge.count < 4, let place = order.popMin() {
       guard let entry = entries[place.subject], entry.number == place.number, entry.sent == place.sent else { continue }
-      let size = entry.piece.encodedSize
-      while packet < rooms.count - 1 && size > rooms[packet] { packet += 1 }
-      guard size <= rooms[packet] else {
+      let size = entry.item.encodedSize
+      while packet < capacities.count - 1 && size > capacities[packet] { packet += 1 }
+      guard size <= capacities[packet] else {
         tooLarge.append(place)
         continue
       }
-      rooms[packet] -= size
-      packets[packet].append(entry.piece)
+      capacities[packet] -= size
+      packets[packet].append(entry.item)
       taken.append(place)
-      if rooms[packet] < Piece.smallestSize { packet += 1 }
+      if capacities[packet] < Item.smallestSize { packet += 1 }
     }
     for place in tooLarge { order.insert(place) }
     for place in taken {

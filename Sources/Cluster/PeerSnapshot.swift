@@ -7,7 +7,7 @@ import Gossip
 ///
 ///     incarnation 7
 ///     peer 10.0.0.2:7946
-struct PeerMemory: Hashable, Sendable {
+struct PeerSnapshot: Hashable, Sendable {
   var incarnation = Incarnation(0)
   var peers: [MemberAddress] = []
 

@@ -6,15 +6,15 @@ import TLS
 ///
 /// TLS authenticates both ends by a cluster key or certificate (`LinkSecurity`). Then each sends its hello, the dialler
 /// first. The listener sends its own only after verifying the dialler's identity.
-actor HandshakeExchange {
+actor Handshake {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
   enum Role: Sendable { case dialler, listener }
 
   struct Outcome: Sendable {
-    let peer: Introduction
-    let proof: LinkProof
+    let peer: Hello
+    let credential: LinkCredential
     /// Frame bytes that arrived in the same read as the hello.
     let rest: [UInt8]
   }
@@ -22,15 +22,15 @@ actor HandshakeExchange {
   nonisolated let stream: TLSStream
   private let tcp: TCPStream
   private let role: Role
-  private let introduction: Introduction
+  private let hello: Hello
   private let security: LinkSecurity
   private var buffer: [UInt8] = []
   private let result: Promise<Result<Outcome, LinkRefusal>>
 
-  init(_ tcp: TCPStream, _ role: Role, _ introduction: Introduction, _ security: LinkSecurity, on loop: EventLoop) {
+  init(_ tcp: TCPStream, _ role: Role, _ hello: Hello, _ security: LinkSecurity, on loop: EventLoop) {
     self.tcp = tcp
     self.role = role
-    self.introduction = introduction
+    self.hello = hello
     self.security = security
     self.loop = loop
     stream = role == .dialler ? security.dialling(tcp) : security.listening(tcp)
@@ -45,7 +45,7 @@ actor HandshakeExchange {
     if let result = await result.valueUnlessCancelled(atMost: limit) { return result }
     // If this process was paused meanwhile, do not report a timeout of the peer.
     let isLate = MonotonicClock.now - start > limit + LinkLimits().pauseTolerance
-    let refusal = isLate ? LinkRefusal.connection("this node stood still during the handshake") : .timedOut
+    let refusal = isLate ? LinkRefusal.connection("this node was paused during the handshake") : .timedOut
     end(.failure(refusal))
     return .failure(refusal)
   }
@@ -55,7 +55,7 @@ actor HandshakeExchange {
 
   private func secured(_ error: TLSError?) {
     if let error { return end(.failure(security.refusal(after: error))) }
-    if role == .dialler { stream.write(introduction.framed) }
+    if role == .dialler { stream.write(hello.framed) }
     stream.startReading { event in
       self.assumeIsolated { me in
         switch event {
@@ -74,11 +74,11 @@ actor HandshakeExchange {
     buffer += bytes
     do throws(MalformedWire) {
       // Bytes after the hello stay in the buffer; they belong to frames.
-      guard result.current == nil, let peer = try Introduction.take(from: &buffer) else { return }
-      guard let proof = security.proof(of: stream) else { return end(.failure(.notOfThisCluster)) }
-      if let refusal = security.refusal(of: proof, by: peer.name) { return end(.failure(refusal)) }
-      if role == .listener { stream.write(introduction.framed) }
-      end(.success(Outcome(peer: peer, proof: proof, rest: buffer)))
+      guard result.current == nil, let peer = try Hello.take(from: &buffer) else { return }
+      guard let credential = security.credential(of: stream) else { return end(.failure(.notOfThisCluster)) }
+      if let refusal = security.refusal(of: credential, by: peer.name) { return end(.failure(refusal)) }
+      if role == .listener { stream.write(hello.framed) }
+      end(.success(Outcome(peer: peer, credential: credential, rest: buffer)))
     } catch {
       end(.failure(.notOfThisCluster))
     }

@@ -1,7 +1,7 @@
 import Gossip
 
 /// The hello with which a node identifies itself on a new peer link.
-public struct Introduction: Hashable, Sendable, WireValue {
+public struct Hello: Hashable, Sendable, WireValue {
   /// The sender's member name.
   public var name: MemberName
   /// The sender's metadata. The hello does not transmit `isDraining`.
@@ -33,7 +33,7 @@ public struct Introduction: Hashable, Sendable, WireValue {
 
   /// Whether this node must stop in a name conflict with `other`. The more established node stays; on a tie, the one
   /// with the greater address stops. Clocks play no part.
-  func yields(to other: Introduction) -> Bool {
+  func yields(to other: Hello) -> Bool {
     standing == other.standing ? other.profile.address < profile.address : standing > other.standing
   }
 
@@ -74,7 +74,7 @@ public struct Introduction: Hashable, Sendable, WireValue {
   }
 }
 
-extension Introduction {
+extension Hello {
   /// The size of the largest accepted hello, in bytes.
   static let maximumBytes = 2048
 
@@ -86,13 +86,13 @@ extension Introduction {
 
   /// Removes a hello from the start of the buffer and decodes it.
   /// - Returns: `nil` while it is not complete.
-  static func take(from buffer: inout [UInt8]) throws(MalformedWire) -> Introduction? {
+  static func take(from buffer: inout [UInt8]) throws(MalformedWire) -> Hello? {
     guard buffer.count >= 2 else { return nil }
     let count = Int(buffer[0]) << 8 | Int(buffer[1])
-    guard count <= maximumBytes else { throw MalformedWire("an introduction of \(count) bytes") }
+    guard count <= maximumBytes else { throw MalformedWire("a hello of \(count) bytes") }
     guard buffer.count >= 2 + count else { return nil }
-    let introduction = try Introduction(wireBytes: Array(buffer[2..<(2 + count)]))
+    let hello = try Hello(wireBytes: Array(buffer[2..<(2 + count)]))
     buffer.removeFirst(2 + count)
-    return introduction
+    return hello
   }
 }

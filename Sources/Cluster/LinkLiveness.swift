@@ -1,15 +1,15 @@
 /// Decides when to ping a silent peer and when to declare its link lost. The time comes in as an argument.
-struct LinkWatch: Sendable {
+struct LinkLiveness: Sendable {
   enum Verdict: Hashable, Sendable {
     case fine
     /// Send it a ping.
-    case ask
+    case ping
     case lost(String)
   }
 
   private let limits: LinkLimits
   private var lastReceived: Duration
-  private var askedAt: Duration?
+  private var pingedAt: Duration?
   /// The total bytes that the socket has accepted, and when that last grew; `nil` while nothing is queued.
   private var taken: (bytes: Int, since: Duration)?
 
@@ -20,7 +20,7 @@ struct LinkWatch: Sendable {
 
   mutating func received(at now: Duration) {
     lastReceived = now
-    askedAt = nil
+    pingedAt = nil
   }
 
   /// Records write progress: `total` bytes were written so far, of which `waiting` are still queued.
@@ -35,23 +35,25 @@ struct LinkWatch: Sendable {
   /// Returns when `check` is next due.
   /// - Parameter isAwaited: whether the peer owes an answer.
   func nextDeadline(isAwaited: Bool) -> Duration {
-    let silent = askedAt.map { $0 + limits.silence } ?? lastReceived + (isAwaited ? limits.silence : limits.rest)
-    return min(silent, taken.map { $0.since + limits.stall } ?? silent)
+    let silent =
+      pingedAt.map { $0 + limits.pingTimeout } ?? lastReceived
+      + (isAwaited ? limits.pingTimeout : limits.keepaliveInterval)
+    return min(silent, taken.map { $0.since + limits.stallTimeout } ?? silent)
   }
 
   mutating func check(at now: Duration, isAwaited: Bool) -> Verdict {
-    if let taken, now - taken.since >= limits.stall { return .lost("it reads nothing") }
-    if let askedAt {
-      return now - askedAt >= limits.silence
-        ? .lost("no answer to a ping for \(limits.silence.components.seconds) s") : .fine
+    if let taken, now - taken.since >= limits.stallTimeout { return .lost("the peer stopped reading") }
+    if let pingedAt {
+      return now - pingedAt >= limits.pingTimeout
+        ? .lost("no answer to a ping for \(limits.pingTimeout.components.seconds) s") : .fine
     }
-    guard now - lastReceived >= (isAwaited ? limits.silence : limits.rest) else { return .fine }
-    askedAt = now
-    return .ask
+    guard now - lastReceived >= (isAwaited ? limits.pingTimeout : limits.keepaliveInterval) else { return .fine }
+    pingedAt = now
+    return .ping
   }
 
   /// Restarts the timeouts after this process was paused, since data that arrived meanwhile is still unread.
-  mutating func forgive(at now: Duration) {
+  mutating func restart(at now: Duration) {
     received(at: now)
     taken?.since = now
   }

@@ -3,13 +3,13 @@
 ///
 /// A date is trusted if a previous run also reached it, or if the wall clock has tracked the monotonic clock for a day.
 /// Clock readings come in as arguments.
-struct BelievedDate: Sendable {
+struct TrustedDate: Sendable {
   /// How far the wall clock may drift from the monotonic clock, in milliseconds.
   private static let tolerance: Int64 = 3_600_000
   /// How long the wall clock must stay within the tolerance to be trusted, in milliseconds.
   private static let trial: Int64 = 86_400_000
 
-  private var believed: UInt64
+  private var trusted: UInt64
   /// What both clocks showed when the trial began.
   private var start: (date: UInt64, time: Duration)
 
@@ -18,7 +18,7 @@ struct BelievedDate: Sendable {
   ///   - date: the current wall-clock time, in the same unit.
   ///   - time: the monotonic time, from any origin.
   init(former: UInt64, date: UInt64, at time: Duration) {
-    believed = former
+    trusted = former
     start = (date, time)
   }
 
@@ -29,9 +29,9 @@ struct BelievedDate: Sendable {
     if abs(moved - counted) > Self.tolerance {
       start = (date, time)
     } else if counted >= Self.trial {
-      believed = max(believed, date)
+      trusted = max(trusted, date)
       start = (date, time)
     }
-    return min(believed, date)
+    return min(trusted, date)
   }
 }

@@ -5,9 +5,8 @@ import Testing
 
 @testable import Cluster
 
-/// Somebody who connects to a node and does there as he likes: with the key a peer that breaks the rules, without it a
-/// stranger.
-actor Stranger {
+/// A scripted connection to a node: with the key a peer that may violate the protocol, otherwise unauthenticated.
+actor RawPeer {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let stream: TCPStream
@@ -20,7 +19,7 @@ actor Stranger {
   private var buffer = FrameBuffer()
   private(set) var frames: [Frame] = []
   /// What the node said of itself.
-  private(set) var introduction: Introduction?
+  private(set) var hello: Hello?
 
   init(connectingTo address: String, on loop: EventLoop) async throws {
     self.loop = loop
@@ -69,18 +68,18 @@ actor Stranger {
     protocols: ClosedRange<UInt8> = SWIM.supportedProtocols
   ) async throws {
     let profile = MemberProfile(address: MemberAddress("127.0.0.1:1"), protocols: protocols, startedAt: 1)
-    let exchange = HandshakeExchange(
-      stream, .dialler, Introduction(name: MemberName(name), profile: profile, instance: instance),
+    let handshake = Handshake(
+      stream, .dialler, Hello(name: MemberName(name), profile: profile, instance: instance),
       LinkSecurity(try Keyring(keys: [key], cluster: cluster)), on: loop)
-    let outcome: HandshakeExchange.Outcome
+    let outcome: Handshake.Outcome
     do {
-      outcome = try await Task(executorPreference: loop) { try await exchange.run(within: .seconds(60)).get() }.value
+      outcome = try await Task(executorPreference: loop) { try await handshake.run(within: .seconds(60)).get() }.value
     } catch {
       cutOff()
       throw error
     }
-    introduction = outcome.peer
-    secure = exchange.stream
+    hello = outcome.peer
+    secure = handshake.stream
     try outcome.rest.withUnsafeBytes { try take($0) }
     startReading()
   }
@@ -105,8 +104,8 @@ actor Stranger {
 }
 
 /// Runs a test with one node, and somebody who connects to it from a loop of his own.
-func withStrangers(
-  limits: LinkLimits = LinkLimits(), _ body: (TestNode, () async throws -> Stranger) async throws -> Void
+func withRawPeers(
+  limits: LinkLimits = LinkLimits(), _ body: (TestNode, () async throws -> RawPeer) async throws -> Void
 ) async throws {
   try await withWiretap(limits: limits) { node, wire, connect in
     try await body(node) { try await connect(node.address) }
@@ -116,24 +115,24 @@ func withStrangers(
 /// The same, with a wire in between for those who connect to its address.
 func withWiretap(
   limits: LinkLimits = LinkLimits(),
-  _ body: (TestNode, Wiretap, @escaping (String) async throws -> Stranger) async throws -> Void
+  _ body: (TestNode, Wiretap, @escaping (String) async throws -> RawPeer) async throws -> Void
 ) async throws {
   try await withCluster(["n"], limits: limits) { nodes, _ in
     let loop = try EventLoop()
     loop.start()
     let wire = try await Wiretap.make(to: nodes[0].address, on: loop)
-    var strangers: [Stranger] = []
+    var rawPeers: [RawPeer] = []
     let result: Result<Void, any Error>
     do {
       try await body(nodes[0], wire) {
-        strangers.append(try await Stranger(connectingTo: $0, on: loop))
-        return strangers.last!
+        rawPeers.append(try await RawPeer(connectingTo: $0, on: loop))
+        return rawPeers.last!
       }
       result = .success(())
     } catch {
       result = .failure(error)
     }
-    for stranger in strangers { await stranger.close() }
+    for rawPeer in rawPeers { await rawPeer.close() }
     await wire.close()
     await loop.stop()
     try result.get()

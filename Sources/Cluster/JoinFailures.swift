@@ -1,12 +1,12 @@
 /// Tracks why a node can reach none of its seeds or former peers.
-struct Solitude: Sendable {
+struct JoinFailures: Sendable {
   /// How often the reason is logged.
   private static let interval = Duration.seconds(60)
   /// The errors from those addresses; `nil` if there are none to contact or one responded.
   private(set) var reason: String?
   private var next: Duration?
 
-  mutating func take(_ reasons: [String], hasFound: Bool) {
+  mutating func record(_ reasons: [String], hasFound: Bool) {
     if hasFound { reason = nil }
     // A search that timed out may have no errors to report; keep the previous reason then.
     if !hasFound, !reasons.isEmpty { reason = Array(Set(reasons)).sorted().joined(separator: "; ") }

@@ -6,18 +6,18 @@ import Testing
 @testable import Cluster
 
 /// Who does not have the key learns nothing and can do nothing.
-@Suite(.timeLimit(.minutes(5))) struct StrangerTests {
+@Suite(.timeLimit(.minutes(5))) struct UnauthenticatedPeerTests {
   /// Nothing is left of those who came.
   private func nothingIsLeft(at node: TestNode, of handles: [String]) async throws {
     try await eventually { await node.handles == handles }
-    #expect(await node.cluster.links!.strangers.isEmpty)
+    #expect(await node.cluster.links!.pendingHandshakes.isEmpty)
     #expect(await node.cluster.linked.isEmpty)
     #expect(await node.cluster.members.map(\.name) == [node.name])
   }
 
   /// At most an alert of TLS: its head, its level, and why.
-  private func learnsNothing(_ stranger: Stranger) async {
-    let received = await stranger.received
+  private func learnsNothing(_ rawPeer: RawPeer) async {
+    let received = await rawPeer.received
     #expect(received.isEmpty || (received.count == 7 && received[0] == 21), "\(received)")
   }
 
@@ -28,31 +28,31 @@ import Testing
       [UInt8](repeating: 0xFF, count: 100_000),
     ] as [[UInt8]])
   func otherProtocols(_ bytes: [UInt8]) async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let before = await node.handles
-      let stranger = try await connect()
-      await stranger.startReading()
-      await stranger.send(bytes)
-      try await stranger.waitsForItsEnd()
-      await learnsNothing(stranger)
+      let rawPeer = try await connect()
+      await rawPeer.startReading()
+      await rawPeer.send(bytes)
+      try await rawPeer.waitsForItsEnd()
+      await learnsNothing(rawPeer)
       try await nothingIsLeft(at: node, of: before)
     }
   }
 
   @Test func `random bytes end the connection`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let before = await node.handles
       var generator = SystemRandomNumberGenerator()
       for _ in 0..<100 {
-        let stranger = try await connect()
-        await stranger.startReading()
+        let rawPeer = try await connect()
+        await rawPeer.startReading()
         // With and without the beginning of a record.
         let opening: [UInt8] = Bool.random() ? [22, 3, 1, 0, 250] : []
-        await stranger.send(
+        await rawPeer.send(
           opening + (0..<Int.random(in: 200..<300)).map { _ in UInt8.random(in: 0...255, using: &generator) })
-        await stranger.endSending()
-        try await stranger.waitsForItsEnd()
-        await learnsNothing(stranger)
+        await rawPeer.endSending()
+        try await rawPeer.waitsForItsEnd()
+        await learnsNothing(rawPeer)
       }
       try await nothingIsLeft(at: node, of: before)
     }
@@ -62,27 +62,27 @@ import Testing
     "another cluster's name or key opens nothing",
     arguments: [(UInt8(1), "other"), (UInt8(1), "tesu"), (UInt8(2), "test")])
   func otherCluster(_ key: UInt8, _ cluster: String) async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let before = await node.handles
-      let stranger = try await connect()
+      let rawPeer = try await connect()
       await #expect(throws: (any Error).self) {
-        try await stranger.shakeHands(as: "x", key: testKey(key), cluster: cluster)
+        try await rawPeer.shakeHands(as: "x", key: testKey(key), cluster: cluster)
       }
-      try await stranger.waitsForItsEnd()
+      try await rawPeer.waitsForItsEnd()
       try await nothingIsLeft(at: node, of: before)
       #expect(node.log.contains(.warning, "it has another cluster name or key"))
     }
   }
 
   @Test func `an end in the middle of a handshake says nothing of keys`() async throws {
-    try await withStrangers { node, connect in
+    try await withRawPeers { node, connect in
       let before = await node.handles
-      let stranger = try await connect()
-      await stranger.startReading()
+      let rawPeer = try await connect()
+      await rawPeer.startReading()
       // The head of a record whose rest does not come, as when a node stood still until its peer gave up.
-      await stranger.send([22, 3, 1, 0, 250])
-      await stranger.endSending()
-      try await stranger.waitsForItsEnd()
+      await rawPeer.send([22, 3, 1, 0, 250])
+      await rawPeer.endSending()
+      try await rawPeer.waitsForItsEnd()
       try await nothingIsLeft(at: node, of: before)
       #expect(!node.log.contains(.warning, "another cluster name or key"))
     }
@@ -117,10 +117,10 @@ import Testing
       let recording = await wire.recording
       await peer.close()
       try await eventually { await node.cluster.linked.isEmpty }
-      let stranger = try await connect(node.address)
-      await stranger.startReading()
-      await stranger.send(recording)
-      try await stranger.waitsForItsEnd()
+      let rawPeer = try await connect(node.address)
+      await rawPeer.startReading()
+      await rawPeer.send(recording)
+      try await rawPeer.waitsForItsEnd()
       #expect(await node.cluster.linked.isEmpty)
     }
   }
@@ -141,33 +141,33 @@ import Testing
   }
 
   @Test func `a handshake that goes no further is ended in time, whether it is closed or not`() async throws {
-    try await withStrangers(limits: .with(\.handshakeTime, .milliseconds(200))) { node, connect in
+    try await withRawPeers(limits: .with(\.handshakeTimeout, .milliseconds(200))) { node, connect in
       let before = await node.handles
       // A record is announced and does not come; so is a ClientHello.
       let parts = [[], [22], [22, 3, 1, 2, 0], [22, 3, 1, 0, 4, 1, 0, 1, 0]] as [[UInt8]]
       for part in parts {
         for closes in [true, false] {
-          let stranger = try await connect()
-          await stranger.startReading()
-          await stranger.send(part)
-          if closes { await stranger.endSending() }
-          try await stranger.waitsForItsEnd()
-          await learnsNothing(stranger)
+          let rawPeer = try await connect()
+          await rawPeer.startReading()
+          await rawPeer.send(part)
+          if closes { await rawPeer.endSending() }
+          try await rawPeer.waitsForItsEnd()
+          await learnsNothing(rawPeer)
         }
       }
       try await nothingIsLeft(at: node, of: before)
     }
   }
 
-  @Test func `strangers that fill all places do not keep a node out`() async throws {
-    try await withStrangers(limits: .with(\.strangers, 8)) { node, connect in
-      var silent: [Stranger] = []
+  @Test func `unauthenticated peers that fill all places do not keep a node out`() async throws {
+    try await withRawPeers(limits: .with(\.pendingHandshakes, 8)) { node, connect in
+      var silent: [RawPeer] = []
       for _ in 0..<20 {
         silent.append(try await connect())
         await silent.last!.startReading()
       }
       try await silent[0].waitsForItsEnd()
-      #expect(await node.cluster.links!.strangers.count <= 8)
+      #expect(await node.cluster.links!.pendingHandshakes.count <= 8)
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.send(.ping, call: 1)
@@ -177,13 +177,13 @@ import Testing
     }
   }
 
-  @Test func `a flood of strangers does not flood the log`() async throws {
-    try await withStrangers { node, connect in
+  @Test func `a flood of unauthenticated peers does not flood the log`() async throws {
+    try await withRawPeers { node, connect in
       for _ in 0..<50 {
-        let stranger = try await connect()
-        await stranger.startReading()
-        await stranger.send([0, 0, 0, 0, 0])
-        try await stranger.waitsForItsEnd()
+        let rawPeer = try await connect()
+        await rawPeer.startReading()
+        await rawPeer.send([0, 0, 0, 0, 0])
+        try await rawPeer.waitsForItsEnd()
       }
       #expect((1..<10).contains(node.log.all.count { $0.contains("a connection was refused") }))
     }

@@ -6,8 +6,8 @@ import Testing
 @testable import Gossip
 
 /// What a member states that lies about its counters.
-@SimulationThread @Suite("Counters that leap", .timeLimit(.minutes(5)))
-struct LeapTests {
+@SimulationThread @Suite("Implausibly high counters", .timeLimit(.minutes(5)))
+struct CounterLimitTests {
   private let seed = Seed()
   private static let today: UInt64 = 1_796_000_000_000
   private static let kind = RecordKind(rawValue: 200)
@@ -46,7 +46,7 @@ struct LeapTests {
         var swim = member()
         _ = swim.merge(MembershipState(updates: [update("x", 3)]), at: .zero)
         _ = swim.receive(Packet(records: [forgetting(name, leap)]), from: MemberAddress("liar:1"), at: .zero)
-        #expect(swim.refusedLeaps == 1 && swim.records.all.isEmpty)
+        #expect(swim.rejectedCounters == 1 && swim.records.all.isEmpty)
         swim.restore([forgetting(name, leap)])
         _ = swim.receive(Packet(updates: [update("x", 3, .failed)]), from: MemberAddress("liar:1"), at: .zero)
         _ = swim.receive(Packet(updates: [update("x", 4)]), from: MemberAddress("x:1"), at: .zero)
@@ -82,20 +82,20 @@ struct LeapTests {
         ([], [claim(leap, leap, .removed)], []), ([], [], [record(leap)]), ([], [], [record(leap, "new")]),
       ]
       for (number, lie) in lies.enumerated() {
-        for isExchange in [false, true] {
+        for isPushPull in [false, true] {
           let said =
-            isExchange
+            isPushPull
             ? swim.merge(MembershipState(updates: lie.updates, claims: lie.claims, records: lie.records), at: .zero)
             : swim.receive(
               Packet(updates: lie.updates, claims: lie.claims, records: lie.records), from: MemberAddress("liar:1"),
               at: .zero
             )
           #expect(said.count == 1, "\(number): \(said)")
-          guard case .leapRefused(let refused)? = said.first else { continue }
+          guard case .counterRejected(let refused)? = said.first else { continue }
           #expect(refused.value == leap && refused.source == MemberName("liar"))
         }
       }
-      #expect(swim.state == before && swim.refusedLeaps == 2 * lies.count)
+      #expect(swim.state == before && swim.rejectedCounters == 2 * lies.count)
       // What stands beside a lie is taken.
       _ = swim.receive(
         Packet(updates: [update("x", leap, .failed), update("y", 1)], claims: [claim(2, Self.today)]),
@@ -116,7 +116,7 @@ struct LeapTests {
         ]),
         Packet(claims: [claim(bound, bound)], records: [record(bound)]),
       ] { _ = swim.receive(part, from: MemberAddress("liar:1"), at: time) }
-      #expect(swim.refusedLeaps == 0)
+      #expect(swim.rejectedCounters == 0)
       #expect(swim.claim(of: "r")?.epoch == bound && swim[MemberName("x")]?.incarnation.rawValue == bound)
       // This member has said that it lives, by a counter that all others believe by now.
       #expect(swim.me.incarnation.rawValue == bound + 1 && swim.me.state == .alive)
@@ -130,7 +130,7 @@ struct LeapTests {
       _ = swim.merge(
         MembershipState(
           updates: [update("x", 7)], claims: [claim(3, Self.today)], records: [record(Self.today)]), at: .zero)
-      #expect(swim.refusedLeaps == 0 && swim.claims.count == 1 && swim.records.all.count == 1)
+      #expect(swim.rejectedCounters == 0 && swim.claims.count == 1 && swim.records.all.count == 1)
     }
   }
 
@@ -214,7 +214,7 @@ struct LeapTests {
     // They are over: everybody lives, each runner has an owner that lives, and all agree.
     let settled = simulator.run(atMost: .seconds(300)) { $0.isSettled && $0.agreesOnRecords }
     _ = try #require(settled, "\(seed) \(simulator.disagreement) records \(simulator.agreesOnRecords)")
-    #expect((0..<5).contains { simulator[$0].refusedLeaps > 0 })
+    #expect((0..<5).contains { simulator[$0].rejectedCounters > 0 })
     // And it can be counted on: a runner moves, a record changes, a member comes back.
     let version = simulator[1].records.all[0].version
     simulator.record(record(version + 1, "honest"), by: 3)

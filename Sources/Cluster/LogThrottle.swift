@@ -1,5 +1,5 @@
 /// Limits a log message to one line per second, so that unauthenticated peers cannot flood the log.
-struct RefusalLog: Sendable {
+struct LogThrottle: Sendable {
   private var next = Duration.zero
   private var omitted = 0
 

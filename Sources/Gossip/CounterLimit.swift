@@ -16,7 +16,7 @@ extension SWIM {
   static func highestCounter(at date: UInt64) -> UInt64 { min(date + clockTolerance, MemberUpdate.maximumCounter) }
 
   /// An update, claim or record that was rejected because one of its counters is implausibly high.
-  public struct Leap: Hashable, Sendable {
+  public struct RejectedCounter: Hashable, Sendable {
     /// What it was about, for the log: `member n1`, `runner r`, `record k`.
     public let subject: String
     /// The rejected counter value.
