@@ -1,16 +1,5 @@
 import HeapModule
 
-/// An item that a `BroadcastQueue` can gossip.
-protocol GossipItem: Sendable {
-  associatedtype Subject: Hashable & Sendable
-  /// The deduplication key: a later item replaces a pending one with the same subject.
-  var subject: Subject { get }
-  /// The item's size in a packet, in bytes.
-  var encodedSize: Int { get }
-  /// The lower bound of `encodedSize`.
-  static var smallestSize: Int { get }
-}
-
 /// A gossip queue with at most one item per subject, ordered least transmitted first and then newest first (SWIM,
 /// §4.1).
 struct BroadcastQueue<Item: GossipItem>: Sendable {

@@ -23,12 +23,9 @@ extension Packet {
     writer.add((message?.kind ?? 0) | (digest == nil ? 0 : Self.digestFlag))
     if let message { message.encode(into: &writer) }
     if let digest { writer.add(digest) }
-    writer.add(UInt8(updates.count))
-    for update in updates { update.encode(into: &writer) }
-    writer.add(UInt8(claims.count))
-    for claim in claims { claim.encode(into: &writer) }
-    writer.add(UInt8(records.count))
-    for record in records { record.encode(into: &writer) }
+    writer.add(updates, count: UInt8.self)
+    writer.add(claims, count: UInt8.self)
+    writer.add(records, count: UInt8.self)
     return writer.bytes
   }
 
@@ -41,9 +38,9 @@ extension Packet {
     let kind = try reader.byte()
     message = try Message(kind: kind & ~Self.digestFlag, from: &reader)
     digest = kind & Self.digestFlag == 0 ? nil : try reader.integer()
-    for _ in 0..<(try reader.byte()) { updates.append(try MemberUpdate(from: &reader)) }
-    for _ in 0..<(try reader.byte()) { claims.append(try RunnerClaim(from: &reader)) }
-    for _ in 0..<(try reader.byte()) { records.append(try Record(from: &reader)) }
+    updates = try reader.items(count: UInt8.self)
+    claims = try reader.items(count: UInt8.self)
+    records = try reader.items(count: UInt8.self)
     guard reader.isAtEnd else { throw MalformedPacket("bytes after the end") }
   }
 }

@@ -42,8 +42,7 @@ extension Record {
   /// Encodes a four-byte count followed by the records.
   public static func encoded(_ records: [Record]) -> [UInt8] {
     var writer = ByteWriter()
-    writer.add(UInt32(records.count))
-    for record in records { record.encode(into: &writer) }
+    writer.add(records, count: UInt32.self)
     return writer.bytes
   }
 
@@ -51,15 +50,8 @@ extension Record {
   /// - Throws: `MalformedPacket` for any invalid input.
   public static func decode(_ bytes: [UInt8]) throws(MalformedPacket) -> [Record] {
     var reader = ByteReader(bytes)
-    let records = try read(from: &reader)
+    let records: [Record] = try reader.items(count: UInt32.self)
     guard reader.isAtEnd else { throw MalformedPacket("bytes after the end") }
-    return records
-  }
-
-  static func read(from reader: inout ByteReader) throws(MalformedPacket) -> [Record] {
-    var records: [Record] = []
-    // The count is untrusted, so do not reserve capacity for it.
-    for _ in 0..<(try reader.integer() as UInt32) { records.append(try Record(from: &reader)) }
     return records
   }
 }

@@ -1,18 +1,35 @@
+import ExactText
+
 /// The facts that every member keeps besides the members themselves: who owns which runner, and the records.
 struct ReplicatedFacts: Sendable {
-  private(set) var claims = ClaimMap()
+  private(set) var claims = FactMap<RunnerClaim> { $0.overrides($1) }
+  /// When each claim that is a tombstone was removed. Claims have no date, so they expire by the monotonic clock.
+  private var removedAt: [ExactText: Duration] = [:]
   private(set) var records: RecordMap
 
   init(rules: RecordRules) { records = RecordMap(rules: rules) }
 
   var digest: UInt64 { claims.digest &+ records.digest }
 
+  /// Returns all claims, with `age` set on the removed ones.
+  func agedClaims(at now: Duration) -> [RunnerClaim] {
+    claims.all.map { claim in
+      var claim = claim
+      if let time = removedAt[claim.subject] { claim.age = UInt32(clamping: (now - time).components.seconds) }
+      return claim
+    }
+  }
+
   mutating func apply(_ claim: RunnerClaim, _ context: inout ProtocolContext) {
     if context.refuses(claim.epoch, claim.revision, of: "runner \(claim.runner)", by: claim.owner) { return }
-    guard claims.merge(claim, at: context.now) else { return }
+    // The age differs between members, so it must stay out of the digest.
+    var stored = claim
+    stored.age = 0
+    guard claims.merge(stored) else { return }
+    removedAt[claim.subject] = claim.state == .removed ? context.now - .seconds(Int64(claim.age)) : nil
     context.noteChange()
     context.rebroadcast(claim)
-    context.emit(.claimed(claims[claim.runner]!))
+    context.emit(.claimed(stored))
   }
 
   /// - Returns: whether the record is new, or wins over the one that was known.
@@ -38,7 +55,10 @@ struct ReplicatedFacts: Sendable {
 
   /// Drops expired claims and records.
   mutating func reap(_ context: ProtocolContext) {
-    claims.reap(before: context.now - context.settings.reapAfter)
+    for (runner, time) in removedAt where time < context.now - context.settings.reapAfter {
+      claims.remove(runner)
+      removedAt[runner] = nil
+    }
     records.reap(date: context.date)
   }
 }

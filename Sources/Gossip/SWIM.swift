@@ -1,3 +1,5 @@
+import ExactText
+
 /// The membership protocol as a value: SWIM (Das, Gupta and Motivala, "SWIM: scalable weakly-consistent infection-style
 /// process group membership protocol", 2002) with Lifeguard (Dadgar, Phillips and Currey, "Lifeguard: local health
 /// awareness for more accurate failure detection", 2018).
@@ -77,7 +79,7 @@ public struct SWIM: Sendable {
   /// The winning claims, sorted by runner name, including removals that have not expired.
   public var claims: [RunnerClaim] { facts.claims.all }
   /// Returns the winning claim for a runner, which may be a removal.
-  public func claim(of runner: String) -> RunnerClaim? { facts.claims[runner] }
+  public func claim(of runner: String) -> RunnerClaim? { facts.claims[ExactText(runner)] }
   /// All records, including tombstones that have not expired.
   public var records: RecordMap { facts.records }
   /// Lifeguard's local health score, as shown to operators; 0 is healthy.
@@ -102,7 +104,7 @@ public struct SWIM: Sendable {
   /// The full replicated state, for a push-pull.
   public var state: MembershipState {
     MembershipState(
-      updates: members.map(context.update(of:)), claims: facts.claims.all(at: context.now), records: facts.records.all)
+      updates: members.map(context.update(of:)), claims: facts.agedClaims(at: context.now), records: facts.records.all)
   }
 
   /// A hash that is equal for members with the same replicated state.

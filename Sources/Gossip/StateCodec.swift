@@ -21,11 +21,9 @@ extension MembershipState {
   public func encoded() -> [UInt8] {
     var writer = ByteWriter()
     writer.add(Self.format)
-    writer.add(UInt32(updates.count))
-    for update in updates { update.encode(into: &writer) }
-    writer.add(UInt32(claims.count))
-    for claim in claims { claim.encode(into: &writer) }
-    writer.add(raw: Record.encoded(records))
+    writer.add(updates, count: UInt32.self)
+    writer.add(claims, count: UInt32.self)
+    writer.add(records, count: UInt32.self)
     return writer.bytes
   }
 
@@ -35,10 +33,9 @@ extension MembershipState {
     var reader = ByteReader(bytes)
     guard try reader.byte() == Self.format else { throw MalformedPacket("unknown format") }
     self.init()
-    // The counts are untrusted, so do not reserve capacity for them.
-    for _ in 0..<(try reader.integer() as UInt32) { updates.append(try MemberUpdate(from: &reader)) }
-    for _ in 0..<(try reader.integer() as UInt32) { claims.append(try RunnerClaim(from: &reader)) }
-    records = try Record.read(from: &reader)
+    updates = try reader.items(count: UInt32.self)
+    claims = try reader.items(count: UInt32.self)
+    records = try reader.items(count: UInt32.self)
     guard reader.isAtEnd else { throw MalformedPacket("bytes after the end") }
   }
 }
@@ -108,12 +105,6 @@ extension RunnerClaim: GossipItem {
   var encodedSize: Int {
     Self.smallestSize - 3 + (state == .removed ? 4 : 0) + runner.utf8.count + queue.utf8.count
       + owner.rawValue.utf8.count
-  }
-
-  func encoded() -> [UInt8] {
-    var writer = ByteWriter()
-    encode(into: &writer)
-    return writer.bytes
   }
 
   func encode(into writer: inout ByteWriter) {
