@@ -140,10 +140,10 @@ public actor ClusterNode {
       server: { [weak self] channel, message in await self?.serve(channel, message) ?? [] },
       onEvent: { [weak self] event in self?.assumeIsolated { $0.handle(event) } })
     // Accepting a connection takes a loop iteration, so the hello has its real address before any peer sees it.
-    let (bound, socket) = try bind(links)
+    let (bound, socket) = try bind(await links.connector)
     let address = MemberAddress(advertised(bound).description)
     hello.profile.address = address
-    await links.use(hello)
+    await links.connector.use(hello)
     memory.incarnation = Incarnation(memory.incarnation.rawValue + 1)
     await records?.attach(self)
     var swim = SWIM(
@@ -175,11 +175,11 @@ public actor ClusterNode {
   }
 
   /// Binds TCP and UDP to the same port number, retrying if a system-chosen port is taken for UDP.
-  private func bind(_ links: PeerLinks) throws(UVError) -> (SocketAddress, UDPSocket) {
+  private func bind(_ connector: LinkConnector) throws(UVError) -> (SocketAddress, UDPSocket) {
     var tries = configuration.listen.port == 0 ? 16 : 1
     while true {
-      let bound = try links.assumeIsolated { [configuration] links in
-        Result { () throws(UVError) in try links.listen(on: configuration.listen) }
+      let bound = try connector.assumeIsolated { [configuration] connector in
+        Result { () throws(UVError) in try connector.listen(on: configuration.listen) }
       }.get()
       do throws(UVError) {
         let socket = try UDPSocket.bind(to: bound, on: loop) { [weak self] datagram in
@@ -187,7 +187,7 @@ public actor ClusterNode {
         }
         return (bound, socket)
       } catch {
-        links.assumeIsolated { $0.stopListening() }
+        connector.assumeIsolated { $0.stopListening() }
         tries -= 1
         if tries == 0 { throw error }
       }
@@ -335,7 +335,7 @@ public actor ClusterNode {
   func promote(_ standing: Hello.Standing) async {
     guard let present = hello, standing < present.standing, !hasToStop else { return }
     hello!.standing = standing
-    await links?.use(hello!)
+    await links?.connector.use(hello!)
   }
 
   private func tell(_ body: sending (inout SWIM, Duration) -> [SWIM.Directive]) {

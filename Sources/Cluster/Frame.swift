@@ -127,3 +127,11 @@ struct Assembly: Sendable {
 struct LinkFault: Error {
   let reason: String
 }
+
+/// What a request on a link is for.
+public enum LinkChannel: UInt8, Sendable {
+  /// A distributed call.
+  case invocation = 1
+  /// A push or push-pull of membership state.
+  case pushPull = 2
+}

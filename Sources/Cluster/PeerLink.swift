@@ -2,18 +2,7 @@ import EventLoop
 import Gossip
 import TLS
 
-/// What a request on a link is for.
-public enum LinkChannel: UInt8, Sendable {
-  /// A distributed call.
-  case invocation = 1
-  /// A push or push-pull of membership state.
-  case pushPull = 2
-}
-
 /// An authenticated connection between two nodes that multiplexes calls in both directions.
-///
-/// This file handles outgoing calls and closing. Incoming requests are in `PeerLink+Serving.swift`, framing in
-/// `PeerLink+Frames.swift` and timeouts in `PeerLink+Clock.swift`.
 actor PeerLink {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -44,31 +33,17 @@ actor PeerLink {
   let stream: TLSStream
   /// The credential with which the peer authenticated.
   nonisolated let credential: LinkCredential
-  let limits: LinkLimits
-  var frames = FrameBuffer()
-  var outbox = Outbox()
-  /// Frames that go out together at the end of this turn of the loop.
-  var outgoing: [UInt8] = []
-  var isFlushScheduled = false
-  var isPumping = false {
-    didSet { progressClosing() }
-  }
-  /// Bytes given to the connection so far.
-  var written: Int { stream.writtenBytes }
+  private let limits: LinkLimits
+  private var frames = FrameBuffer()
+  private(set) var writer: FrameWriter
+  private var isFlushScheduled = false
+  private var isPumping = false
 
-  var calls: [UInt64: Call] = [:]
+  private(set) var calls: [UInt64: Call] = [:]
   private var lastCall: UInt64 = 0
-  var pings: [UInt64: Promise<Bool>] = [:]
-
-  /// The tasks of the peer's requests that are executing and have not been cancelled.
-  var serving: [UInt64: Task<Void, Never>] = [:]
-  var arriving: [UInt64: Arriving] = [:]
-  /// The number of executing requests, including cancelled ones, and the total size of all accepted requests.
-  var running = 0 {
-    didSet { progressClosing() }
-  }
-  var requestBytes = 0
-  let server: Server
+  private var pings: [UInt64: Promise<Bool>] = [:]
+  private(set) var inbound: InboundRequests
+  private let server: Server
 
   private let onEnd: @Sendable (PeerLink, End) -> Void
   private(set) var hasEnded = false
@@ -81,9 +56,10 @@ actor PeerLink {
   private var closing: Timer?
   private let closingWaiters: Waiters
 
-  let timer: Timer
-  var timerDeadline: Duration?
-  var liveness: LinkLiveness
+  /// Serves both call deadlines and the detection of a silent peer.
+  private let timer: Timer
+  private var timerDeadline: Duration?
+  private var liveness: LinkLiveness
 
   init(
     _ stream: TLSStream, peer: Hello, credential: LinkCredential, version: UInt8, isDialler: Bool,
@@ -99,6 +75,8 @@ actor PeerLink {
     self.limits = limits
     self.server = server
     self.onEnd = onEnd
+    writer = FrameWriter(stream)
+    inbound = InboundRequests(limits)
     closingWaiters = Waiters(on: loop)
     timer = Timer(on: loop)
     liveness = LinkLiveness(limits, at: MonotonicClock.now)
@@ -131,14 +109,14 @@ actor PeerLink {
   }
 
   /// Fails a call locally and tells the peer to cancel it.
-  func abandon(_ call: UInt64, _ error: ClusterError) {
+  private func abandon(_ call: UInt64, _ error: ClusterError) {
     guard calls[call] != nil else { return }
     // No cancel frame is needed if none of the request was sent.
-    if outbox.remove(.request(call)) != 0 { post(.cancel, call: call) }
+    if writer.remove(.request(call)) != 0 { post(.cancel, call: call) }
     finish(call, .failure(error))
   }
 
-  func finish(_ number: UInt64, _ result: Result<[UInt8], ClusterError>) {
+  private func finish(_ number: UInt64, _ result: Result<[UInt8], ClusterError>) {
     guard let call = calls.removeValue(forKey: number) else { return }
     call.result.resolve(result)
     progressRetirement()
@@ -156,9 +134,201 @@ actor PeerLink {
     return await pong.valueUnlessCancelled(atMost: time) ?? false
   }
 
-  func takeNumber() -> UInt64 {
+  private func takeNumber() -> UInt64 {
     lastCall += 1
     return lastCall
+  }
+
+  // MARK: Receiving
+
+  /// Begins to read; `rest` arrived with the handshake.
+  func start(_ rest: [UInt8]) {
+    guard !hasEnded else { return }
+    // The stream holds the link until it is closed.
+    stream.startReading { event in
+      self.assumeIsolated { link in
+        switch event {
+        case .bytes(let bytes): link.received(bytes)
+        case .end: link.end(.lost("the connection was closed"))
+        case .failed(let error): link.end(.lost(error.message))
+        }
+      }
+    }
+    rest.withUnsafeBytes { received($0) }
+    armTimer()
+  }
+
+  private func received(_ bytes: UnsafeRawBufferPointer) {
+    liveness.received(at: MonotonicClock.now)
+    do throws(LinkFault) {
+      try frames.feed(bytes) { (bytes) throws(LinkFault) in
+        if !hasEnded { try take(try Frame(bytes)) }
+      }
+    } catch {
+      end(.lost(error.reason))
+    }
+  }
+
+  private func take(_ frame: Frame) throws(LinkFault) {
+    switch frame.kind {
+    case .request: try perform(inbound.arrived(frame.call, whole: frame.payload, backlog: backlog), frame.call)
+    case .requestStart: try perform(inbound.arrived(frame.call, start: frame.payload, backlog: backlog), frame.call)
+    case .requestPiece: try perform(inbound.arrived(frame.call, piece: frame.payload), frame.call)
+    case .answer: finish(frame.call, .success(frame.payload))
+    case .answerStart: if calls[frame.call] != nil { calls[frame.call]!.answer = try Assembly(frame.payload) }
+    case .answerPiece: try answered(frame.call, frame.payload)
+    case .refusal: refused(frame.call, frame.payload.first.flatMap(Frame.Refusal.init(rawValue:)))
+    case .cancel: cancelled(frame.call)
+    case .ping: post(.pong, call: frame.call)
+    case .pong: pings.removeValue(forKey: frame.call)?.resolve(true)
+    case .retire: peerRetired()
+    case .goodbye: end(.closed)
+    }
+  }
+
+  /// Appends a piece to a response, or ignores it if the call has already ended.
+  private func answered(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
+    guard calls[call] != nil else { return }
+    guard calls[call]!.answer != nil else { throw LinkFault(reason: "a continuation frame without a start frame") }
+    try calls[call]!.answer!.add(piece)
+    if calls[call]!.answer!.missing == 0 { finish(call, .success(calls[call]!.answer!.bytes)) }
+  }
+
+  private func refused(_ call: UInt64, _ refusal: Frame.Refusal?) {
+    // Do not send the rest of a refused request.
+    if writer.remove(.request(call)) != nil { post(.cancel, call: call) }
+    switch refusal {
+    case .overloaded: finish(call, .failure(.overloaded(name)))
+    case .tooBig: finish(call, .failure(.invalidAnswer(name, reason: "its answer is too big for a link")))
+    case .failed, nil: finish(call, .failure(.invalidAnswer(name, reason: "it could not carry out the call")))
+    }
+  }
+
+  // MARK: Sending
+
+  private func send(_ key: Outbox.Key, channel: LinkChannel? = nil, _ body: [UInt8]) {
+    guard !hasEnded else { return }
+    if writer.add(key, channel: channel, body) { scheduleFlush() } else { pump() }
+  }
+
+  private func pump() {
+    guard !isPumping else { return }
+    isPumping = true
+    Task(executorPreference: loop) { await self.emptyOutbox() }
+  }
+
+  private func emptyOutbox() async {
+    while !hasEnded && !writer.outbox.isEmpty {
+      writer.fill()
+      flush()
+      progressRetirement()
+      // Yield to the loop so that input is handled even if writes never have to wait.
+      try? await loop.sleep(for: .zero)
+      // An error ends the link by itself.
+      if !hasEnded { do { try await stream.drained() } catch { break } }
+    }
+    isPumping = false
+    progressClosing()
+  }
+
+  /// Sends a control frame ahead of everything in the outbox.
+  private func post(_ kind: Frame.Kind, call: UInt64, _ payload: [UInt8] = []) {
+    guard !hasEnded else { return }
+    guard writer.unsentBytes < limits.controlBytes else {
+      return end(.lost("the peer stopped reading"))
+    }
+    writer.addControl(kind, call: call, payload)
+    scheduleFlush()
+  }
+
+  private func scheduleFlush() {
+    guard !isFlushScheduled else { return }
+    isFlushScheduled = true
+    loop.execute { self.assumeIsolated { $0.flush() } }
+  }
+
+  /// Writes the frames collected during this loop iteration.
+  private func flush() {
+    isFlushScheduled = false
+    guard !writer.buffer.isEmpty, !hasEnded else { return }
+    writer.flush()
+    liveness.wrote(stream.writtenBytes, waiting: stream.queuedBytes, at: MonotonicClock.now)
+    if stream.queuedBytes > 0 { armTimer() }
+  }
+
+  // MARK: Serving
+
+  private var backlog: Int { writer.outbox.answerBytes }
+
+  private func perform(_ action: InboundRequests.Action, _ call: UInt64) throws(LinkFault) {
+    switch action {
+    case .wait: break
+    case .refuse: post(.refusal, call: call, [Frame.Refusal.overloaded.rawValue])
+    case .serve(let message):
+      guard let channel = message.first.flatMap(LinkChannel.init(rawValue:)) else {
+        throw LinkFault(reason: "a request on an unknown channel")
+      }
+      inbound.started(call, Task(executorPreference: loop) { await self.carryOut(call, channel, message) })
+    }
+  }
+
+  private func carryOut(_ call: UInt64, _ channel: LinkChannel, _ message: [UInt8]) async {
+    let answer = try? await server(channel, message)
+    guard inbound.finished(call, bytes: message.count) else { return progressClosing() }
+    if let answer, answer.count <= Frame.maximumMessageBytes {
+      send(.answer(call), answer)
+    } else {
+      post(.refusal, call: call, [(answer == nil ? Frame.Refusal.failed : .tooBig).rawValue])
+    }
+    progressRetirement()
+  }
+
+  /// The peer no longer waits for an answer.
+  private func cancelled(_ call: UInt64) {
+    inbound.remove(call)?.cancel()
+    _ = writer.remove(.answer(call))
+    progressRetirement()
+  }
+
+  // MARK: Timeouts
+
+  /// The timer's granularity: deadlines this close together are handled in one pass.
+  private static let granularity = Duration.milliseconds(2)
+
+  /// Makes the timer fire no later than `deadline`.
+  private func armTimer(_ deadline: Duration?) {
+    guard let deadline, !hasEnded, deadline < timerDeadline ?? .seconds(Int64.max / 2) else { return }
+    timerDeadline = deadline
+    timer.schedule(after: max(.zero, deadline - MonotonicClock.now)) { self.assumeIsolated { $0.timerFired() } }
+  }
+
+  /// Makes the timer fire in time for the next liveness check.
+  private func armTimer() { armTimer(liveness.nextDeadline(isAwaited: isAwaited)) }
+
+  private var isAwaited: Bool { !calls.isEmpty || !pings.isEmpty || awaitsRetirement }
+
+  private func timerFired() {
+    let now = MonotonicClock.now
+    let late = now - (timerDeadline ?? now)
+    timerDeadline = nil
+    if late > limits.pauseTolerance {
+      // This process was paused. Read the responses that arrived meanwhile before timing out any call.
+      liveness.restart(at: now)
+      return armTimer(now + .milliseconds(50))
+    }
+    liveness.wrote(stream.writtenBytes, waiting: stream.queuedBytes, at: now)
+    switch liveness.check(at: now, isAwaited: isAwaited) {
+    case .fine: break
+    case .ping: post(.ping, call: takeNumber())
+    case .lost(let reason): return end(.lost(reason))
+    }
+    var next: Duration?
+    for (number, call) in calls {
+      guard let deadline = call.deadline else { continue }
+      if now >= deadline { abandon(number, .timedOut(name)) } else { next = min(next ?? deadline, deadline) }
+    }
+    armTimer(next.map { max($0, now + Self.granularity) })
+    armTimer()
   }
 
   // MARK: Closing
@@ -172,22 +342,22 @@ actor PeerLink {
     armTimer()
   }
 
-  func peerRetired() {
+  private func peerRetired() {
     peerIsRetiring = true
     retire()
     progressRetirement()
   }
 
   /// Whether this end is waiting for the peer's `retire` frame.
-  var awaitsRetirement: Bool { isRetiring && !peerIsRetiring }
+  private var awaitsRetirement: Bool { isRetiring && !peerIsRetiring }
 
-  func progressRetirement() {
+  private func progressRetirement() {
     guard isRetiring, !hasEnded else { return }
-    if !hasSentRetire && outbox.requests == 0 {
+    if !hasSentRetire && writer.outbox.requests == 0 {
       hasSentRetire = true
       post(.retire, call: 0)
     }
-    if hasSentRetire && peerIsRetiring && calls.isEmpty && serving.isEmpty && arriving.isEmpty && outbox.isEmpty {
+    if hasSentRetire && peerIsRetiring && calls.isEmpty && inbound.isEmpty && writer.outbox.isEmpty {
       close(within: limits.stallTimeout)
     }
   }
@@ -208,11 +378,11 @@ actor PeerLink {
     guard !hasEnded else { return }
     hasEnded = true
     timer.close()
-    let (calls, pings, tasks) = (calls, pings, serving)
-    (self.calls, self.pings, serving, arriving, outbox, outgoing) = ([:], [:], [:], [:], Outbox(), [])
+    let (calls, pings, tasks) = (calls, pings, inbound.removeAll())
+    (self.calls, self.pings, writer) = ([:], [:], FrameWriter(stream))
     for call in calls.values { call.result.resolve(.failure(.nodeLost(name))) }
     for ping in pings.values { ping.resolve(false) }
-    for task in tasks.values { task.cancel() }
+    for task in tasks { task.cancel() }
     closing = Timer(on: loop)
     limitClosing(to: time ?? limits.closeTimeout)
     if time == nil { stream.close() } else { halfClose() }
@@ -240,7 +410,7 @@ actor PeerLink {
   /// Finishes closing once the stream is closed and all cancelled requests have returned. The `closing` timer bounds
   /// both waits.
   private func progressClosing() {
-    if closing != nil && stream.isClosed && !isPumping && running == 0 { endClosing() }
+    if closing != nil && stream.isClosed && !isPumping && inbound.running == 0 { endClosing() }
   }
 
   private func endClosing() {

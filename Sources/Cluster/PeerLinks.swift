@@ -1,12 +1,10 @@
 import EventLoop
 import Gossip
-import TLS
 
 /// A node's links to all its peers, normally one per peer.
 ///
 /// A second link appears when both nodes dial at once, or when one notices a broken link before the other. The node
-/// with the smaller name then keeps the newer link and retires the older, which closes after its last call. Dialling
-/// and accepting are in `PeerLinks+Connecting.swift`.
+/// with the smaller name then keeps the newer link and retires the older, which closes after its last call.
 actor PeerLinks {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -19,43 +17,38 @@ actor PeerLinks {
     case refused(LinkRefusal, from: String)
   }
 
-  var hello: Hello
-  private(set) var security: LinkSecurity
+  /// Lazy only because its event handler needs `self`.
+  private(set) lazy var connector = LinkConnector(
+    initialHello, LinkSecurity(keyring, certificates), on: loop, limits: limits, tasks: tasks, server: server,
+    onEvent: eventHandler { $0.handle($1) })
+  private let initialHello: Hello
   private var keyring: Keyring
   private var certificates: LinkCertificates?
-  let limits: LinkLimits
+  private let limits: LinkLimits
   private let server: PeerLink.Server
-  let onEvent: @Sendable (Event) -> Void
+  private let onEvent: @Sendable (Event) -> Void
 
-  var listener: TCPListener?
   /// Every link that has not ended, by peer; the newest last.
   private var links: [MemberName: [PeerLink]] = [:]
   /// Links that have ended but still hold resources on the loop.
   private var ending: [ObjectIdentifier: PeerLink] = [:]
-  /// Pending inbound handshakes, keyed by arrival order.
-  var pendingHandshakes: [UInt64: Handshake] = [:]
-  var dialling: [MemberAddress: Dial] = [:]
-  /// The background tasks, which `close` awaits.
-  private var tasks: [UInt64: Task<Void, Never>] = [:]
-  private var lastNumber: UInt64 = 0
-  private(set) var isClosed = false
+  private let tasks: BackgroundTasks
 
   init(
     _ hello: Hello, _ keyring: Keyring, _ certificates: LinkCertificates? = nil, on loop: EventLoop,
     limits: LinkLimits,
     server: @escaping PeerLink.Server, onEvent: @escaping @Sendable (Event) -> Void
   ) {
-    self.hello = hello
+    initialHello = hello
     self.keyring = keyring
     self.certificates = certificates
-    security = LinkSecurity(keyring, certificates)
+    tasks = BackgroundTasks(on: loop)
     self.loop = loop
     self.limits = limits
     self.server = server
     self.onEvent = onEvent
   }
 
-  func use(_ hello: Hello) { self.hello = hello }
   /// Replaces the keyring and ends links whose key was removed. The dialling end replaces a link whose key is no longer
   /// the first, so that removing that key later fails no call.
   func use(_ keyring: Keyring) {
@@ -77,13 +70,14 @@ actor PeerLinks {
   }
 
   private func revalidate() {
-    security = LinkSecurity(keyring, certificates)
+    let security = LinkSecurity(keyring, certificates)
+    connector.assumeIsolated { $0.use(security) }
     for link in all {
       if let refusal = security.refusal(of: link.credential, by: link.name) {
         let reason = refusal == .notOfThisCluster ? "its key was taken out of the ring" : "\(refusal)"
         link.assumeIsolated { $0.end(.lost(reason)) }
       } else if !security.prefers(link.credential), link.isDialler {
-        begin { _ = await $0.dial(link.peer.profile.address) }
+        tasks.start { _ = await self.dial(link.peer.profile.address) }
       }
     }
   }
@@ -97,26 +91,51 @@ actor PeerLinks {
   /// One usable link per peer, sorted by peer name.
   var usable: [PeerLink] { links.keys.sorted().compactMap { link(to: $0) } }
 
+  /// Returns a usable link to the node at an address, connecting if necessary.
+  /// - Parameters:
+  ///   - name: the member that should be there; if there is a link to it already, that one is used.
+  ///   - deadline: how long the caller waits. Others may wait longer for the same connection.
+  func dial(
+    _ address: MemberAddress, orUse name: MemberName? = nil, until deadline: Duration? = nil
+  ) async -> Result<PeerLink, LinkRefusal> {
+    if let link = name.flatMap({ link(to: $0) }) { return .success(link) }
+    var result = await connector.connection(to: address, until: deadline)
+    // When both ends dial at the same time, the peer may have kept the other connection and retired this one.
+    for _ in 0..<3 {
+      guard case .success(let made) = result, await !made.isUsable else { break }
+      if let link = link(to: made.name) {
+        // That link may be to another node of the same name, at another address.
+        let (theirs, mine) = (link.peer, made.peer)
+        let isSame = theirs.instance == mine.instance || theirs.profile.address == mine.profile.address
+        return isSame ? .success(link) : .failure(.nameTaken(by: theirs.profile.address))
+      }
+      result = await connector.connection(to: address, until: deadline)
+    }
+    return result
+  }
+
   // MARK: Choosing
 
-  /// Turns a connection into a link after its handshake.
-  func adopt(_ stream: TLSStream, _ outcome: Handshake.Outcome, isDialler: Bool) -> PeerLink {
-    let version = min(outcome.peer.profile.protocols.upperBound, hello.profile.protocols.upperBound)
-    let link = PeerLink(
-      stream, peer: outcome.peer, credential: outcome.credential, version: version, isDialler: isDialler, on: loop,
-      limits: limits, server: server, onEnd: { [weak self] link, end in self?.assumeIsolated { $0.ended(link, end) } })
+  private func handle(_ event: LinkConnector.Event) {
+    switch event {
+    case .established(let link, let rest): adopt(link, rest)
+    case .ended(let link, let end): ended(link, end)
+    case .refused(let refusal, let address): onEvent(.refused(refusal, from: address))
+    }
+  }
+
+  private func adopt(_ link: PeerLink, _ rest: [UInt8]) {
     let (name, others) = (link.name, links[link.name] ?? [])
     if let member = self.link(to: name), member.peer.instance != link.peer.instance {
       // Insert it at the front, so that it gets no calls until the existing member is known to be gone.
       links[name] = [link] + others
-      begin { await $0.arbitrate(link, against: member) }
+      tasks.start { await self.arbitrate(link, against: member) }
     } else {
       links[name] = others + [link]
       replace(others, by: link)
     }
     onEvent(.up(link))
-    link.assumeIsolated { $0.start(outcome.rest) }
-    return link
+    link.assumeIsolated { $0.start(rest) }
   }
 
   /// Resolves a name conflict between a linked member and a new process. Whatever the newcomer's hello says, it takes
@@ -125,7 +144,9 @@ actor PeerLinks {
     var asked = [member]
     while true {
       let lives = await asked.last!.ping(within: limits.nameConflictTimeout)
-      guard !isClosed, let all = links[newcomer.name], all.contains(where: { $0 === newcomer }) else { return }
+      guard await !connector.isClosed, let all = links[newcomer.name], all.contains(where: { $0 === newcomer }) else {
+        return
+      }
       if lives {
         onEvent(.refused(.nameTaken(by: member.peer.profile.address), from: newcomer.peer.profile.address.rawValue))
         return await newcomer.retire()
@@ -150,7 +171,7 @@ actor PeerLinks {
     for other in others {
       if other.peer.instance != link.peer.instance {
         other.assumeIsolated { $0.end(.lost("its node was restarted")) }
-      } else if hello.name < name {
+      } else if initialHello.name < name {
         other.assumeIsolated { $0.retire() }
       }
     }
@@ -161,11 +182,13 @@ actor PeerLinks {
     links[name]?.removeAll { $0 === link }
     if links[name]?.isEmpty == true { links[name] = nil }
     ending[ObjectIdentifier(link)] = link
-    begin { links in
-      await link.closed()
-      links.ending[ObjectIdentifier(link)] = nil
-    }
+    tasks.start { await self.release(link) }
     if self.link(to: name) == nil { onEvent(.down(name, end)) }
+  }
+
+  private func release(_ link: PeerLink) async {
+    await link.closed()
+    ending[ObjectIdentifier(link)] = nil
   }
 
   // MARK: Closing
@@ -184,34 +207,8 @@ actor PeerLinks {
 
   /// Closes the listener and all links, and waits until they have released their resources on the loop.
   func close() async {
-    beginClosing()
-    while let task = tasks.values.first { await task.value }
-  }
-
-  private func beginClosing() {
-    isClosed = true
-    stopListening()
-    for dial in dialling.values {
-      dial.attempt?.cancel()
-      dial.handshake?.assumeIsolated { $0.cancel() }
-    }
-    for handshake in pendingHandshakes.values { handshake.assumeIsolated { $0.cancel() } }
-    for link in all + ending.values { link.assumeIsolated { $0.close(within: limits.closeTimeout) } }
-  }
-
-  func takeNumber() -> UInt64 {
-    lastNumber += 1
-    return lastNumber
-  }
-
-  /// Runs something in the background; `close` waits for its end.
-  func begin(_ body: @escaping @Sendable (isolated PeerLinks) async -> Void) {
-    let number = takeNumber()
-    tasks[number] = Task(executorPreference: loop) { await self.carryOut(number, body) }
-  }
-
-  private func carryOut(_ number: UInt64, _ body: @Sendable (isolated PeerLinks) async -> Void) async {
-    await body(self)
-    tasks[number] = nil
+    await connector.close()
+    for link in all + ending.values { await link.close(within: limits.closeTimeout) }
+    await tasks.cancelAndWait()
   }
 }

@@ -45,7 +45,7 @@ import Testing
           call.cancel()
         }
         await #expect(throws: cancels ? ClusterError.cancelled : .timedOut(MemberName("x"))) { try await call.value }
-        #expect(await link.outbox.isEmpty)
+        #expect(await link.writer.outbox.isEmpty)
         #expect(await link.waitingBytes < 1 << 20)
       }
       await peer.startReading()
@@ -123,11 +123,11 @@ import Testing
         await peer.send(.ping, call: call)
         try await eventually { await link.hasServed(after: seen) }
       }
-      #expect(await link.outbox.answerBytes <= (4 << 20) + (1 << 20) + 100)
+      #expect(await link.writer.outbox.answerBytes <= (4 << 20) + (1 << 20) + 100)
       await peer.startReading()
       try await eventually { await peer.frames(.refusal).count + peer.frames(.answerStart).count == 50 }
       #expect(await peer.frames(.refusal).count > 30)
-      try await eventually { await link.outbox.isEmpty }
+      try await eventually { await link.writer.outbox.isEmpty }
       await peer.send(.request, call: 99, request)
       try await eventually { await peer.frames(.answerStart).contains { $0.call == 99 } }
     }
@@ -151,7 +151,8 @@ import Testing
 
 extension PeerLink {
   /// Bytes on their way to the system.
-  var waitingBytes: Int { stream.queuedBytes + outgoing.count }
+  var waitingBytes: Int { writer.unsentBytes }
+  var written: Int { stream.writtenBytes }
   /// Nothing is under way, and something was said since so much was written.
-  func hasServed(after written: Int) -> Bool { running == 0 && self.written + outgoing.count > written }
+  func hasServed(after written: Int) -> Bool { inbound.running == 0 && self.written + writer.buffer.count > written }
 }

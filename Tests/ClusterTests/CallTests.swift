@@ -41,7 +41,7 @@ import Testing
     try await withCluster(["a", "b"]) { nodes, _ in
       let remote = try nodes[0].greeter(of: nodes[1])
       let (here, there) = (try await nodes[0].link(to: nodes[1]), try await nodes[1].link(to: nodes[0]))
-      let withArguments = try await smallCalls(of: remote, while: { await !there.arriving.isEmpty }) {
+      let withArguments = try await smallCalls(of: remote, while: { await !there.inbound.arriving.isEmpty }) {
         try await $0.count(WireBytes([UInt8](repeating: 1, count: 64 << 20)))
       }
       #expect(withArguments > 0)
@@ -159,8 +159,8 @@ import Testing
         try await remote.count(WireBytes([UInt8](repeating: 1, count: 64 << 20)))
       }
       let link = try await nodes[1].link(to: nodes[0])
-      try await eventually { await link.requestBytes == 0 }
-      #expect(await link.arriving.isEmpty)
+      try await eventually { await link.inbound.requestBytes == 0 }
+      #expect(await link.inbound.arriving.isEmpty)
       #expect(await nodes[0].cluster.linked == [MemberName("b")], "nothing of it ends the link")
       #expect(try await remote.count(WireBytes([UInt8](repeating: 1, count: 4_000_000))) == 4_000_000)
     }

@@ -100,7 +100,7 @@ import Testing
           $0.joinTimeout = .seconds(3600)
         }
         let join = Task { await node.cluster.join() }
-        try await eventually { await !node.cluster.links!.dialling.isEmpty }
+        try await eventually { await !node.cluster.links!.connector.dialling.isEmpty }
         join.cancel()
         #expect(await !join.value)
         await node.stop()

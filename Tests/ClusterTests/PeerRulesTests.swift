@@ -95,7 +95,7 @@ import Testing
       for call in UInt64(10)..<50 { await peer.send(.requestStart, call: call, start) }
       try await eventually { await peer.frames(.refusal).count == 24 }
       let link = await node.cluster.links!.link(to: MemberName("x"))!
-      #expect(await link.requestBytes == 1 << 20)
+      #expect(await link.inbound.requestBytes == 1 << 20)
       // One that is cancelled makes room for another.
       await peer.send(.cancel, call: 10)
       await peer.send(.requestStart, call: 60, start)
@@ -106,7 +106,7 @@ import Testing
       await peer.send(.requestPiece, call: 49, [UInt8](repeating: 0, count: 65_535))
       await peer.send(.ping, call: 3)
       try await eventually { await peer.frames(.pong).count == 3 }
-      #expect(await link.arriving[49] == nil)
+      #expect(await link.inbound.arriving[49] == nil)
       for call in UInt64(100)..<300 { await peer.send(.requestStart, call: call, start) }
       try await peer.waitsForItsEnd()
     }

@@ -185,7 +185,7 @@ final class TestNode: Sendable {
         }
         gossip.assumeIsolated { $0.close() }
         links.assumeIsolated { links in
-          links.stopListening()
+          links.connector.assumeIsolated { $0.stopListening() }
           for link in links.all { link.assumeIsolated { $0.end(.lost("crash")) } }
         }
       }

@@ -10,7 +10,7 @@ import Testing
   /// Nothing is left of those who came.
   private func nothingIsLeft(at node: TestNode, of handles: [String]) async throws {
     try await eventually { await node.handles == handles }
-    #expect(await node.cluster.links!.pendingHandshakes.isEmpty)
+    #expect(await node.cluster.links!.connector.pendingHandshakes.isEmpty)
     #expect(await node.cluster.linked.isEmpty)
     #expect(await node.cluster.members.map(\.name) == [node.name])
   }
@@ -167,7 +167,7 @@ import Testing
         await silent.last!.startReading()
       }
       try await silent[0].waitsForItsEnd()
-      #expect(await node.cluster.links!.pendingHandshakes.count <= 8)
+      #expect(await node.cluster.links!.connector.pendingHandshakes.count <= 8)
       let peer = try await connect()
       try await peer.shakeHands(as: "x")
       await peer.send(.ping, call: 1)

@@ -1,9 +1,18 @@
 import EventLoop
 import Gossip
 
-// Connections to peers: those that this node makes, and those that it accepts.
+/// Dials and accepts connections, and turns those that pass the handshake into links.
+actor LinkConnector {
+  nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-extension PeerLinks {
+  enum Event: Sendable {
+    /// A new link, to be started with the bytes that arrived with the handshake.
+    case established(PeerLink, rest: [UInt8])
+    case ended(PeerLink, PeerLink.End)
+    case refused(LinkRefusal, from: String)
+  }
+
   /// An outgoing connection attempt.
   struct Dial {
     /// Its outcome. Several callers may wait for the same connection.
@@ -14,40 +23,57 @@ extension PeerLinks {
     var handshake: Handshake?
   }
 
-  // MARK: Dialling
+  private var hello: Hello
+  private var security: LinkSecurity
+  private let limits: LinkLimits
+  private let tasks: BackgroundTasks
+  private let server: PeerLink.Server
+  private let onEvent: @Sendable (Event) -> Void
+  private var listener: TCPListener?
+  /// Inbound handshakes, keyed by arrival order.
+  private(set) var pendingHandshakes: [UInt64: Handshake] = [:]
+  private var lastNumber: UInt64 = 0
+  private(set) var dialling: [MemberAddress: Dial] = [:]
+  private(set) var isClosed = false
 
-  /// Returns a usable link to the node at an address, connecting if necessary.
-  /// - Parameters:
-  ///   - name: the member that should be there; if there is a link to it already, that one is used.
-  ///   - deadline: how long the caller waits. Others may wait longer for the same connection.
-  func dial(
-    _ address: MemberAddress, orUse name: MemberName? = nil, until deadline: Duration? = nil
-  ) async -> Result<PeerLink, LinkRefusal> {
-    if let link = name.flatMap({ link(to: $0) }) { return .success(link) }
-    var result = await connection(to: address, until: deadline)
-    // When both ends dial at the same time, the peer may have kept the other connection and retired this one.
-    for _ in 0..<3 {
-      guard case .success(let made) = result, await !made.isUsable else { break }
-      if let link = link(to: made.name) {
-        // That link may be to another node of the same name, at another address.
-        let (theirs, mine) = (link.peer, made.peer)
-        let isSame = theirs.instance == mine.instance || theirs.profile.address == mine.profile.address
-        return isSame ? .success(link) : .failure(.nameTaken(by: theirs.profile.address))
-      }
-      result = await connection(to: address, until: deadline)
-    }
-    return result
+  init(
+    _ hello: Hello, _ security: LinkSecurity, on loop: EventLoop, limits: LinkLimits, tasks: BackgroundTasks,
+    server: @escaping PeerLink.Server, onEvent: @escaping @Sendable (Event) -> Void
+  ) {
+    self.hello = hello
+    self.security = security
+    self.loop = loop
+    self.limits = limits
+    self.tasks = tasks
+    self.server = server
+    self.onEvent = onEvent
   }
 
+  func use(_ hello: Hello) { self.hello = hello }
+  func use(_ security: LinkSecurity) { self.security = security }
+
+  /// Stops listening and aborts all connection attempts and handshakes.
+  func close() {
+    isClosed = true
+    stopListening()
+    for dial in dialling.values {
+      dial.attempt?.cancel()
+      dial.handshake?.assumeIsolated { $0.cancel() }
+    }
+    for handshake in pendingHandshakes.values { handshake.assumeIsolated { $0.cancel() } }
+  }
+
+  // MARK: Dialling
+
   /// Waits for the connection to an address that is being made, or makes one.
-  private func connection(
+  func connection(
     to address: MemberAddress, until deadline: Duration?
   ) async -> Result<PeerLink, LinkRefusal> {
     guard !isClosed else { return .failure(.closed) }
     guard !Task.isCancelled else { return .failure(.timedOut) }
     if dialling[address] == nil {
       dialling[address] = Dial(link: Promise(on: loop))
-      begin { await $0.connect(address) }
+      tasks.start { await self.connect(address) }
     }
     let time = deadline.map { $0 - MonotonicClock.now }
     return await dialling[address]!.link.valueUnlessCancelled(atMost: time) ?? .failure(.timedOut)
@@ -55,7 +81,7 @@ extension PeerLinks {
 
   private func connect(_ address: MemberAddress) async {
     let result = await link(at: address)
-    if case .failure(let refusal) = result, refusal != .timedOut { tell(refusal, address.rawValue) }
+    if case .failure(let refusal) = result, refusal != .timedOut { report(refusal, address.rawValue) }
     dialling.removeValue(forKey: address)!.link.resolve(result)
   }
 
@@ -113,13 +139,15 @@ extension PeerLinks {
     if pendingHandshakes.count >= limits.pendingHandshakes {
       pendingHandshakes.removeValue(forKey: pendingHandshakes.keys.min()!)!.assumeIsolated { $0.cancel() }
     }
-    let number = takeNumber()
-    pendingHandshakes[number] = handshake
-    begin { links in
-      let result = await links.shakeHands(handshake, isDialler: false)
-      links.pendingHandshakes[number] = nil
-      if case .failure(let refusal) = result { links.tell(refusal, from) }
-    }
+    lastNumber += 1
+    pendingHandshakes[lastNumber] = handshake
+    tasks.start { [lastNumber] in await self.authenticate(handshake, number: lastNumber, from: from) }
+  }
+
+  private func authenticate(_ handshake: Handshake, number: UInt64, from address: String) async {
+    let result = await shakeHands(handshake, isDialler: false)
+    pendingHandshakes[number] = nil
+    if case .failure(let refusal) = result { report(refusal, address) }
   }
 
   private func shakeHands(_ handshake: Handshake, isDialler: Bool) async -> Result<PeerLink, LinkRefusal> {
@@ -131,7 +159,12 @@ extension PeerLinks {
         handshake.stream.close()
         return .failure(refusal)
       }
-      return .success(adopt(handshake.stream, outcome, isDialler: isDialler))
+      let version = min(outcome.peer.profile.protocols.upperBound, hello.profile.protocols.upperBound)
+      let link = PeerLink(
+        handshake.stream, peer: outcome.peer, credential: outcome.credential, version: version, isDialler: isDialler,
+        on: loop, limits: limits, server: server, onEnd: { [onEvent] in onEvent(.ended($0, $1)) })
+      onEvent(.established(link, rest: outcome.rest))
+      return .success(link)
     }
   }
 
@@ -145,7 +178,7 @@ extension PeerLinks {
   }
 
   /// Reports refusals that matter to an operator. Plain connection errors concern only the caller that dialled.
-  private func tell(_ refusal: LinkRefusal, _ address: String) {
+  private func report(_ refusal: LinkRefusal, _ address: String) {
     switch refusal {
     case .connection, .notListening, .isSelf, .closed: return
     case .timedOut, .notOfThisCluster, .untrusted, .protocolVersions, .sameName, .nameTaken:
