@@ -1,4 +1,5 @@
 import Gossip
+import Logging
 
 // Replication of records. `RecordKeeper` persists them.
 
@@ -6,7 +7,7 @@ extension ClusterNode {
   /// Publishes records by gossip and pushes them to linked peers, waiting up to a second for acknowledgements.
   public func announce(_ records: [Record]) async {
     await gossip?.perform { swim, now in records.flatMap { swim.record($0, at: now) } }
-    await tell(MembershipState(records: records))
+    await pushPull?.push(MembershipState(records: records))
   }
 
   /// How many updates, claims and records were rejected for an implausibly high counter.
@@ -30,15 +31,36 @@ extension ClusterNode {
   public func forget(_ peer: MemberName) async throws(ForgetRefusal) {
     guard let swim = await gossip?.membership, swim[peer] != nil else { throw .unknown }
     guard let (subject, body) = swim.forgetting(peer) else { throw .present }
+    do { try await publish(subject, body: body) } catch { throw .unwritable(error.reason) }
+  }
+
+  /// Announces a new version of a record, after persisting it if this node has a `RecordKeeper`.
+  private func publish(_ subject: Record.Subject, body: [UInt8], isRemoved: Bool = false)
+    async throws(RecordsUnwritable)
+  {
     guard let records else {
-      return await announce([
-        Record(kind: subject.kind, name: subject.name, version: GossipNode.date, author: name, body: body)
-      ])
+      let record = Record(
+        kind: subject.kind, name: subject.name, version: GossipNode.date, author: name, isRemoved: isRemoved, body: body
+      )
+      return await announce([record])
     }
-    do throws(RecordsUnwritable) {
-      _ = try await records.change(subject) { (_, _) throws(Never) in .state(body: body) }
-    } catch {
-      throw .unwritable(error.reason)
+    let change: RecordKeeper.Change = isRemoved ? .remove(body: body) : .state(body: body)
+    _ = try await records.change(subject) { (_, _) throws(Never) in change }
+  }
+
+  // MARK: Isolation
+
+  /// The members that report that no peer can call them.
+  public var isolatedMembers: Set<MemberName> {
+    get async { await gossip?.membership.isolated ?? [] }
+  }
+
+  /// Tells all members when no peer can call this one any more, and when one can again.
+  func publishIsolation() async {
+    let isIsolated = isolation.map { $0 >= PathFaults.patience } ?? false
+    guard await isolatedMembers.contains(name) != isIsolated else { return }
+    do { try await publish(SWIM.isolation(of: name), body: [], isRemoved: !isIsolated) } catch {
+      logger.debug("cannot publish this node's isolation state, trying again", metadata: ["reason": "\(error.reason)"])
     }
   }
 }

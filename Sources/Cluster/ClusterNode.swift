@@ -5,52 +5,7 @@ import Logging
 /// One node's cluster endpoint: gossip over UDP and peer links over TCP, on the same port number.
 ///
 /// It connects the two: a broken link triggers a probe, a failed member loses its link, and a new member gets one.
-/// Discovery is in `ClusterNode+Joining.swift`.
 public actor ClusterNode {
-  /// The identity, addresses, credentials and timeouts with which a node joins a cluster.
-  public struct Configuration: Sendable {
-    /// This node's name, which must be unique in the cluster.
-    public var name: MemberName
-    /// The cluster's name. Keys are derived from it, which keeps clusters apart.
-    public var cluster: String
-    /// The address to bind for both UDP and TCP; port 0 lets the system choose.
-    public var listen: SocketAddress
-    /// The address given to peers; `nil` uses `listen`, or this machine's address if `listen` is a wildcard.
-    public var advertise: SocketAddress?
-    /// The nodes to contact for joining. Host names are resolved on each attempt.
-    public var seeds: [(host: String, port: UInt16)] = []
-    /// The timing of gossip and failure detection.
-    public var settings = GossipSettings.lan
-    /// The cluster keys: at least one, of 32 bytes each. The first encrypts; all decrypt.
-    public var keys: [[UInt8]]
-    /// If set, peer links authenticate with certificates. UDP packets still use `keys`.
-    public var certificates: LinkCertificates?
-    /// How long `join` looks for peers before the node continues alone.
-    public var joinTimeout = Duration.seconds(10)
-    /// The API address advertised to peers; at most 255 bytes.
-    public var api = ""
-    /// The zone advertised to peers; at most 64 bytes.
-    public var zone = ""
-    /// The program version advertised to peers; at most 64 bytes.
-    public var version = ""
-    /// The protocol versions to offer. Narrow the range only to pin a cluster to an old version.
-    public var protocols = SWIM.supportedProtocols
-    /// The path of the peer snapshot (`PeerSnapshot`).
-    public var memory: String
-    var links = LinkLimits()
-    /// How long a node may have no peer link before it releases the runners that peers could take over.
-    public var isolationLimit = Duration.seconds(120)
-
-    /// Creates a configuration with LAN timing and no seeds.
-    public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], memory: String) {
-      self.name = name
-      self.cluster = cluster
-      self.listen = listen
-      self.keys = keys
-      self.memory = memory
-    }
-  }
-
   /// A change in the cluster, delivered to `onEvent` on the loop.
   public enum Event: Sendable {
     /// A member is new, or its state or profile changed.
@@ -74,32 +29,20 @@ public actor ClusterNode {
   private let server: @Sendable ([UInt8]) async -> [UInt8]
 
   let records: RecordKeeper?
-  private(set) var gossip: GossipNode?
-  private(set) var links: PeerLinks?
-  var hello: Hello?
-  var keyring: Keyring
-  /// Peers for which a link is being made, until they have one or are gone.
-  private var connecting: Set<MemberName> = []
-  /// Whether `close` has been called.
-  public private(set) var isClosed = false
-  /// Whether this node lost a name conflict and must not take part in the cluster.
-  public private(set) var hasToStop = false
+  private let tasks: ClusterTasks
+  private let previousRun: PeerSnapshot
+  private var keyring: Keyring
   private var refusalLog = LogThrottle()
   private var counterLog = LogThrottle()
-  var faults = PathFaults()
-  /// The last dial error of each peer.
-  var dialFailures: [MemberName: String] = [:]
-  /// Why this node has found none of its seeds or former peers.
-  var failures = JoinFailures()
-  /// Whether background discovery has started.
-  var isSeeking = false
-  /// Where each seed was when it was last looked up.
-  var seedAddresses: [String: [MemberAddress]] = [:]
-  var memory: PeerSnapshot
-  var memoryState = MemoryState.written
-  /// The background tasks, which `close` cancels and awaits.
-  private var tasks: [UInt64: Task<Void, Never>] = [:]
-  private var nextTask: UInt64 = 0
+
+  // The parts, which `start` creates.
+  private(set) var gossip: GossipNode?
+  private(set) var links: PeerLinks?
+  private(set) var identity: NodeIdentity?
+  private(set) var pushPull: PushPull?
+  private(set) var monitor: LinkMonitor?
+  private var snapshots: SnapshotWriter?
+  private var discovery: Discovery?
 
   /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
@@ -120,7 +63,8 @@ public actor ClusterNode {
     self.server = server
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
-    memory = PeerSnapshot(reading: configuration.memory)
+    tasks = ClusterTasks(on: loop)
+    previousRun = PeerSnapshot(reading: configuration.memory)
   }
 
   // MARK: Start
@@ -138,34 +82,49 @@ public actor ClusterNode {
     let links = PeerLinks(
       hello, keyring, configuration.certificates, on: loop, limits: configuration.links,
       server: { [weak self] channel, message in await self?.serve(channel, message) ?? [] },
-      onEvent: { [weak self] event in self?.assumeIsolated { $0.handle(event) } })
+      onEvent: eventHandler { $0.handle($1) })
     // Accepting a connection takes a loop iteration, so the hello has its real address before any peer sees it.
     let (bound, socket) = try bind(await links.connector)
     let address = MemberAddress(advertised(bound).description)
     hello.profile.address = address
     await links.connector.use(hello)
-    memory.incarnation = Incarnation(memory.incarnation.rawValue + 1)
+    var snapshot = previousRun
+    snapshot.incarnation = Incarnation(snapshot.incarnation.rawValue + 1)
     await records?.attach(self)
     var swim = SWIM(
-      name: name, profile: hello.profile, incarnation: memory.incarnation, settings: configuration.settings,
+      name: name, profile: hello.profile, incarnation: snapshot.incarnation, settings: configuration.settings,
       maximumPacketBytes: 1400 - Keyring.overhead, records: records?.rules ?? RecordRules(),
       seed: UInt64.random(in: .min ... .max), now: GossipNode.now, date: GossipNode.date)
     swim.restore(await records?.records ?? [])
-    let gossip = GossipNode(swim, keyring: keyring, on: loop) { [weak self] directive in
-      self?.assumeIsolated { $0.handle(directive) }
-    }
-    self.hello = hello
-    self.links = links
-    self.gossip = gossip
+    let gossip = GossipNode(swim, keyring: keyring, on: loop, onDirective: eventHandler { $0.handle($1) })
+    let context = ClusterContext(
+      configuration: configuration, loop: loop, logger: logger, tasks: tasks, gossip: gossip, links: links)
+    makeParts(context, hello, snapshot)
     // Catch up on records that changed since the restore above.
     for record in await records?.records ?? [] { await gossip.perform { $0.record(record, at: $1) } }
     await gossip.start(socket)
-    begin { await $0.watchLinks() }
-    await remember()
+    tasks.start(on: self) { await $0.watchLinks() }
+    await snapshots?.write()
     logger.info(
       "cluster port open",
       metadata: ["cluster": "\(configuration.cluster)", "listen": "\(bound)", "advertise": "\(address)"])
   }
+
+  private func makeParts(_ context: ClusterContext, _ hello: Hello, _ snapshot: PeerSnapshot) {
+    let identity = NodeIdentity(context, hello)
+    let pushPull = PushPull(context, identity)
+    let snapshots = SnapshotWriter(context, snapshot)
+    (gossip, links) = (context.gossip, context.links)
+    (self.identity, self.pushPull, self.snapshots) = (identity, pushPull, snapshots)
+    discovery = Discovery(context, identity, pushPull, snapshots)
+    monitor = LinkMonitor(context)
+  }
+
+  /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
+  /// cancellation; discovery then continues in the background.
+  /// - Returns: whether it found anyone.
+  @discardableResult
+  public func join() async -> Bool { await discovery?.join() ?? false }
 
   /// Where peers find this node. An advertised port 0 is the one that the system chose.
   private func advertised(_ bound: SocketAddress) -> SocketAddress {
@@ -196,6 +155,14 @@ public actor ClusterNode {
 
   // MARK: What is known
 
+  /// Whether `close` has been called.
+  public var isClosed: Bool { tasks.isClosed }
+  /// Whether this node lost a name conflict and must not take part in the cluster.
+  public var hasToStop: Bool { identity?.assumeIsolated { $0.hasToStop } ?? false }
+  /// Why this node has reached none of its seeds or former peers; `nil` if it has a peer or nobody to contact.
+  public var reasonForBeingAlone: String? {
+    get async { await discovery?.reasonForBeingAlone }
+  }
   /// All known members, including this node, sorted by name.
   public var members: [Member] {
     get async { await gossip?.membership.members ?? [] }
@@ -220,18 +187,7 @@ public actor ClusterNode {
   /// Publishes claims by gossip and pushes them to linked peers, waiting up to a second for acknowledgements.
   public func announce(_ claims: [RunnerClaim]) async {
     await gossip?.perform { swim, now in claims.flatMap { swim.claim($0, at: now) } }
-    await tell(MembershipState(updates: [], claims: claims))
-  }
-
-  /// Pushes updates to all linked peers and waits up to a second for acknowledgements. Gossip reaches the rest.
-  func tell(_ state: MembershipState) async {
-    guard let links else { return }
-    let message = [Mode.push] + state.encoded()
-    let deadline = MonotonicClock.now + .seconds(1)
-    let peers = await links.usable
-    await withDiscardingTaskGroup { group in
-      for link in peers { group.addTask { _ = try? await link.request(.pushPull, message, until: deadline) } }
-    }
+    await pushPull?.push(MembershipState(claims: claims))
   }
 
   /// Tells peers whether this node is draining, and so accepts no runners.
@@ -286,7 +242,7 @@ public actor ClusterNode {
   private func serve(_ channel: LinkChannel, _ message: [UInt8]) async -> [UInt8] {
     switch channel {
     case .invocation: await server(message)
-    case .pushPull: await respond(message)
+    case .pushPull: await pushPull?.respond(message) ?? []
     }
   }
 
@@ -301,48 +257,29 @@ public actor ClusterNode {
       guard !isClosed else { return }
       if case .lost(let reason) = end {
         logger.info("a peer link broke", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
-        tell { $0.linkLost(peer, at: $1) }
-        connect(peer)
+        perform { $0.linkLost(peer, at: $1) }
+        monitor?.assumeIsolated { $0.connect(peer) }
       } else {
         // Wait before redialling: the peer may have closed the link in favour of another node with this name.
-        connect(peer, after: Self.pauseAfterGoodbye)
+        monitor?.assumeIsolated { $0.connect(peer, after: .milliseconds(500)) }
       }
     case .refused(let refusal, let address): refused(refusal, address)
     }
   }
 
   private func refused(_ refusal: LinkRefusal, _ address: String) {
-    if case .sameName(let other) = refusal { resolveNameConflict(other) }
+    if case .sameName(let other) = refusal, let reason = identity?.assumeIsolated({ $0.resolveConflict(with: other) }) {
+      onEvent(.mustStop(reason))
+    }
     guard let omitted = refusalLog.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",
       metadata: ["peer": "\(address)", "reason": "\(refusal)", "others": "\(omitted)"])
   }
 
-  /// Decides which of two live nodes with this name stops. Both see the same two hellos, so they agree.
-  private func resolveNameConflict(_ other: Hello) {
-    guard let hello, hello.yields(to: other), !hasToStop else { return }
-    hasToStop = true
-    onEvent(
-      .mustStop(
-        """
-        another live node at \(other.profile.address) is named \(name) as well, and keeps the name; give this one, at \
-        \(hello.profile.address), another name
-        """))
-  }
-
-  /// Promotes this node's standing to `alone` or `member`; never demotes it.
-  func promote(_ standing: Hello.Standing) async {
-    guard let present = hello, standing < present.standing, !hasToStop else { return }
-    hello!.standing = standing
-    await links?.connector.use(hello!)
-  }
-
-  private func tell(_ body: sending (inout SWIM, Duration) -> [SWIM.Directive]) {
+  private func perform(_ body: sending (inout SWIM, Duration) -> [SWIM.Directive]) {
     gossip?.assumeIsolated { $0.perform(body) }
   }
-
-  func tell(of faults: [PathFault]) { onEvent(.faults(faults)) }
 
   private func handle(_ directive: SWIM.Directive) {
     guard !isClosed else { return }
@@ -360,12 +297,12 @@ public actor ClusterNode {
           "others": "\(omitted)",
         ])
     case .recorded(let record): records?.assumeIsolated { $0.learned(record) }
-    case .probeByPeerLink(let number, let peer): begin { await $0.probe(peer, number) }
-    case .pushPull(let address): begin { await $0.pushPull(with: address) }
+    case .probeByPeerLink(let number, let peer): tasks.start(on: self) { await $0.probe(peer, number) }
+    case .pushPull(let address): tasks.start(on: pushPull) { await $0.run(with: address) }
     case .nameConflict(let member):
       guard member.name == name else { return }
       // Dial the other node, so that the handshake resolves the conflict.
-      begin { _ = await $0.links?.dial(member.profile.address) }
+      tasks.start(on: self) { _ = await $0.links?.dial(member.profile.address) }
     case .incompatible(let member):
       logger.warning(
         "a member speaks other versions of the protocol",
@@ -379,59 +316,53 @@ public actor ClusterNode {
       "member \(member.state)", metadata: ["member": "\(member.name)", "address": "\(member.profile.address)"])
     switch member.state {
     case .alive, .suspect:
-      connect(member.name)
-      if hello?.standing == .alone { begin { await $0.promote(.member) } }
+      monitor?.assumeIsolated { $0.connect(member.name) }
+      if identity?.assumeIsolated({ $0.hello.standing }) == .alone {
+        tasks.start(on: identity) { await $0.promote(to: .member) }
+      }
     case .failed: links?.assumeIsolated { $0.drop(member.name, startedAt: member.profile.startedAt) }
     // Close gracefully: the member may still have to respond to calls in flight.
     case .left: links?.assumeIsolated { $0.retire(member.name) }
     }
     onEvent(.member(member))
-    planMemory()
+    snapshots?.assumeIsolated { $0.schedule() }
   }
 
   private func forgotten(_ peer: MemberName) {
     logger.notice("member forgotten", metadata: ["member": "\(peer)"])
-    begin { node in
+    tasks.start(on: self) { node in
       // Emit a member event so that observers refresh their member lists.
       if let me = await node.member(node.name) { node.onEvent(.member(me)) }
     }
-    planMemory()
+    snapshots?.assumeIsolated { $0.schedule() }
   }
 
   private func probe(_ peer: MemberName, _ number: ProbeNumber) async {
     guard let link = await links?.link(to: peer), await link.ping() else { return }
-    tell { $0.acknowledged(number, at: $1) }
+    perform { $0.acknowledged(number, at: $1) }
   }
 
-  // MARK: Links
+  // MARK: Connectivity
 
-  /// Dials a peer until it has a link or is gone. The node with the smaller name dials first; the other dials only if
-  /// there is still no link after a delay.
-  private func connect(_ peer: MemberName, after pause: Duration = .zero) {
-    guard !isClosed, connecting.insert(peer).inserted else { return }
-    begin { await $0.keepConnecting(peer, after: max(pause, .milliseconds($0.name < peer ? 0 : 500))) }
-  }
+  /// The polling interval. A fault is an absence of traffic, so no event signals it.
+  private static let interval = Duration.seconds(5)
 
-  private static var pauseAfterGoodbye: Duration { .milliseconds(500) }
-
-  private func keepConnecting(_ peer: MemberName, after first: Duration) async {
-    var pause = first
-    while true {
-      if pause > .zero { try? await loop.sleep(for: pause) }
-      guard let address = await addressToConnect(peer) else { break }
-      if case .failure(let refusal)? = await links?.dial(address) { dialFailures[peer] = "\(address): \(refusal)" }
-      pause = min(max(pause * 2, .milliseconds(100)), .seconds(5))
+  /// Checks certificate expiry and connectivity periodically until the node closes.
+  private func watchLinks() async {
+    while (try? await loop.sleep(for: Self.interval)) != nil, !isClosed {
+      // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
+      await links?.endExpired(at: MonotonicClock.wallMilliseconds / 1000)
+      if let faults = await monitor?.check() { onEvent(.faults(faults)) }
+      await publishIsolation()
     }
   }
 
-  /// Returns the address to dial, or removes the peer from `connecting` and returns `nil` if no link is needed.
-  private func addressToConnect(_ peer: MemberName) async -> MemberAddress? {
-    if !isClosed, let member = await gossip?.member(peer), member.isPresent, await links?.link(to: peer) == nil {
-      return member.profile.address
-    }
-    // Remove it before returning, so that a link lost from now on starts a new dial loop.
-    connecting.remove(peer)
-    return nil
+  /// The current connectivity faults between this node and its peers.
+  public var pathFaults: [PathFault] { monitor?.assumeIsolated { $0.faults.current } ?? [] }
+
+  /// How long this node has had no link to any present peer; `nil` if it has a link or there are no peers.
+  public var isolation: Duration? {
+    monitor?.assumeIsolated { $0.faults.isolatedSince.map { MonotonicClock.now - $0 } }
   }
 
   // MARK: Shutdown
@@ -445,29 +376,15 @@ public actor ClusterNode {
 
   private func pushOwnState() async {
     let updates = await gossip?.membership.state.updates.filter { $0.name == name } ?? []
-    await tell(MembershipState(updates: updates, claims: []))
+    await pushPull?.push(MembershipState(updates: updates))
   }
 
   /// Closes all links and sockets, and cancels and awaits background tasks. Call `leave` first to leave gracefully.
   public func close() async {
     guard !isClosed else { return }
-    isClosed = true
-    for task in tasks.values { task.cancel() }
+    tasks.close()
     await links?.close()
     await gossip?.close()
-    for task in tasks.values { await task.value }
-  }
-
-  /// Runs something in the background; `close` cancels it and waits for its end.
-  func begin(_ body: @escaping @Sendable (isolated ClusterNode) async -> Void) {
-    guard !isClosed else { return }
-    nextTask += 1
-    let number = nextTask
-    tasks[number] = Task(executorPreference: loop) { await self.carryOut(number, body) }
-  }
-
-  private func carryOut(_ number: UInt64, _ body: @Sendable (isolated ClusterNode) async -> Void) async {
-    await body(self)
-    tasks[number] = nil
+    await tasks.wait()
   }
 }

@@ -27,6 +27,11 @@ public final class BackgroundTasks: Sendable {
     }
   }
 
+  /// Cancels the running tasks without waiting for them.
+  public func cancelAll() {
+    for task in running.withLock({ Array($0.tasks.values) }) { task.cancel() }
+  }
+
   /// Cancels all tasks and waits for their end, including tasks that are started in the meantime.
   public func cancelAndWait() async {
     while case let tasks = running.withLock({ Array($0.tasks.values) }), !tasks.isEmpty {

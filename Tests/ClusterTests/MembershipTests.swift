@@ -11,9 +11,9 @@ import Testing
 
   @Test func `why a link failed is known only of members that are there and have none`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let a = nodes[0].cluster
-      for name in [nodes[1].name, MemberName("gone")] { await a.noteFailure(of: name) }
-      await a.checkLinks()
+      let a = await nodes[0].cluster.monitor!
+      for name in [nodes[1].name, MemberName("gone")] { await a.dialFailed(name, "connection refused") }
+      _ = await a.check()
       #expect(await a.dialFailures == [:])
     }
   }
@@ -245,8 +245,4 @@ import Testing
     if case (.key(let one), .key(let other)) = (one, other) { return one == other }
     return false
   }
-}
-
-extension ClusterNode {
-  fileprivate func noteFailure(of peer: MemberName) { dialFailures[peer] = "connection refused" }
 }

@@ -86,7 +86,7 @@ struct NameTests {
       try FileManager.default.createDirectory(atPath: elsewhere, withIntermediateDirectories: true)
       let lone = try await TestNode("b", directory: elsewhere)
       #expect(await !lone.cluster.join())
-      #expect(await lone.cluster.hello?.standing == .alone)
+      #expect(await lone.cluster.identity?.hello.standing == .alone)
       let result: Result<Void, any Error>
       do { result = .success(try await body(nodes, lone)) } catch { result = .failure(error) }
       await lone.stop()
@@ -104,7 +104,7 @@ struct NameTests {
       try await eventually { await b.greeter.waitingHere == 1 }
       // The link may be refused before anything was asked on it.
       try await eventually {
-        await lone.cluster.pushPull(with: MemberAddress(a.address))
+        await lone.cluster.pushPull!.run(with: MemberAddress(a.address))
         return await lone.cluster.hasToStop
       }
       try await eventually { await a.cluster.links!.all.count == 1 }
@@ -122,7 +122,7 @@ struct NameTests {
       let (a, b) = (nodes[0], nodes[1])
       let before = await a.cluster.member(b.name)
       try await eventually {
-        let result = await a.cluster.pushPull(with: MemberAddress(lone.address))
+        let result = await a.cluster.pushPull!.run(with: MemberAddress(lone.address))
         if case .done = result { Issue.record("it has become a member") }
         return await lone.cluster.hasToStop
       }

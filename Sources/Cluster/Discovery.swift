@@ -2,62 +2,75 @@ import EventLoop
 import Gossip
 import Logging
 
-// Peer discovery through seeds and the previous run's snapshot: at startup, and again whenever the node is alone.
+/// Finds peers through seeds and the previous run's snapshot: at startup, and again whenever the node is alone.
+actor Discovery {
+  nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
+  private let node: ClusterContext
+  private let identity: NodeIdentity
+  private let pushPull: PushPull
+  private let snapshots: SnapshotWriter
+  /// Why this node has found none of its seeds or former peers.
+  private var failures = JoinFailures()
+  /// Whether background discovery has started.
+  private var isSeeking = false
+  /// Where each seed was when it was last looked up.
+  private var seedAddresses: [String: [MemberAddress]] = [:]
 
-extension ClusterNode {
-  /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
-  /// cancellation; discovery then continues in the background.
-  /// - Returns: whether it found anyone.
-  @discardableResult
-  public func join() async -> Bool {
-    guard !isClosed else { return false }
+  init(_ node: ClusterContext, _ identity: NodeIdentity, _ pushPull: PushPull, _ snapshots: SnapshotWriter) {
+    self.node = node
+    self.identity = identity
+    self.pushPull = pushPull
+    self.snapshots = snapshots
+  }
+
+  /// See `ClusterNode.join`.
+  func join() async -> Bool {
+    guard !node.isClosed else { return false }
     let (results, result) = AsyncStream<Bool>.makeStream()
     // Run as a background task of this node, so that `close` cancels it.
-    begin { result.yield(await $0.search()) }
+    node.tasks.start(on: self) { result.yield(await $0.search()) }
     for await hasFound in results { return hasFound }
     return false
   }
 
   private func search() async -> Bool {
-    let deadline = MonotonicClock.now + configuration.joinTimeout
+    let deadline = MonotonicClock.now + node.configuration.joinTimeout
     var (isFirst, isAlone) = (true, false)
-    while !isClosed {
+    while !node.isClosed {
       let search = await seek(until: deadline)
       isAlone = search.isAlone
       failures.record(search.reasons, hasFound: search.hasFound)
-      if search.hasFound || isAlone || hasToStop || MonotonicClock.now >= deadline { break }
-      if isFirst { logger.info("no seed answers yet", metadata: ["reasons": "\(search.reasons)"]) }
+      if await identity.hasToStop || search.hasFound || isAlone || MonotonicClock.now >= deadline { break }
+      if isFirst { node.logger.info("no seed answers yet", metadata: ["reasons": "\(search.reasons)"]) }
       isFirst = false
-      try? await loop.sleep(for: .milliseconds(500))
+      try? await node.loop.sleep(for: .milliseconds(500))
     }
-    let others = await peers().count
-    await promote(others > 0 ? .member : .alone)
+    let others = await node.peers().count
+    await identity.promote(to: others > 0 ? .member : .alone)
     if others > 0 {
-      logger.info("joined", metadata: ["members": "\(others + 1)"])
-    } else if !isAlone && !isClosed && !hasToStop {
-      logger.warning(
+      node.logger.info("joined", metadata: ["members": "\(others + 1)"])
+    } else if await !identity.hasToStop && !isAlone && !node.isClosed {
+      node.logger.warning(
         "no seed answered, this node goes on alone and keeps trying",
         metadata: ["reasons": "\(failures.reason ?? "timed out")"])
     }
     if !isSeeking {
       isSeeking = true
-      begin { await $0.keepSeeking() }
+      node.tasks.start(on: self) { await $0.keepSeeking() }
     }
     return others > 0
   }
-
-  private func peers() async -> [Member] { await members.filter { $0.isPresent && $0.name != name } }
 
   /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it. Otherwise
   /// resolves the seeds periodically for gossip: a seed that is not a member may belong to another partition.
   private func keepSeeking() async {
     for round in 1... {
-      if await !peers().isEmpty { failures = JoinFailures() }
-      guard (try? await loop.sleep(for: .seconds(5))) != nil, !isClosed else { return }
-      if await peers().isEmpty {
-        logFailures(await seek(until: MonotonicClock.now + configuration.joinTimeout))
+      if await !node.peers().isEmpty { failures = JoinFailures() }
+      guard (try? await node.loop.sleep(for: .seconds(5))) != nil, !node.isClosed else { return }
+      if await node.peers().isEmpty {
+        logFailures(await seek(until: MonotonicClock.now + node.configuration.joinTimeout))
       } else if round.isMultiple(of: 12) {
-        for seed in configuration.seeds { _ = try? await lookUp(seed) }
+        for seed in node.configuration.seeds { _ = try? await lookUp(seed) }
       }
     }
   }
@@ -65,17 +78,17 @@ extension ClusterNode {
   // MARK: Alone
 
   /// Why this node is alone, though it was told to join others or knew some; `nil` when it is not.
-  public var reasonForBeingAlone: String? {
+  var reasonForBeingAlone: String? {
     get async {
-      guard let reason = failures.reason, await peers().isEmpty else { return nil }
+      guard let reason = failures.reason, await node.peers().isEmpty else { return nil }
       return reason
     }
   }
 
   private func logFailures(_ search: Search) {
     failures.record(search.reasons, hasFound: search.hasFound)
-    guard let reason = failures.reason, failures.isDue(at: MonotonicClock.now), !isClosed else { return }
-    logger.warning("this node still cannot join its cluster", metadata: ["reasons": "\(reason)"])
+    guard let reason = failures.reason, failures.isDue(at: MonotonicClock.now), !node.isClosed else { return }
+    node.logger.warning("this node still cannot join its cluster", metadata: ["reasons": "\(reason)"])
   }
 
   // MARK: Seeking
@@ -116,16 +129,17 @@ extension ClusterNode {
   @discardableResult
   private func seek(until deadline: Duration) async -> Search {
     var search = Search()
-    guard !isClosed else { return search }
+    guard !node.isClosed else { return search }
     let (events, event) = AsyncStream<SearchEvent>.makeStream()
-    let timer = Timer(on: loop)
+    let timer = Timer(on: node.loop)
     defer { timer.close() }
     timer.schedule(after: deadline - MonotonicClock.now) { event.yield(.timeIsUp) }
-    var waiting = configuration.seeds.count + memory.peers.count
-    for (number, seed) in configuration.seeds.enumerated() {
-      begin { await $0.pushPull(withSeed: seed, number, event) }
+    let formerPeers = await snapshots.snapshot.peers
+    var waiting = node.configuration.seeds.count + formerPeers.count
+    for (number, seed) in node.configuration.seeds.enumerated() {
+      node.tasks.start(on: self) { await $0.contact(seed: seed, number, event) }
     }
-    for peer in memory.peers { begin { event.yield(.result(await $0.pushPull(with: peer))) } }
+    for peer in formerPeers { node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer))) } }
     guard waiting > 0 else { return search }
     for await event in events {
       switch event {
@@ -141,15 +155,15 @@ extension ClusterNode {
         search.isCutShort = true
         return search
       }
-      if search.hasFound || hasToStop || waiting == 0 { return search }
+      if await identity.hasToStop || search.hasFound || waiting == 0 { return search }
     }
     // The task was cancelled.
     search.isCutShort = true
     return search
   }
 
-  private func pushPull(
-    withSeed seed: (host: String, port: UInt16), _ number: Int, _ event: AsyncStream<SearchEvent>.Continuation
+  private func contact(
+    seed: (host: String, port: UInt16), _ number: Int, _ event: AsyncStream<SearchEvent>.Continuation
   ) async {
     do throws(UVError) {
       let addresses = try await lookUp(seed)
@@ -157,7 +171,7 @@ extension ClusterNode {
       for address in addresses {
         let isLoopback = (try? SocketAddress(parsing: address.rawValue))?.isLoopback ?? false
         let source = Source(seed: number, isLoopback: isLoopback)
-        begin { event.yield(.result(await $0.pushPull(with: address), from: source)) }
+        node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: address), from: source)) }
       }
     } catch {
       event.yield(.result(.failed("\(error)")))
@@ -166,11 +180,11 @@ extension ClusterNode {
 
   /// Resolves a seed and passes its addresses to gossip. Always queries again, because addresses can change.
   private func lookUp(_ seed: (host: String, port: UInt16)) async throws(UVError) -> [MemberAddress] {
-    let found = try await SocketAddress.resolve(host: seed.host, port: seed.port, on: loop)
+    let found = try await SocketAddress.resolve(host: seed.host, port: seed.port, on: node.loop)
     let addresses = found.map { MemberAddress($0.description) }
     seedAddresses["\(seed.host):\(seed.port)"] = addresses
     let all = Array(Set(seedAddresses.values.joined()))
-    await gossip?.perform { swim, _ in
+    await node.gossip.perform { swim, _ in
       swim.seeds = all
       return []
     }

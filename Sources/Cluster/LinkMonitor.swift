@@ -1,0 +1,77 @@
+import EventLoop
+import Gossip
+import Logging
+
+/// Redials present peers that have no link, and tracks the connectivity faults that remain.
+actor LinkMonitor {
+  nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
+  private let node: ClusterContext
+  /// Peers for which a link is being made, until they have one or are gone.
+  private var connecting: Set<MemberName> = []
+  private(set) var faults = PathFaults()
+  /// The last dial error of each peer.
+  private(set) var dialFailures: [MemberName: String] = [:]
+
+  init(_ node: ClusterContext) { self.node = node }
+
+  /// Dials a peer until it has a link or is gone. The node with the smaller name dials first; the other dials only if
+  /// there is still no link after a delay.
+  func connect(_ peer: MemberName, after pause: Duration = .zero) {
+    guard !node.isClosed, connecting.insert(peer).inserted else { return }
+    node.tasks.start(on: self) {
+      await $0.keepConnecting(peer, after: max(pause, .milliseconds($0.node.name < peer ? 0 : 500)))
+    }
+  }
+
+  private func keepConnecting(_ peer: MemberName, after first: Duration) async {
+    var pause = first
+    while true {
+      if pause > .zero { try? await node.loop.sleep(for: pause) }
+      guard let address = await addressToConnect(peer) else { break }
+      if case .failure(let refusal) = await node.links.dial(address) { dialFailed(peer, "\(address): \(refusal)") }
+      pause = min(max(pause * 2, .milliseconds(100)), .seconds(5))
+    }
+  }
+
+  /// Returns the address to dial, or removes the peer from `connecting` and returns `nil` if no link is needed.
+  private func addressToConnect(_ peer: MemberName) async -> MemberAddress? {
+    if !node.isClosed, let member = await node.gossip.member(peer), member.isPresent,
+      await node.links.link(to: peer) == nil
+    {
+      return member.profile.address
+    }
+    // Remove it before returning, so that a link lost from now on starts a new dial loop.
+    connecting.remove(peer)
+    return nil
+  }
+
+  func dialFailed(_ peer: MemberName, _ reason: String) { dialFailures[peer] = reason }
+
+  /// Updates and logs the connectivity faults.
+  /// - Returns: the current faults, if they are due to be published.
+  func check() async -> [PathFault]? {
+    let linked = Set(await node.links.usable.map(\.name))
+    var views: [PathFaults.View] = []
+    for member in await node.peers() {
+      views.append(
+        PathFaults.View(
+          peer: member.name, hasLink: linked.contains(member.name), failure: dialFailures[member.name] ?? "",
+          packets: await node.gossip.packetLoss(with: member.name)))
+    }
+    // Drop the dial errors of peers that now have a link or are gone.
+    let unlinked = Set(views.filter { !$0.hasLink }.map(\.peer))
+    dialFailures = dialFailures.filter { unlinked.contains($0.key) }
+    let report = faults.update(views, at: MonotonicClock.now)
+    if !report.toLog.isEmpty {
+      node.logger.warning(
+        "traffic between live members is being lost; is a firewall between them?",
+        metadata: ["faults": "\(report.toLog.map(\.description).joined(separator: "; "))"])
+    }
+    if !report.ended.isEmpty {
+      node.logger.notice(
+        "connectivity faults ended",
+        metadata: ["faults": "\(report.ended.map(\.description).joined(separator: "; "))"])
+    }
+    return report.isDue ? faults.current : nil
+  }
+}

@@ -1,0 +1,121 @@
+import EventLoop
+import Gossip
+import Logging
+
+/// The first byte of a message on the push-pull channel.
+private enum Mode {
+  /// A push-pull: the receiver merges the state and responds with its own.
+  static let pushPull: UInt8 = 1
+  /// A push only: the receiver merges the updates and sends an empty response.
+  static let push: UInt8 = 2
+}
+
+enum PushPullResult: Sendable {
+  case done
+  /// The address is this node's own.
+  case isSelf
+  case failed(String)
+}
+
+/// Sends and merges membership state over peer links. Until this node has joined, it checks for name conflicts first.
+actor PushPull {
+  nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
+  private let node: ClusterContext
+  private let identity: NodeIdentity
+
+  init(_ node: ClusterContext, _ identity: NodeIdentity) {
+    self.node = node
+    self.identity = identity
+  }
+
+  /// Pushes updates to all linked peers and waits up to a second for acknowledgements. Gossip reaches the rest.
+  func push(_ state: MembershipState) async {
+    let message = [Mode.push] + state.encoded()
+    let deadline = MonotonicClock.now + .seconds(1)
+    let peers = await node.links.usable
+    await withDiscardingTaskGroup { group in
+      for link in peers { group.addTask { _ = try? await link.request(.pushPull, message, until: deadline) } }
+    }
+  }
+
+  /// Runs a push-pull with the node at an address.
+  @discardableResult
+  func run(with address: MemberAddress) async -> PushPullResult {
+    if await address == identity.hello.profile.address { return .isSelf }
+    switch await node.links.dial(address, orUse: await name(at: address)) {
+    case .failure(.isSelf): return .isSelf
+    case .failure(let refusal):
+      node.logger.debug("push-pull failed", metadata: ["address": "\(address)", "reason": "\(refusal)"])
+      return .failed("\(address): \(refusal)")
+    case .success(let link):
+      if await identity.hello.standing != .member, let refusal = await checkName(link) { return refusal }
+      // Repeat once if the merge made this node refute something, so that the peer receives the refutation.
+      for _ in 0..<2 {
+        let before = await node.gossip.membership.me.incarnation
+        let message = [Mode.pushPull] + (await node.gossip.membership.state.encoded())
+        let answer: [UInt8]
+        do throws(ClusterError) {
+          answer = try await link.request(.pushPull, message, until: MonotonicClock.now + .seconds(10))
+        } catch {
+          return .failed("\(address): \(error)")
+        }
+        guard let theirs = try? MembershipState(decoding: answer) else {
+          return .failed("\(address): invalid push-pull response")
+        }
+        await node.gossip.perform { $0.merge(theirs, at: $1) }
+        if await node.gossip.membership.me.incarnation == before { break }
+      }
+      return .done
+    }
+  }
+
+  /// Checks whether a member already has this node's name, before this node announces itself.
+  /// - Returns: why it must not join, if so.
+  private func checkName(_ link: PeerLink) async -> PushPullResult? {
+    let nothing = [Mode.pushPull] + MembershipState().encoded()
+    guard let answer = try? await link.request(.pushPull, nothing, until: MonotonicClock.now + .seconds(10)),
+      let known = try? MembershipState(decoding: answer)
+    else { return .failed("\(link.peer.profile.address): it did not send its member list") }
+    return await resolveNameConflicts(known.updates)
+  }
+
+  /// Dials every present member in `updates` that has this node's name but another address.
+  /// - Returns: why this node must not join, if so.
+  private func resolveNameConflicts(_ updates: [MemberUpdate]) async -> PushPullResult? {
+    for update in updates where update.name == node.name && [.alive, .suspect].contains(update.state) {
+      let address = update.profile.address
+      guard await address != identity.hello.profile.address else { continue }
+      // If that member is alive, the handshake reveals the conflict and `NodeIdentity` decides which node stops.
+      let result = await node.links.dial(
+        address, until: MonotonicClock.now + node.configuration.links.nameConflictTimeout)
+      if await identity.hasToStop { return .failed("\(address): it has this node's name") }
+      switch result {
+      // The entry is from an earlier run of this node: the address is now unused or belongs to someone else.
+      case .success, .failure(.notListening), .failure(.isSelf), .failure(.notOfThisCluster), .failure(.untrusted),
+        .failure(.protocolVersions):
+        continue
+      // The other node is alive but yields the name.
+      case .failure(.sameName): continue
+      // It may be paused, or unreachable only from here. Wait for the cluster's failure detector to decide.
+      case .failure(.timedOut), .failure(.connection), .failure(.nameTaken), .failure(.closed):
+        return .failed("\(address): a member of this node's name does not answer, and has not failed yet")
+      }
+    }
+    return nil
+  }
+
+  private func name(at address: MemberAddress) async -> MemberName? {
+    await node.gossip.membership.members.first { $0.profile.address == address && $0.name != node.name }?.name
+  }
+
+  /// - Parameter message: the channel byte, the `Mode` byte, then the encoded state.
+  func respond(_ message: [UInt8]) async -> [UInt8] {
+    guard message.count > 1, let state = try? MembershipState(decoding: Array(message[2...])) else {
+      return []
+    }
+    // Check for a name conflict before joining, even if the peer started the push-pull.
+    if await identity.hello.standing != .member, await resolveNameConflicts(state.updates) != nil { return [] }
+    await node.gossip.perform { $0.merge(state, at: $1) }
+    return message[1] == Mode.pushPull ? await node.gossip.membership.state.encoded() : []
+  }
+}

@@ -1,0 +1,56 @@
+import EventLoop
+import Gossip
+import Logging
+
+/// Keeps the peer snapshot on disk up to date.
+actor SnapshotWriter {
+  nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
+  private let node: ClusterContext
+  private(set) var snapshot: PeerSnapshot
+  private var state = State.written
+
+  private enum State {
+    case written, scheduled, writing
+    /// Being written, and out of date already.
+    case stale
+  }
+
+  init(_ node: ClusterContext, _ snapshot: PeerSnapshot) {
+    self.node = node
+    self.snapshot = snapshot
+  }
+
+  /// Schedules a write of the peer snapshot, coalescing changes for a second.
+  func schedule() {
+    switch state {
+    case .scheduled, .stale: break
+    case .writing: state = .stale
+    case .written:
+      guard !node.isClosed else { return }
+      state = .scheduled
+      node.tasks.start(on: self) { writer in
+        // Write even if cancelled, so that a stopping node saves its final snapshot.
+        try? await writer.node.loop.sleep(for: .seconds(1))
+        await writer.write()
+      }
+    }
+  }
+
+  func write() async {
+    repeat {
+      state = .writing
+      var next = PeerSnapshot()
+      next.incarnation = await node.gossip.membership.me.incarnation
+      next.peers = await node.gossip.membership.members.filter { $0.name != node.name && $0.state != .left }.map(
+        \.profile.address)
+      // Keep the previous peers, so that a network outage does not erase them.
+      if next.peers.isEmpty { next.peers = snapshot.peers }
+      snapshot = next
+      let (written, path) = (next, node.configuration.memory)
+      do { try await node.loop.blocking { try written.write(to: path) } } catch {
+        node.logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])
+      }
+    } while state == .stale
+    state = .written
+  }
+}
