@@ -7,7 +7,7 @@ func scale(sizes: [Int], seeds: Int) {
   report("members", "packets/s", "bytes/s", "news s", "rounds", "join s", "failed first s", "failed all s")
   for size in sizes {
     var (packets, bytes) = (0.0, 0.0)
-    var news: [Double] = []
+    var update: [Double] = []
     var joins: [Double] = []
     var first: [Double] = []
     var last: [Double] = []
@@ -20,7 +20,7 @@ func scale(sizes: [Int], seeds: Int) {
       bytes += Double(simulator.bytes + simulator.pushPullBytes - before.1) / Double(size * 60 * seeds)
 
       simulator.changeProfile(of: 0)
-      news.append(observe(&simulator, size - 1) { $0.member.name == Simulator.name(0) }.last)
+      update.append(observe(&simulator, size - 1) { $0.member.name == Simulator.name(0) }.last)
       let newcomer = simulator.join(by: 0)
       joins.append(observe(&simulator, size) { $0.member.name == Simulator.name(newcomer) }.last)
       simulator.run(for: .seconds(10))
@@ -32,7 +32,8 @@ func scale(sizes: [Int], seeds: Int) {
       guard simulator.falseFailures == 0 else { fatalError("a false failure, seed \(seed)") }
     }
     report(
-      size, rounded(packets), rounded(bytes), median(news), rounded(median(news) / 0.2), median(joins), median(first),
+      size, rounded(packets), rounded(bytes), median(update), rounded(median(update) / 0.2), median(joins),
+      median(first),
       median(last))
   }
 }

@@ -31,18 +31,18 @@ extension ClusterNode {
     /// The protocol versions to offer. Narrow the range only to pin a cluster to an old version.
     public var protocols = SWIM.supportedProtocols
     /// The path of the peer snapshot (`PeerSnapshot`).
-    public var memory: String
+    public var snapshotPath: String
     var links = LinkLimits()
     /// How long a node may have no peer link before it releases the runners that peers could take over.
     public var isolationLimit = Duration.seconds(120)
 
     /// Creates a configuration with LAN timing and no seeds.
-    public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], memory: String) {
+    public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], snapshotPath: String) {
       self.name = name
       self.cluster = cluster
       self.listen = listen
       self.keys = keys
-      self.memory = memory
+      self.snapshotPath = snapshotPath
     }
   }
 }

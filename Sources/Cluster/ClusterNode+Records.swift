@@ -11,7 +11,7 @@ extension ClusterNode {
   }
 
   /// How many updates, claims and records were rejected for an implausibly high counter.
-  public var refusedLeaps: Int {
+  public var refusedCounterJumps: Int {
     get async { await gossip?.membership.rejectedCounters ?? 0 }
   }
 
@@ -57,7 +57,7 @@ extension ClusterNode {
 
   /// Tells all members when no peer can call this one any more, and when one can again.
   func publishIsolation() async {
-    let isIsolated = isolation.map { $0 >= PathFaults.patience } ?? false
+    let isIsolated = isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     guard await isolatedMembers.contains(name) != isIsolated else { return }
     do { try await publish(SWIM.isolation(of: name), body: [], isRemoved: !isIsolated) } catch {
       logger.debug("cannot publish this node's isolation state, trying again", metadata: ["reason": "\(error.reason)"])

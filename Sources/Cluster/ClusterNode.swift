@@ -64,7 +64,7 @@ public actor ClusterNode {
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
     tasks = ClusterTasks(on: loop)
-    previousRun = PeerSnapshot(reading: configuration.memory)
+    previousRun = PeerSnapshot(reading: configuration.snapshotPath)
   }
 
   // MARK: Start
@@ -160,8 +160,8 @@ public actor ClusterNode {
   /// Whether this node lost a name conflict and must not take part in the cluster.
   public var hasToStop: Bool { identity?.assumeIsolated { $0.hasToStop } ?? false }
   /// Why this node has reached none of its seeds or former peers; `nil` if it has a peer or nobody to contact.
-  public var reasonForBeingAlone: String? {
-    get async { await discovery?.reasonForBeingAlone }
+  public var joinFailure: String? {
+    get async { await discovery?.joinFailure }
   }
   /// All known members, including this node, sorted by name.
   public var members: [Member] {

@@ -78,7 +78,7 @@ actor Discovery {
   // MARK: Alone
 
   /// Why this node is alone, though it was told to join others or knew some; `nil` when it is not.
-  var reasonForBeingAlone: String? {
+  var joinFailure: String? {
     get async {
       guard let reason = failures.reason, await node.peers().isEmpty else { return nil }
       return reason

@@ -86,7 +86,7 @@ public struct PathFaults: Sendable {
   }
 
   /// How long a link may be missing before that is a fault. Connecting after a start or a break takes seconds.
-  public static let patience = Duration.seconds(10)
+  public static let linkTimeout = Duration.seconds(10)
   /// How often lasting faults are reported again.
   static let interval = Duration.seconds(60)
   /// How long a report stays valid for its receivers. Lasting faults are reported again within this time.
@@ -112,7 +112,7 @@ public struct PathFaults: Sendable {
     isolatedSince = isIsolated ? (isContinuous ? isolatedSince : nil) ?? now : nil
     var faults: [PathFault] = []
     for view in views.sorted(by: { $0.peer < $1.peer }) {
-      if let since = missing[view.peer], now - since >= Self.patience {
+      if let since = missing[view.peer], now - since >= Self.linkTimeout {
         faults.append(PathFault(peer: view.peer, kind: .noLink, reason: view.failure))
       }
       switch view.packets {

@@ -46,7 +46,7 @@ actor SnapshotWriter {
       // Keep the previous peers, so that a network outage does not erase them.
       if next.peers.isEmpty { next.peers = snapshot.peers }
       snapshot = next
-      let (written, path) = (next, node.configuration.memory)
+      let (written, path) = (next, node.configuration.snapshotPath)
       do { try await node.loop.blocking { try written.write(to: path) } } catch {
         node.logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])
       }

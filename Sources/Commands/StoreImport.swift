@@ -82,7 +82,7 @@ extension ImportSummary {
         message: "the store refused the import after \(counted(jobs, "job"))", hints: hints, refusal)
     }
     switch damage {
-    case .brokenOff(let count)?:
+    case .truncated(let count)?:
       hints.append("everything before that was imported; `store export --resume` completes the file")
       return CommandFailure(message: "\(file) is truncated after line \(count)", hints: hints, status: .failed)
     case .line(let number, let reason)?:

@@ -79,7 +79,7 @@ package struct ClusterConfiguration: Sendable {
   init(node: NodeName, dataDirectory: String, isConfigured: Bool) {
     guard let address = try? listen.socketAddress else { preconditionFailure("the default address is numeric") }
     options = ClusterNode.Configuration(
-      name: node.member, cluster: "hero", listen: address, keys: [], memory: "\(dataDirectory)/cluster.peers")
+      name: node.member, cluster: "hero", listen: address, keys: [], snapshotPath: "\(dataDirectory)/cluster.peers")
     self.isConfigured = isConfigured
   }
 }

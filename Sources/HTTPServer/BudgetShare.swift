@@ -7,8 +7,8 @@ import Synchronization
 final class SharedBudget: Sendable {
   private let budget: Mutex<ByteBudget>
 
-  init(limit: Int, strangerLimit: Int) {
-    budget = Mutex(ByteBudget(limit: limit, strangerLimit: strangerLimit))
+  init(limit: Int, unauthenticatedLimit: Int) {
+    budget = Mutex(ByteBudget(limit: limit, unauthenticatedLimit: unauthenticatedLimit))
   }
 
   var now: ByteBudget { budget.withLock { $0 } }

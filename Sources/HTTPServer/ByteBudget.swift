@@ -30,34 +30,35 @@ public struct ByteBudget: Sendable {
   /// The maximum number of bytes for all holders combined.
   public let limit: Int
   /// The maximum number of bytes for all unauthenticated holders combined; at most `limit`.
-  public let strangerLimit: Int
+  public let unauthenticatedLimit: Int
   /// Bytes reserved by authenticated holders.
   public private(set) var known = 0
   /// Bytes reserved by unauthenticated holders.
-  public private(set) var strangers = 0
+  public private(set) var unauthenticated = 0
   /// The number of reservations denied to authenticated holders.
   public private(set) var refusedKnown: UInt64 = 0
   /// The number of reservations denied to unauthenticated holders.
-  public private(set) var refusedStrangers: UInt64 = 0
+  public private(set) var refusedUnauthenticated: UInt64 = 0
   /// The total number of denied reservations.
-  public var refusals: UInt64 { refusedKnown + refusedStrangers }
+  public var refusals: UInt64 { refusedKnown + refusedUnauthenticated }
 
-  /// Creates an empty budget. Both limits are in bytes, and `strangerLimit` is capped at `limit`.
-  public init(limit: Int, strangerLimit: Int) {
+  /// Creates an empty budget. Both limits are in bytes, and `unauthenticatedLimit` is capped at `limit`.
+  public init(limit: Int, unauthenticatedLimit: Int) {
     self.limit = limit
-    self.strangerLimit = min(strangerLimit, limit)
+    self.unauthenticatedLimit = min(unauthenticatedLimit, limit)
   }
 
   /// Replaces a holder's reservation if the limits allow it.
   /// - Parameter old: what the last successful call gave this holder.
   /// - Returns: whether `new` fits; if not, the holder keeps `old`.
   public mutating func replace(_ old: Holding, by new: Holding) -> Bool {
-    precondition(new.bytes >= 0 && old.bytes <= (old.isKnown ? known : strangers), "bytes that were never reserved")
+    precondition(
+      new.bytes >= 0 && old.bytes <= (old.isKnown ? known : unauthenticated), "bytes that were never reserved")
     add(old, -1)
-    let capacity = min(limit - known - strangers, new.isKnown ? limit : strangerLimit - strangers)
+    let capacity = min(limit - known - unauthenticated, new.isKnown ? limit : unauthenticatedLimit - unauthenticated)
     guard new.bytes <= capacity else {
       add(old, 1)
-      if new.isKnown { refusedKnown += 1 } else { refusedStrangers += 1 }
+      if new.isKnown { refusedKnown += 1 } else { refusedUnauthenticated += 1 }
       return false
     }
     add(new, 1)
@@ -65,6 +66,6 @@ public struct ByteBudget: Sendable {
   }
 
   private mutating func add(_ holding: Holding, _ sign: Int) {
-    if holding.isKnown { known += sign * holding.bytes } else { strangers += sign * holding.bytes }
+    if holding.isKnown { known += sign * holding.bytes } else { unauthenticated += sign * holding.bytes }
   }
 }

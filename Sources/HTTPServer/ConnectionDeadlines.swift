@@ -19,7 +19,7 @@ struct TimeoutsInMilliseconds: Sendable {
     ping = configuration.pingInterval.milliseconds
     unread = configuration.unreadTimeout.milliseconds
     bytesPerSecond = UInt64(max(1, configuration.minimumBodyBytesPerSecond))
-    unauthenticatedBytesPerSecond = UInt64(max(1, configuration.minimumStrangerBytesPerSecond))
+    unauthenticatedBytesPerSecond = UInt64(max(1, configuration.minimumUnauthenticatedBytesPerSecond))
   }
 
   /// The time between sweeps: a quarter of the shortest HTTP timeout, clamped to between 10 ms and 1 s.

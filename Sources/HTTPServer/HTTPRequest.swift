@@ -18,12 +18,12 @@ public final class HTTPRequest: Sendable {
   public let origin: RequestOrigin
   /// The budget share in which the handler reserves memory before building its response. The server releases it once
   /// the response is sent. `nil` outside a server.
-  public let room: BudgetShare?
+  public let capacity: BudgetShare?
 
   /// Creates a request; `client` defaults to `peer`.
   public init(
     method: HTTPMethod, target: String, headers: HTTPHeaders = HTTPHeaders(), body: [UInt8] = [], peer: HTTPPeer,
-    client: HTTPPeer? = nil, origin: RequestOrigin = .elsewhere, room: BudgetShare? = nil
+    client: HTTPPeer? = nil, origin: RequestOrigin = .elsewhere, capacity: BudgetShare? = nil
   ) {
     self.method = method
     self.target = target
@@ -32,7 +32,7 @@ public final class HTTPRequest: Sendable {
     self.peer = peer
     self.client = client ?? peer
     self.origin = origin
-    self.room = room
+    self.capacity = capacity
   }
 
   /// The target without scheme, authority and query; not percent-decoded.

@@ -54,9 +54,9 @@ public actor HTTPServer {
     timeouts = TimeoutsInMilliseconds(configuration)
     handshakes = TLSHandshakes(loop: loop, configuration: configuration)
     awaitingLastClose = Waiters(on: loop)
-    let (limit, strangers) = (configuration.maxBufferedBytes, configuration.maxStrangerBytes)
-    requestBudget = SharedBudget(limit: limit, strangerLimit: strangers)
-    answerBudget = SharedBudget(limit: limit, strangerLimit: strangers)
+    let (limit, unauthenticated) = (configuration.maxBufferedBytes, configuration.maxUnauthenticatedBytes)
+    requestBudget = SharedBudget(limit: limit, unauthenticatedLimit: unauthenticated)
+    answerBudget = SharedBudget(limit: limit, unauthenticatedLimit: unauthenticated)
     self.logger = logger
     self.handler = handler
   }
@@ -251,8 +251,9 @@ public actor HTTPServer {
       "requests refused: the request or response buffer budget is exhausted",
       metadata: [
         "refused": "\(refusals - warned.refusals)", "limit": "\(requests.limit)",
-        "requests": "\(requests.known + requests.strangers)", "requests_without_key": "\(requests.strangers)",
-        "answers": "\(answers.known + answers.strangers)", "answers_without_key": "\(answers.strangers)",
+        "requests": "\(requests.known + requests.unauthenticated)",
+        "requests_without_key": "\(requests.unauthenticated)",
+        "answers": "\(answers.known + answers.unauthenticated)", "answers_without_key": "\(answers.unauthenticated)",
         "connections": "\(connections.count)",
       ])
     warned = (refusals, now + Self.warningInterval)

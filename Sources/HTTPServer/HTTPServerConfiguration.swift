@@ -19,7 +19,7 @@ public struct HTTPServerConfiguration: Sendable {
   public var maxBufferedBytes = 256 * 1024 * 1024
   /// The part of each budget that all unauthenticated clients share. The default is one maximum-size request plus 6
   /// MiB.
-  public var maxStrangerBytes = 16 * 1024 * 1024
+  public var maxUnauthenticatedBytes = 16 * 1024 * 1024
   /// The memory budget for TLS handshakes in progress, all of which are unauthenticated. When it is full, the oldest is
   /// dropped, since legitimate handshakes take milliseconds.
   public var maxHandshakeBytes = 128 * 1024 * 1024
@@ -27,7 +27,7 @@ public struct HTTPServerConfiguration: Sendable {
   /// vast majority, thus skip accounting and succeed even when a budget is exhausted.
   public var uncountedBytes = 4 * 1024
   /// The largest body that reaches the handler without a valid key in the headers or the approval of `keyJudge`.
-  public var strangerRequestBytes = 64 * 1024
+  public var unauthenticatedRequestBytes = 64 * 1024
   /// Distinguishes authenticated from unauthenticated clients; `nil` treats all clients as authenticated.
   public var keyJudge: (any KeyJudge)?
   /// How long a connection may be idle between requests before it is closed, and how long a peer may leave a response
@@ -40,8 +40,8 @@ public struct HTTPServerConfiguration: Sendable {
   /// The minimum rate at which a client must send a body or read a response. By default, 10 MiB may take about eleven
   /// and a half minutes.
   public var minimumBodyBytesPerSecond = 16 * 1024
-  /// The minimum rate for unauthenticated bodies above `strangerRequestBytes`, so that none ties up the shared budget.
-  public var minimumStrangerBytesPerSecond = 64 * 1024
+  /// The minimum rate for unauthenticated bodies above `unauthenticatedRequestBytes`, so that none ties up the shared budget.
+  public var minimumUnauthenticatedBytesPerSecond = 64 * 1024
   /// How long a handler may run after its client half-closes, before it is cancelled. A disconnected client looks the
   /// same as a half-closed one, and its handler might otherwise wait for hours.
   public var halfCloseGrace: Duration = .seconds(1)

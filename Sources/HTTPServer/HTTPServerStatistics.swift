@@ -21,11 +21,11 @@ public struct HTTPServerStatistics: Sendable {
   /// Streamed responses that were aborted because a chunk could not be produced or did not fit the budget.
   public var cutOff: UInt64 = 0
   /// Bytes held for requests under way.
-  public var requestBudget = ByteBudget(limit: 0, strangerLimit: 0)
+  public var requestBudget = ByteBudget(limit: 0, unauthenticatedLimit: 0)
   /// Bytes held for responses in flight.
-  public var answerBudget = ByteBudget(limit: 0, strangerLimit: 0)
+  public var answerBudget = ByteBudget(limit: 0, unauthenticatedLimit: 0)
   /// Bytes held for TLS handshakes under way.
-  public var handshakeBudget = ByteBudget(limit: 0, strangerLimit: 0)
+  public var handshakeBudget = ByteBudget(limit: 0, unauthenticatedLimit: 0)
   /// The handshake outcomes of all HTTPS listeners.
   public var handshakes = TLSHandshakeStatistics()
 }

@@ -147,7 +147,7 @@ final class RequestReader {
     } else {
       let request = HTTPRequest(
         method: head.method, target: head.target, headers: head.headers, body: body, peer: peer,
-        client: client(of: head), origin: origin(of: head), room: writer.share)
+        client: client(of: head), origin: origin(of: head), capacity: writer.share)
       if parser.offersUpgrade, let work = upgrade(request, framing) {
         enqueue(work, bytes)
       } else {
@@ -161,7 +161,8 @@ final class RequestReader {
 
   /// Enqueues a request. A large one with no key in its headers first goes to the key judge, which may reject it.
   private func enqueueJudged(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
-    guard request.body.count > setup.configuration.strangerRequestBytes, let judge = setup.configuration.keyJudge,
+    guard request.body.count > setup.configuration.unauthenticatedRequestBytes,
+      let judge = setup.configuration.keyJudge,
       !isAuthenticated()
     else { return enqueue(.request(request, framing, showsKey: showsKey ?? false), bytes) }
     switch judge.judge(request) {
@@ -296,12 +297,13 @@ final class RequestReader {
 
   /// Whether the sender is unauthenticated and `bytes` exceeds the entire budget for such clients.
   private func exceedsUnauthenticatedBudget(_ bytes: Int) -> Bool {
-    bytes > setup.configuration.maxStrangerBytes && !isAuthenticated()
+    bytes > setup.configuration.maxUnauthenticatedBytes && !isAuthenticated()
   }
 
   private func refuse(overBudget bytes: Int) {
     refuse(
-      exceedsUnauthenticatedBudget(bytes) ? .tooLargeWithoutKey(setup.configuration.maxStrangerBytes) : .budgetExhausted
+      exceedsUnauthenticatedBudget(bytes)
+        ? .tooLargeWithoutKey(setup.configuration.maxUnauthenticatedBytes) : .budgetExhausted
     )
   }
 

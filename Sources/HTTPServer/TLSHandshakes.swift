@@ -37,7 +37,7 @@ final class TLSHandshakes {
     self.loop = loop
     timeouts = TimeoutsInMilliseconds(configuration)
     maxDiscardedBytes = configuration.maxDiscardedBytes
-    budget = SharedBudget(limit: configuration.maxHandshakeBytes, strangerLimit: configuration.maxHandshakeBytes)
+    budget = SharedBudget(limit: configuration.maxHandshakeBytes, unauthenticatedLimit: configuration.maxHandshakeBytes)
   }
 
   /// The memory reserved for handshakes in progress.

@@ -29,7 +29,7 @@ final class Transport {
   /// Limits the time for a partly received body or message.
   /// - Parameter isAuthenticated: evaluated only for a large body, which an unauthenticated client must send faster.
   func armBodyTimeout(received bytes: Int, isAuthenticated: @autoclosure () -> Bool) {
-    let isRestricted = bytes > setup.configuration.strangerRequestBytes && !isAuthenticated()
+    let isRestricted = bytes > setup.configuration.unauthenticatedRequestBytes && !isAuthenticated()
     let rate = isRestricted ? setup.timeouts.unauthenticatedBytesPerSecond : setup.timeouts.bytesPerSecond
     deadlines.readingBody(now: now, bytes: bytes, timeout: setup.timeouts.body, rate: rate)
   }

@@ -37,11 +37,11 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Answers a request or a batch.
-  /// - Parameter room: the memory budget. The response's bytes stay reserved until the caller releases them; temporary
+  /// - Parameter capacity: the memory budget. The response's bytes stay reserved until the caller releases them; temporary
   ///   reservations are released here.
   /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(
-    _ body: [UInt8], context: Context, room: any AnswerRoom = UnboundedRoom()
+    _ body: [UInt8], context: Context, capacity: any AnswerCapacity = UnboundedCapacity()
   ) async -> Answer? {
     // Check the limits before building the tree: an empty object takes three bytes as text and a hundred once parsed.
     let scan = BatchScan(body)
@@ -51,14 +51,14 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     // A body with too many values needs no reservation, since the parser rejects it before building anything.
     let tree =
       body.count > Cost.free && scan.values <= maximumValues(of: body) ? body.count + scan.values * Cost.value : 0
-    guard tree == 0 || room.take(tree) else { return Answer(refusal(.noRoom)) }
-    defer { if tree > 0 { room.giveBack(tree) } }
+    guard tree == 0 || capacity.take(tree) else { return Answer(refusal(.budgetExhausted)) }
+    defer { if tree > 0 { capacity.giveBack(tree) } }
     let value: JSON
     let ids: WrittenIDs?
     do { (value, ids) = try parse(body) } catch { return Answer(refusal(.parseError(error))) }
-    guard case .array(let requests) = value else { return await answer(to: value, ids?[0], context, room) }
+    guard case .array(let requests) = value else { return await answer(to: value, ids?[0], context, capacity) }
     if requests.isEmpty { return Answer(refusal(.invalidRequest("the batch is empty"))) }
-    return await answer(toBatch: requests, ids, context, room).map { Answer($0) }
+    return await answer(toBatch: requests, ids, context, capacity).map { Answer($0) }
   }
 
   /// Serializes an error response with a null id, for a body that was rejected as a whole.
@@ -93,7 +93,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// Runs a batch with bounded concurrency. Calls start in order while the memory budget allows, and none starts after
   /// cancellation. Responses appear in completion order.
   private func answer(
-    toBatch requests: [JSON], _ ids: WrittenIDs?, _ context: Context, _ room: any AnswerRoom
+    toBatch requests: [JSON], _ ids: WrittenIDs?, _ context: Context, _ capacity: any AnswerCapacity
   ) async -> [UInt8]? {
     var answers: [UInt8] = []
     var started = 0
@@ -103,16 +103,16 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       while true {
         while started < requests.count, running < batchConcurrency, !Task.isCancelled {
           // One call may always run, even if the budget is exhausted.
-          guard running == 0 || room.take(Cost.call) else { break }
+          guard running == 0 || capacity.take(Cost.call) else { break }
           let request = requests[started]
           let id = ids?[started]
-          group.addTask { await self.answer(to: request, id, context, room, budget)?.bytes }
+          group.addTask { await self.answer(to: request, id, context, capacity, budget)?.bytes }
           started += 1
           running += 1
         }
         guard let next = await group.next() else { break }
         running -= 1
-        if running > 0 { room.giveBack(Cost.call) }
+        if running > 0 { capacity.giveBack(Cost.call) }
         guard let answer = next else { continue }
         answers.append(answers.isEmpty ? UInt8(ascii: "[") : UInt8(ascii: ","))
         answers.append(contentsOf: answer)
@@ -188,7 +188,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   ///   - writtenID: as for `read`.
   ///   - budget: the size budget of the enclosing batch, if any.
   private func answer(
-    to request: JSON, _ writtenID: RequestID?, _ context: Context, _ room: any AnswerRoom, _ budget: BatchBudget? = nil
+    to request: JSON, _ writtenID: RequestID?, _ context: Context, _ capacity: any AnswerCapacity,
+    _ budget: BatchBudget? = nil
   ) async -> Answer? {
     let call: Call
     switch read(request, writtenID) {
@@ -214,9 +215,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       if call.id == nil {
         // A notification gets no response.
       } else if let pieces {
-        answer = try await gather(pieces, behind: bytes, call.method, room, budget)
+        answer = try await gather(pieces, behind: bytes, call.method, capacity, budget)
       } else {
-        try end(&bytes, counted: 0, call.method, room, budget)
+        try end(&bytes, counted: 0, call.method, capacity, budget)
         answer = Answer(bytes)
       }
       observer?(call.name, nil, start.duration(to: .now))
@@ -229,7 +230,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
 
   /// Starts a streamed response. A short result, or any result in a batch, is buffered completely instead.
   private func gather(
-    _ pieces: @escaping Answer.Pieces, behind beginning: [UInt8], _ method: Method<Context>, _ room: any AnswerRoom,
+    _ pieces: @escaping Answer.Pieces, behind beginning: [UInt8], _ method: Method<Context>,
+    _ capacity: any AnswerCapacity,
     _ budget: BatchBudget?
   ) async throws(JSONRPCError) -> Answer {
     var bytes = beginning
@@ -238,7 +240,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     do throws(JSONRPCError) {
       while budget != nil || bytes.count <= Cost.piece {
         guard let piece = try await pieces() else {
-          try end(&bytes, counted: counted, method, room, budget)
+          try end(&bytes, counted: counted, method, capacity, budget)
           return Answer(bytes)
         }
         guard budget == nil || bytes.count + piece.count <= budget!.rest else {
@@ -246,11 +248,11 @@ public struct Dispatcher<Context: Sendable>: Sendable {
         }
         bytes.append(contentsOf: piece)
         guard bytes.count > Cost.free else { continue }
-        guard room.take(bytes.count - counted) else { throw .noRoom }
+        guard capacity.take(bytes.count - counted) else { throw .budgetExhausted }
         counted = bytes.count
       }
     } catch {
-      if counted > 0 { room.giveBack(counted) }
+      if counted > 0 { capacity.giveBack(counted) }
       throw error
     }
     return Answer(bytes, rest: Answer.Rest(next: pieces, end: [UInt8(ascii: "}")]))
@@ -259,16 +261,17 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// Closes a fully buffered response, checks its size limits and reserves memory for it.
   /// - Parameter counted: the bytes already reserved, which the caller releases on error.
   private func end(
-    _ bytes: inout [UInt8], counted: Int, _ method: Method<Context>, _ room: any AnswerRoom, _ budget: BatchBudget?
+    _ bytes: inout [UInt8], counted: Int, _ method: Method<Context>, _ capacity: any AnswerCapacity,
+    _ budget: BatchBudget?
   ) throws(JSONRPCError) {
     bytes.append(UInt8(ascii: "}"))
     guard bytes.count <= maximumResponseBytes || method.isStreamed && budget == nil else {
       throw .responseTooBig(limit: maximumResponseBytes, hint: method.tooBigHint)
     }
     let isFree = (budget?.spent ?? 0) + bytes.count <= Cost.free
-    guard isFree || room.take(bytes.count - counted) else { throw .noRoom }
+    guard isFree || capacity.take(bytes.count - counted) else { throw .budgetExhausted }
     guard budget?.take(bytes.count + 1) != false else {
-      if !isFree { room.giveBack(bytes.count - counted) }
+      if !isFree { capacity.giveBack(bytes.count - counted) }
       throw .batchResponseTooBig(limit: maximumResponseBytes)
     }
   }

@@ -109,7 +109,8 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     JSONRPCError(code: ErrorCode.notFinished, message: message, data: data)
   }
   /// The shared memory budget cannot cover the response or the work of building it.
-  public static let noRoom = unavailable("too many bytes of answers are under way", retryAfterMilliseconds: 1000)
+  public static let budgetExhausted = unavailable(
+    "too many bytes of answers are under way", retryAfterMilliseconds: 1000)
   /// A temporary failure; the client may retry after the given delay.
   public static func unavailable(_ reason: String, retryAfterMilliseconds: Int) -> JSONRPCError {
     JSONRPCError(

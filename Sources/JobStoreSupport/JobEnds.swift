@@ -40,13 +40,13 @@ public final class JobEnds {
   }
 
   /// Resumes all waiters for a job with `end`.
-  public func tell(_ id: JobID, _ end: End) {
+  public func resolve(_ id: JobID, _ end: End) {
     for wait in (waits.removeValue(forKey: id) ?? [:]).values { wait.resolve(end) }
   }
 
   /// Fails all waiters with `closed`.
   public func close() {
-    for id in Array(jobs) { tell(id, .failure(.closed)) }
+    for id in Array(jobs) { resolve(id, .failure(.closed)) }
   }
 
   /// Returns the outcome for a job's waiters, or `nil` if the job has not ended.

@@ -80,7 +80,7 @@ extension RegisteredRunner {
 
 extension JobOutput {
   /// Reconstructs the output of a job for which only the result is stored: a successful result is its stdout.
-  public init(saidBy result: JobResult?) {
+  public init(impliedBy result: JobResult?) {
     if case .success(let text)? = result { self.init(stdout: Array(text.utf8)) } else { self.init() }
   }
 
@@ -89,7 +89,7 @@ extension JobOutput {
   public init(_ row: some StoredRow, at column: Int, result: JobResult?) {
     let (output, errors) = (StoredGap(row.int(column + 2) ?? 0), StoredGap(row.int(column + 3) ?? 0))
     self.init(
-      stdout: row.data(column) ?? JobOutput(saidBy: result).stdout, stderr: row.data(column + 1) ?? [],
+      stdout: row.data(column) ?? JobOutput(impliedBy: result).stdout, stderr: row.data(column + 1) ?? [],
       stdoutDropped: output.dropped, stderrDropped: errors.dropped, stdoutEnd: output.end, stderrEnd: errors.end)
   }
 
@@ -111,7 +111,7 @@ extension JobOutput {
     }
   }
 
-  /// Returns the standard output to store, or `nil` if `init(saidBy:)` can reconstruct it from the result.
+  /// Returns the standard output to store, or `nil` if `init(impliedBy:)` can reconstruct it from the result.
   public func storedStdout(result: JobResult?) -> [UInt8]? {
     if case .success(let text)? = result { return text.utf8.elementsEqual(stdout) ? nil : stdout }
     return stdout.isEmpty ? nil : stdout

@@ -56,13 +56,15 @@ extension Node {
   }
 
   private func budgetFamilies(_ budgets: [(of: String, ByteBudget)]) -> [Metrics.Family] {
-    func samples<Value: BinaryInteger>(_ known: KeyPath<ByteBudget, Value>, _ strangers: KeyPath<ByteBudget, Value>)
+    func samples<Value: BinaryInteger>(
+      _ known: KeyPath<ByteBudget, Value>, _ unauthenticated: KeyPath<ByteBudget, Value>
+    )
       -> [(labels: [(String, String)], value: Double)]
     {
       budgets.flatMap { of, budget in
         [
           (labels: [("of", of), ("key", "yes")], value: Double(budget[keyPath: known])),
-          (labels: [("of", of), ("key", "no")], value: Double(budget[keyPath: strangers])),
+          (labels: [("of", of), ("key", "no")], value: Double(budget[keyPath: unauthenticated])),
         ]
       }
     }
@@ -70,14 +72,15 @@ extension Node {
       .init(
         "hero_http_buffered_bytes", "gauge",
         "Bytes held for requests, answers and TLS handshakes under way, by whether their clients have shown a valid key.",
-        samples(\.known, \.strangers)),
+        samples(\.known, \.unauthenticated)),
       .init(
         "hero_http_buffered_bytes_limit", "gauge",
-        "How many bytes all may hold together, and how many those without a key.", samples(\.limit, \.strangerLimit)),
+        "How many bytes all may hold together, and how many those without a key.",
+        samples(\.limit, \.unauthenticatedLimit)),
       .init(
         "hero_http_buffer_refusals_total", "counter",
         "Times that a request, an answer or a handshake got no room in these.",
-        samples(\.refusedKnown, \.refusedStrangers)),
+        samples(\.refusedKnown, \.refusedUnauthenticated)),
     ]
   }
 
@@ -161,7 +164,7 @@ extension NodeCluster {
         Double((await cluster.isolation ?? .zero).components.seconds)),
       .init(
         "hero_cluster_alone", "gauge", "1 while this node finds none of the others that it was told of.",
-        status.solitude == nil ? 0 : 1),
+        status.joinFailure == nil ? 0 : 1),
       .init(
         "hero_cluster_health_score", "gauge", "How much this node doubts itself; 0 is healthy.", Double(status.health)),
       .init(
@@ -182,7 +185,7 @@ extension NodeCluster {
         "hero_cluster_unavailable_runners", "gauge", "Runners without a live owner.", Double(status.unavailableRunners)),
       .init(
         "hero_cluster_handover_jobs", "gauge", "Jobs here that wait for the new owner of their runner.",
-        Double(status.jobsToHandOver)),
+        Double(status.jobsToTransfer)),
       .init(
         "hero_cluster_jobs_in_doubt", "gauge", "Jobs that another node may have moved here, waiting for its word.",
         Double(status.jobsInDoubt)),
@@ -204,7 +207,7 @@ extension NodeCluster {
       .init(
         "hero_gossip_refused_counters_total", "counter",
         "Statements of members that were refused since a counter was higher than time allows.",
-        Double(await cluster.refusedLeaps)),
+        Double(await cluster.refusedCounterJumps)),
     ]
   }
 }

@@ -154,7 +154,7 @@ package actor Node {
         loop: loop, store: store.jobs, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
-      configured: configuration.runners, wishes: configuration.preferredNodes, system: system)
+      configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
     do { try await registry.recover() } catch {
       throw CommandFailure(message: "cannot recover the jobs of this node: \(error)", status: .failed)
     }

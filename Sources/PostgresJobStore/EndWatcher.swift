@@ -24,7 +24,7 @@ final class EndWatcher {
   /// The number of waiting calls.
   var count: Int { ends.count }
 
-  func resolve(_ id: JobID, _ end: JobEnds.End) { ends.tell(id, end) }
+  func resolve(_ id: JobID, _ end: JobEnds.End) { ends.resolve(id, end) }
 
   func close() { ends.close() }
 
@@ -74,7 +74,7 @@ final class EndWatcher {
 
   private func compare(_ id: JobID) async {
     do throws(JobStoreError) {
-      if let end = JobEnds.end(id, found: try await records.find(id)) { ends.tell(id, end) }
+      if let end = JobEnds.end(id, found: try await records.find(id)) { ends.resolve(id, end) }
     } catch {
       // Keep waiting during an outage.
     }

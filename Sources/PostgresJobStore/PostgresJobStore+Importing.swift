@@ -27,7 +27,7 @@ extension PostgresJobStore {
 
   /// Notifies the owners of these runners that their backlogs have new jobs. A node that misses the notification finds
   /// the jobs when it takes the runner over.
-  public func tellOwners(of runners: Set<RunnerName>) async {
+  public func notifyOwners(of runners: Set<RunnerName>) async {
     await notifier.send(queued: runners)
   }
 }

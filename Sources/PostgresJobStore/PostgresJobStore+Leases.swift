@@ -5,7 +5,7 @@ extension PostgresJobStore {
 
   public func leaseLoss() -> String? { lease.lossReason }
 
-  public func sayLeaseOver() -> Bool { lease.declareOver() }
+  public func declareLeaseOver() -> Bool { lease.declareOver() }
 
   public func peerLeases() async throws(JobStoreError) -> [PeerLease] { try await peers.read() }
 

@@ -31,7 +31,7 @@ public actor PostgresJobStore: SharedJobStore {
     public var retention = Retention()
     /// How often to poll for the end of awaited jobs, in case a notification is lost or the database lacks NOTIFY.
     public var pollInterval = Duration.seconds(5)
-    /// Whether jobs may be created for runners that other nodes own, as in an import. Call `tellOwners` afterwards.
+    /// Whether jobs may be created for runners that other nodes own, as in an import. Call `notifyOwners` afterwards.
     public var createsForOwners = false
     /// Whether jobs keep the times that callers give, as those of an import do; else they get the database's.
     public var keepsTimes = false
@@ -229,7 +229,7 @@ public actor PostgresJobStore: SharedJobStore {
 
   /// Fails all pending steps, so that the node can shut down while the database is unreachable. Other nodes recover its
   /// running jobs once the lease has ended.
-  public func giveUp() { committer.abort() }
+  public func abandonWrites() { committer.abort() }
 
   /// Flushes pending steps, releases the lease and closes the connections. Do not use the store afterwards.
   public func close() async {

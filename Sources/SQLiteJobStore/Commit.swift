@@ -170,7 +170,7 @@ struct Commit: Sendable {
     case save(RegisteredRunner)
     case forget(RunnerName)
     /// Deletes the runner only if another node owns it.
-    case forgetDeparted(RunnerName)
+    case forgetReleased(RunnerName)
     case keep(IncomingJob)
     case drop(TransferID)
     case moved(MovedJob)
@@ -264,7 +264,7 @@ struct Commit: Sendable {
         ])
     case .forget(let name):
       try database.execute(sql: "DELETE FROM runners WHERE name = ?", arguments: [name.rawValue])
-    case .forgetDeparted(let name):
+    case .forgetReleased(let name):
       try database.execute(
         sql: "DELETE FROM runners WHERE name = ? AND new_owner IS NOT NULL", arguments: [name.rawValue])
     case .keep(let job):

@@ -23,7 +23,7 @@ final class RetentionClock: Sendable {
   func read() -> StoreClock {
     let now = reading()
     switch clock.withLock({ $0.advance(to: now) }) {
-    case .leapt(let leap):
+    case .jumped(let leap):
       logger.warning(
         """
         the date has leapt, or this machine was off: finished jobs are kept that much longer, because retention counts \

@@ -69,7 +69,7 @@ extension SQLiteJobStore {
           output =
             try Row.fetchOne(outputs, arguments: [row["seq"] as Int64]).map {
               JobOutput($0, at: 0, result: record.result)
-            } ?? JobOutput(saidBy: record.result)
+            } ?? JobOutput(impliedBy: record.result)
         }
         last = place.map { row[$0] }
         jobs.append(ExportedJob(record: record, output: output))

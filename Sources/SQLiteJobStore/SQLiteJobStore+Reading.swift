@@ -14,11 +14,11 @@ extension SQLiteJobStore {
         let row = try Row.fetchOne(
           database, sql: JobRow.output(of: "(SELECT seq FROM jobs WHERE id = ?)"), arguments: [id.rawValue])
         if let row { return JobOutput(row, at: 0, result: record.result) }
-        if record.status == .completed, record.lease == nil { return JobOutput(saidBy: record.result) }
+        if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
       }
       let pieces = try Row.fetchAll(database, sql: JobRow.pieces, arguments: [id.rawValue, attempt])
       // A remote worker may have reported only a result.
-      if pieces.isEmpty, attempt == record.attempt { return JobOutput(saidBy: record.result) }
+      if pieces.isEmpty, attempt == record.attempt { return JobOutput(impliedBy: record.result) }
       return JobOutput(pieces: pieces.map { JobOutput($0, at: 0, result: nil) })
     }
   }

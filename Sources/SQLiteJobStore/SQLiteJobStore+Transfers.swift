@@ -24,8 +24,8 @@ extension SQLiteJobStore: EmbeddedJobStore {
     try await create(job.record.job, by: .admit(job))
   }
 
-  public func forgetDeparted(_ runner: RunnerName) async throws(JobStoreError) {
-    try await submit([.forgetDeparted(runner)])
+  public func forgetReleased(_ runner: RunnerName) async throws(JobStoreError) {
+    try await submit([.forgetReleased(runner)])
   }
 
   public func transfers() async throws(JobStoreError) -> (incoming: [IncomingJob], moved: [MovedJob]) {

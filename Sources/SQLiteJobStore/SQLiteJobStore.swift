@@ -305,10 +305,10 @@ public actor SQLiteJobStore: JobStore {
       let before = records.written(id, change.record)
       finishedJobs.update { $0.replace(before, by: change.record) }
       waitingJobs.update { $0.replace(before, by: change.record) }
-      if change.replaces || change.record == nil { ends.tell(id, .failure(.notFound(id))) }
+      if change.replaces || change.record == nil { ends.resolve(id, .failure(.notFound(id))) }
       if let record = change.record, record.status.isFinal {
         sweeper.noteFinishedJob()
-        ends.tell(id, .success(record))
+        ends.resolve(id, .success(record))
       }
     }
     for step in steps.inFlight {

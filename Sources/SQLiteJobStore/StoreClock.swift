@@ -31,7 +31,7 @@ struct StoreClock: Hashable, Sendable {
 
   /// A change in the wall clock's state that the store should report.
   enum Event: Hashable, Sendable {
-    case leapt(Leap)
+    case jumped(Leap)
     /// The date is back where it was expected.
     case returned
     /// The date has been steady for a day.
@@ -97,7 +97,7 @@ struct StoreClock: Hashable, Sendable {
     guard let leap, abs(difference - leap.milliseconds) <= Self.tolerance else {
       let leap = Leap(milliseconds: difference, since: time)
       self.leap = leap
-      return .leapt(leap)
+      return .jumped(leap)
     }
     self.leap!.milliseconds = difference
     guard time - leap.since >= Self.confirmation else { return nil }

@@ -79,7 +79,7 @@ package struct ExportFile {
       }
     } catch {
       switch error {
-      case .brokenOff: break
+      case .truncated: break
       // Damage after the last valid checkpoint is harmless, because that part is rewritten.
       case .line(let number, _) where number > 1: break
       case .line, .unreadable:

@@ -6,13 +6,13 @@ package enum ExportDamage: Error, Equatable, CustomStringConvertible {
   /// A line is damaged or out of sequence. Lines count from 1.
   case line(Int, String)
   /// The export is truncated: it has this many complete lines and no `end` line.
-  case brokenOff(after: Int)
+  case truncated(after: Int)
   case unreadable(FileBytes.Failure)
 
   package var description: String {
     switch self {
     case .line(let number, let reason): "line \(number) \(reason)"
-    case .brokenOff(let count): "it is broken off after line \(count)"
+    case .truncated(let count): "it is broken off after line \(count)"
     case .unreadable(let failure): "\(failure.path): \(failure.reason)"
     }
   }
@@ -37,13 +37,13 @@ package struct ExportReader {
     let bytes: ArraySlice<UInt8>?
     do throws(FileBytes.Failure) { bytes = try lines.next() } catch { throw .unreadable(error) }
     guard let bytes else {
-      guard isComplete else { throw .brokenOff(after: lineCount) }
+      guard isComplete else { throw .truncated(after: lineCount) }
       return nil
     }
     let number = lineCount + 1
     guard !isComplete else { throw .line(number, "comes after the end") }
     if number == 1, !Self.mayBegin(bytes) { throw .line(1, "is not the beginning of an export") }
-    guard bytes.last == UInt8(ascii: "\n") else { throw .brokenOff(after: lineCount) }
+    guard bytes.last == UInt8(ascii: "\n") else { throw .truncated(after: lineCount) }
     let checksum = seal.text
     guard seal.accepts(bytes) else { throw .line(number, "is damaged, or lines before it are missing") }
     let line: ExportLine

@@ -106,7 +106,7 @@ extension ExportedJob {
   }
 
   /// The job as it should be imported: one that was running in the source store is queued again.
-  var settled: ExportedJob {
+  var normalized: ExportedJob {
     guard record.status == .running else { return self }
     var record = record
     record.status = .queued

@@ -35,7 +35,7 @@ package struct ImportRun {
         case .header, .checkpoint, .end: break
         case .runner(let runner): runners.append(runner)
         case .job(let job):
-          add(job.settled)
+          add(job.normalized)
           guard batch.count == Self.batchJobs || batchBytes > Self.batchSize else { continue }
           await writeBatch()
           progress.show("\(reader.jobCount) jobs")
@@ -47,7 +47,7 @@ package struct ImportRun {
     progress.clear()
     if summary.refusal == nil { await writeBatch() }
     if summary.refusal == nil { await register() }
-    await store.tellOwners(of: runnersWithBacklog)
+    await store.notifyOwners(of: runnersWithBacklog)
   }
 
   private mutating func add(_ job: ExportedJob) {

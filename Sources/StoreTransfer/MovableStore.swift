@@ -109,8 +109,8 @@ package enum MovableStore: Sendable {
   }
 
   /// Notifies the live owners of these runners that their backlogs have new jobs. Does nothing for SQLite.
-  func tellOwners(of runners: Set<RunnerName>) async {
-    if case .postgres(let store) = self { await store.tellOwners(of: runners) }
+  func notifyOwners(of runners: Set<RunnerName>) async {
+    if case .postgres(let store) = self { await store.notifyOwners(of: runners) }
   }
 
   /// Flushes pending writes and releases the file or the database connections.

@@ -43,7 +43,7 @@ func storing<Value>(
 
 extension SupervisorError {
   /// Whether the same call may succeed later.
-  var isPassing: Bool {
+  var isTransient: Bool {
     switch self {
     case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .draining, .joining, .moving: true
     default: false

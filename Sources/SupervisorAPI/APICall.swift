@@ -13,7 +13,7 @@ public final class APICall: Sendable {
   public let client: HTTPPeer
   let origin: RequestOrigin
   /// The budget from which methods reserve memory.
-  let room: BudgetShare?
+  let capacity: BudgetShare?
   /// Opens subscriptions; `nil` over plain HTTP.
   let subscriptions: Subscriptions.Opener?
   /// The request's trace context, inherited by the jobs that it creates.
@@ -32,7 +32,7 @@ public final class APICall: Sendable {
     bearer = HTTPEndpoint.bearer(request.headers)
     client = request.client
     origin = request.origin
-    room = request.room
+    capacity = request.capacity
     subscriptions = nil
     trace = request.headers["traceparent"].flatMap { TraceContext($0) }
   }
@@ -41,11 +41,11 @@ public final class APICall: Sendable {
   /// - Parameters:
   ///   - opening: the request that opened its WebSocket.
   ///   - bearer: the key sent with that request.
-  init(_ opening: HTTPRequest, bearer: String?, room: BudgetShare, subscriptions: Subscriptions.Opener) {
+  init(_ opening: HTTPRequest, bearer: String?, capacity: BudgetShare, subscriptions: Subscriptions.Opener) {
     self.bearer = bearer
     client = opening.client
     origin = opening.origin
-    self.room = room
+    self.capacity = capacity
     self.subscriptions = subscriptions
     trace = nil
   }
@@ -53,10 +53,10 @@ public final class APICall: Sendable {
   /// Reserves memory for data that is about to be read.
   /// - Throws: -32009 if the budget is exhausted.
   func reserve(_ bytes: Int) throws(JSONRPCError) {
-    if let room, !room.take(bytes) { throw .noRoom }
+    if let capacity, !capacity.take(bytes) { throw .budgetExhausted }
   }
 
-  func release(_ bytes: Int) { room?.giveBack(bytes) }
+  func release(_ bytes: Int) { capacity?.giveBack(bytes) }
 
   // MARK: Notes
 

@@ -100,21 +100,21 @@ public struct AuditTrail: Sendable {
     let keepsChanges = places != nil && keeps(name)
     return method.witnessed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
-        tell(.refusal, name, params, call, keys, code: error?.code)
+        emit(.refusal, name, params, call, keys, code: error?.code)
       } else if keepsChanges, error != nil || !Self.lasting.contains(name) {
-        tell(.change, name, params, call, keys, code: error?.code)
+        emit(.change, name, params, call, keys, code: error?.code)
       }
     }
   }
 
   /// Records a long-running call once its key and parameters have been validated.
   func accepted(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
-    if keeps(method) { tell(.acceptance, method, params, call, keys, code: nil) }
+    if keeps(method) { emit(.acceptance, method, params, call, keys, code: nil) }
   }
 
   /// Records that a call's key was rejected for some of its jobs.
   func refusedInPart(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
-    tell(.refusal, method, params, call, keys, code: ErrorCode.unauthorized)
+    emit(.refusal, method, params, call, keys, code: ErrorCode.unauthorized)
   }
 
   /// Records an unauthorized request that was rejected before parsing, or that is not JSON-RPC.
@@ -123,7 +123,7 @@ public struct AuditTrail: Sendable {
     record(AuditEntry(kind: .refusal, key: name(of: key), peer: peer, method: method, subjects: [], code: code))
   }
 
-  private func tell(
+  private func emit(
     _ kind: AuditEntry.Kind, _ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator, code: Int?
   ) {
     let subjects = (Self.changes[method] ?? []).compactMap { place in

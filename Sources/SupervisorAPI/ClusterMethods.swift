@@ -101,9 +101,9 @@ extension JSON {
       "unreachable": names(status.unreachable), "health": .int(Int64(status.health)),
       "ready": .bool(status.unreadiness == nil), "reason": status.unreadiness.map(JSON.string) ?? .null,
       "handover": [
-        "jobs": .int(Int64(status.jobsToHandOver)), "in_doubt": .int(Int64(status.jobsInDoubt)),
+        "jobs": .int(Int64(status.jobsToTransfer)), "in_doubt": .int(Int64(status.jobsInDoubt)),
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
-      "alone": status.solitude.map(JSON.string) ?? .null,
+      "alone": status.joinFailure.map(JSON.string) ?? .null,
     ]
   }
 

@@ -112,8 +112,8 @@ public struct HTTPEndpoint: Sendable {
       return response
     }
     let call = APICall(request)
-    let room: any AnswerRoom = request.room ?? UnboundedRoom()
-    let answer = await dispatcher.dispatch(request.body, context: call, room: room)
+    let capacity: any AnswerCapacity = request.capacity ?? UnboundedCapacity()
+    let answer = await dispatcher.dispatch(request.body, context: call, capacity: capacity)
     if !call.wrongKeys.isEmpty { await authenticator.delayResponse(call) }
     guard let answer else { return .empty(200) }
     var response = HTTPResponse.json(answer.bytes)

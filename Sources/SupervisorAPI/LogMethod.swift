@@ -20,7 +20,7 @@ extension SupervisorAPI {
     var request = OutputRequest(stdout: isStdout ? offset : nil, stderr: isStdout ? nil : offset, limit: limit)
     request.wanted = try params.optionalInt("attempt", in: 1...(1 << 31))
     request.tail = try params.optionalInt("tail", in: 0...(1 << 20))
-    request.patience = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
+    request.waitMilliseconds = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
     try call.reserve(limit)
     defer { call.release(limit) }
     let asked = request

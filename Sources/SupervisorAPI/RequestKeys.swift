@@ -66,4 +66,4 @@ public struct RequestKeys: KeyJudge {
   }
 }
 
-extension BudgetShare: AnswerRoom {}
+extension BudgetShare: AnswerCapacity {}

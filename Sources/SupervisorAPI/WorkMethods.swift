@@ -90,7 +90,7 @@ extension Params {
     var request = WorkRequest(runner: try name("runner"), worker: try name("worker"))
     request.executors = try executorNames()
     request.limit = Int(try int("max", in: 1...100, default: 1))
-    request.patience = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
+    request.waitMilliseconds = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
     return request
   }
 

@@ -97,8 +97,8 @@ final class HTTPAnswerParser {
     if isFieldValue { fieldName = [] }
     isFieldValue = false
     // Keep one extra byte, so that a longer name with the same prefix does not match.
-    let room = Self.unreachableField.count + 1 - fieldName.count
-    fieldName += bytes.prefix(room).map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+    let capacity = Self.unreachableField.count + 1 - fieldName.count
+    fieldName += bytes.prefix(capacity).map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
   }
 
   /// Handles a fragment of a header value. A repeated header continues the list (RFC 9110, section 5.3).

@@ -62,8 +62,8 @@ final class SealedBytes {
     guard let method = BIO_meth_new(BIO_get_new_index() | Int32(BIO_TYPE_SOURCE_SINK), "sealed bytes") else {
       preconditionFailure("OpenSSL is out of memory")
     }
-    BIO_meth_set_read_ex(method) { bio, target, room, count in
-      count!.pointee = SealedBytes.of(bio).read(into: UnsafeMutableRawBufferPointer(start: target, count: room))
+    BIO_meth_set_read_ex(method) { bio, target, capacity, count in
+      count!.pointee = SealedBytes.of(bio).read(into: UnsafeMutableRawBufferPointer(start: target, count: capacity))
       BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY)
       if count!.pointee > 0 { return 1 }
       BIO_set_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY)

@@ -96,7 +96,7 @@ final class TestNode: Sendable {
     self.loop = loop
     var configuration = ClusterNode.Configuration(
       name: MemberName(name), cluster: "test", listen: try SocketAddress(host: "127.0.0.1", port: 0),
-      keys: [testKey(1)], memory: "\(directory)/\(name).peers")
+      keys: [testKey(1)], snapshotPath: "\(directory)/\(name).peers")
     configuration.settings = .local
     configuration.joinTimeout = .seconds(60)
     configuration.seeds = try seeds.map {

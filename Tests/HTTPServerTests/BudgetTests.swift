@@ -23,7 +23,7 @@ struct BudgetTests {
     var configuration = HTTPServerConfiguration()
     configuration.maxRequestBytes = 1 << 20
     configuration.maxBufferedBytes = 4 << 20
-    configuration.maxStrangerBytes = 2 << 20
+    configuration.maxUnauthenticatedBytes = 2 << 20
     configuration.keyJudge = judge
     return configuration
   }
@@ -52,8 +52,8 @@ struct BudgetTests {
       }
       #expect(refused == 6)
       let held = await fixture.server.statistics.requestBudget
-      #expect(held.strangers > 1_800_000 && held.strangers <= 2 << 20 && held.known == 0)
-      #expect(held.refusedStrangers >= 6)
+      #expect(held.unauthenticated > 1_800_000 && held.unauthenticated <= 2 << 20 && held.known == 0)
+      #expect(held.refusedUnauthenticated >= 6)
 
       #expect(try await fixture.ask(Self.post(100)).text == "100")
       let keyed = try await fixture.ask(Self.post(1_000_000, fields: "Authorization: Bearer K\r\n"))
@@ -61,9 +61,9 @@ struct BudgetTests {
       // One without a key has no room, until another is gone.
       #expect(try await fixture.ask(Self.post(500_000)).status == 503)
       for client in slow { client.close() }
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
       #expect(try await fixture.ask(Self.post(500_000)).text == "500000")
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
       #expect(await fixture.server.statistics.requestBudget.known == 0)
     }
   }
@@ -72,13 +72,13 @@ struct BudgetTests {
   func deadline() async throws {
     var configuration = Self.limits()
     configuration.bodyTimeout = .milliseconds(100)
-    configuration.minimumStrangerBytesPerSecond = 1 << 30
+    configuration.minimumUnauthenticatedBytesPerSecond = 1 << 30
     configuration.lingerTimeout = .milliseconds(50)
     try await ServerFixture.run(configuration, handler: Self.size) { fixture in
       let slow = try fixture.client()
       await slow.send(Self.post(1 << 20, sent: 700_000))
       #expect(try await slow.answer().status == 408)
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
     }
   }
 
@@ -97,31 +97,31 @@ struct BudgetTests {
   func headsAndPipelines() async throws {
     let gate = Gate()
     var configuration = Self.limits()
-    configuration.maxStrangerBytes = 100_000
+    configuration.maxUnauthenticatedBytes = 100_000
     try await ServerFixture.run(configuration) { request in
       await gate.wait()
       return .text("done")
     } _: { fixture in
       let head = try fixture.client()
       await head.send("GET / HTTP/1.1\r\nHost: localhost\r\nX: " + many("x", 30_000))
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers > 30_000 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated > 30_000 })
       let pipeline = try fixture.client()
       await pipeline.send(many("GET / HTTP/1.1\r\nHost: localhost\r\nX: \(many("y", 10_000))\r\n\r\n", 5))
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers > 80_000 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated > 80_000 })
       let second = try fixture.client()
       await second.send("GET / HTTP/1.1\r\nHost: localhost\r\nX: " + many("x", 30_000))
       #expect(try await second.answer().status == 503)
       gate.open()
       for _ in 0..<5 { #expect(try await pipeline.answer().text == "done") }
       head.close()
-      #expect(await eventually { await fixture.server.statistics.requestBudget.strangers == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
     }
   }
 
   @Test("a large request is judged by its body: moved to those with a key, served as unauthenticated, or refused")
   func judging() async throws {
     try await ServerFixture.run(Self.limits()) { request in
-      .text("\(request.body.count) \(request.room?.take(3 << 20) ?? false)")
+      .text("\(request.body.count) \(request.capacity?.take(3 << 20) ?? false)")
     } _: { fixture in
       let client = try fixture.client()
       for (byte, answer) in [("K", "900000 true"), ("s", "900000 false"), ("X", "no key"), ("K", "900000 true")] {
@@ -141,21 +141,21 @@ struct BudgetTests {
   func keyFoundByHandler() async throws {
     let gate = Gate()
     try await ServerFixture.run(Self.limits()) { request in
-      request.room?.showKey()
+      request.capacity?.showKey()
       await gate.wait()
       return .text("\(request.body.count)")
     } _: { fixture in
       let client = try fixture.client()
       await client.send(Self.post(50_000))
       #expect(await eventually { await fixture.server.statistics.requestBudget.known > 50_000 })
-      #expect(await fixture.server.statistics.requestBudget.strangers == 0)
+      #expect(await fixture.server.statistics.requestBudget.unauthenticated == 0)
       gate.open()
       #expect(try await client.answer().text == "50000")
       #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
 
       await client.send(Self.post(900_000, of: "X"))
       #expect(try await client.answer().text == "no key")
-      #expect(await fixture.server.statistics.requestBudget.strangers == 0)
+      #expect(await fixture.server.statistics.requestBudget.unauthenticated == 0)
       #expect(await fixture.server.statistics.open == 1)
     }
   }

@@ -85,7 +85,7 @@ struct HTTPSTests {
       for count in 1...4 {
         silent.append(try fixture.client())
         let isCounted = await eventually {
-          await fixture.server.statistics.handshakeBudget.strangers == count * TLSStream.handshakeBytes
+          await fixture.server.statistics.handshakeBudget.unauthenticated == count * TLSStream.handshakeBytes
         }
         #expect(isCounted)
       }
@@ -93,7 +93,7 @@ struct HTTPSTests {
       #expect(output.contains("HTTP/1.1 200"), "\(output)")
       #expect(await failures(fixture, "no_room") == 1)
       let isFree = await eventually {
-        await fixture.server.statistics.handshakeBudget.strangers == 3 * TLSStream.handshakeBytes
+        await fixture.server.statistics.handshakeBudget.unauthenticated == 3 * TLSStream.handshakeBytes
       }
       #expect(isFree)
       withExtendedLifetime(silent) {}

@@ -94,16 +94,16 @@ struct StreamingTests {
   }
 
   @Test("need room for one piece: what the handler took for the first serves the others")
-  func room() async throws {
+  func capacity() async throws {
     var configuration = HTTPServerConfiguration()
     configuration.maxRequestBytes = 1000
     // For one of them, not for two.
     configuration.maxBufferedBytes = 150_000
-    configuration.maxStrangerBytes = 150_000
+    configuration.maxUnauthenticatedBytes = 150_000
     let handler: HTTPHandler = { request in
       var response = Self.pieces(3, of: 100_000)
       response.body = Array(repeating: UInt8(ascii: "-"), count: 100_000)
-      return request.room?.take(100_000) == true ? response : .empty(500)
+      return request.capacity?.take(100_000) == true ? response : .empty(500)
     }
     try await ServerFixture.run(configuration, handler: handler) { fixture in
       let client = try fixture.client()

@@ -350,7 +350,7 @@ struct WebSocketTests {
          "servers": [{"agent": "hero", "url": "ws://127.0.0.1:\(fixture.port)/echo"}]}
         """, to: "fuzzingclient.json")
       let outcome = try await Program.run(
-        try #require(Self.suite), ["-m", "fuzzingclient", "-s", specification], patience: .seconds(1500))
+        try #require(Self.suite), ["-m", "fuzzingclient", "-s", specification], timeout: .seconds(1500))
       #expect(outcome.status == 0, "\(outcome.output)")
       let report = try Data(contentsOf: URL(fileURLWithPath: "\(directory.path)/reports/index.json"))
       let agents = try JSONDecoder().decode([String: [String: Case]].self, from: report)

@@ -125,7 +125,7 @@ final class CommandLineTool {
 
   /// Waits until it has written a text to standard error or output.
   func said(_ text: String) async -> Bool {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.defaultTimeout
     while !(errorSoFar + read("out")).contains(text), isRunning, ContinuousClock.now < deadline {
       try? await Task.sleep(for: .milliseconds(5))
     }
@@ -134,7 +134,7 @@ final class CommandLineTool {
 
   /// Of a node: where its API listens, once it is ready.
   func endpoint() async throws -> String {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.defaultTimeout
     while isRunning, ContinuousClock.now < deadline {
       if let match = errorSoFar.firstMatch(of: /api=https?:\/\/([0-9.:]+)/) { return String(match.1) }
       try await Task.sleep(for: .milliseconds(5))
@@ -145,11 +145,11 @@ final class CommandLineTool {
   struct NotReady: Error { let log: String }
 
   /// How long a start or an end may take on a busy machine.
-  private static let patience = Duration.seconds(120)
+  private static let defaultTimeout = Duration.seconds(120)
 
   /// Waits for the end; a program that does not end is killed after a while, which its status shows.
   func outcome() async -> Outcome {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.defaultTimeout
     while isRunning {
       if ContinuousClock.now >= deadline { Glibc.kill(pid, SIGKILL) }
       try? await Task.sleep(for: .milliseconds(5))

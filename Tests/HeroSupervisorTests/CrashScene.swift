@@ -18,7 +18,7 @@ actor CrashScene {
   private var ledger = Ledger()
   private var node: NodeProcess?
   /// A guard was killed, and no node has been ready since.
-  private var mayHaveLeftovers = false
+  private var mayHaveOrphans = false
   /// The longest that a child was seen after its node's death, in milliseconds.
   private(set) var longestSurvival = 0.0
 
@@ -58,7 +58,7 @@ actor CrashScene {
       guard let entry = ProcessTable.entry(pid), !entry.isZombie else { continue }
       #expect(entry.startTicks >= born, "process \(pid) survived the restart")
     }
-    mayHaveLeftovers = false
+    mayHaveOrphans = false
     return endpoint
   }
 
@@ -70,8 +70,8 @@ actor CrashScene {
     Glibc.kill(node.pid, SIGKILL)
     let status = await node.exit()
     #expect(status.signal == SIGKILL, "the node ended by itself: \(status)\n\(node.log.suffix(2000))")
-    mayHaveLeftovers = mayHaveLeftovers || withGuard
-    if mayHaveLeftovers { return }
+    mayHaveOrphans = mayHaveOrphans || withGuard
+    if mayHaveOrphans { return }
     // Time in which this process itself was not scheduled, on a busy machine, is not counted.
     var elapsed = 0.0
     var last = ContinuousClock.now

@@ -26,7 +26,7 @@ struct DashboardTests {
       let page = try #require(await scene.endpoints["n1"])
       let outcome = try await Program.run(
         "/usr/bin/python3", [Self.script, "http://\(page)", "\(await scene.pid("n1"))", scene.secret] + Self.pictures,
-        patience: .seconds(480))
+        timeout: .seconds(480))
       #expect(outcome.status == 0, "\(outcome.output)")
     }
   }

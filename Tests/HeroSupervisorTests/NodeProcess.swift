@@ -57,14 +57,14 @@ final class NodeProcess: @unchecked Sendable {
   private var endpoint: String? { log.firstMatch(of: /api=http:\/\/([0-9.:]+)/).map { String($0.1) } }
 
   /// How long a start or an end may take on a busy machine; whoever waits longer waits for ever.
-  private static let patience = Duration.seconds(120)
+  private static let defaultTimeout = Duration.seconds(120)
 
   /// Waits until it says that it is ready.
   /// - Returns: its endpoint; `nil` when it ended before, or was not ready in time.
   func ready() async -> String? {
     if endpoint != nil || hasEnded { return endpoint }
     let limit = Timer(on: loop)
-    limit.schedule(after: Self.patience) { [self] in resumeReady(nil) }
+    limit.schedule(after: Self.defaultTimeout) { [self] in resumeReady(nil) }
     defer { limit.close() }
     return await withCheckedContinuation { readyWaiter = $0 }
   }
@@ -78,7 +78,7 @@ final class NodeProcess: @unchecked Sendable {
   /// - Returns: what it passed to exit(3), and the signal that ended it, or 0.
   func exit() async -> (code: Int64, signal: Int32) {
     let limit = Timer(on: loop)
-    limit.schedule(after: Self.patience) { [self] in
+    limit.schedule(after: Self.defaultTimeout) { [self] in
       kill(pid, SIGKILL)
       if let guardian { kill(guardian, SIGKILL) }
     }

@@ -313,13 +313,13 @@ struct SharedStoreTests {
       _ = scene.write("", to: "runs.gate")
       let result = try await scene.call("n1", "job.result", ["job"])
       let found = try beats(scene)
-      let heir = try #require(found.keys.first { $0 != "n2" })
-      #expect(result == ["success": .string("\(heir)\n")])
-      #expect(found["n2"]!.last <= found[heir]!.first, "\(found)")
+      let successor = try #require(found.keys.first { $0 != "n2" })
+      #expect(result == ["success": .string("\(successor)\n")])
+      #expect(found["n2"]!.last <= found[successor]!.first, "\(found)")
       let page = try await scene.call("n1", "jobs.query", ["params": ["runner": "r"]])
       #expect(page["jobs"]?[0]?["attempt"] == 2)
       try await scene.agree(names)
-      #expect(try await scene.owners("n2") == ["r": heir])
+      #expect(try await scene.owners("n2") == ["r": successor])
     }
   }
 
@@ -338,8 +338,8 @@ struct SharedStoreTests {
       network.cut(fromPort: server.port, to: "n2")
       try await scene.eventually("it runs elsewhere") { try beats(scene).count == 2 }
       let found = try beats(scene)
-      let heir = try #require(found.keys.first { $0 != "n2" })
-      #expect(found["n2"]!.last <= found[heir]!.first, "\(found)")
+      let successor = try #require(found.keys.first { $0 != "n2" })
+      #expect(found["n2"]!.last <= found[successor]!.first, "\(found)")
       // It has said so itself: to gossip it is alive all the time.
       let logs = await [scene.log("n1"), scene.log("n3")]
       #expect(logs.contains { $0.contains("the lease of a node is over") })
@@ -348,13 +348,13 @@ struct SharedStoreTests {
       let status = try await scene.call("n2", "cluster.status")
       #expect(
         status["ready"] == false && status["reason"]?.stringValue?.contains("lost its lease") == true, "\(status)")
-      #expect(try await scene.owners("n1") == ["r": heir])
+      #expect(try await scene.owners("n1") == ["r": successor])
       network.heal()
       try await scene.eventually("n2 is ready again") {
         try await scene.call("n2", "cluster.status")["ready"] == true
       }
       _ = scene.write("", to: "runs.gate")
-      #expect(try await scene.call("n2", "job.result", ["job"]) == ["success": .string("\(heir)\n")])
+      #expect(try await scene.call("n2", "job.result", ["job"]) == ["success": .string("\(successor)\n")])
       try await scene.agree(names)
     }
   }

@@ -137,9 +137,9 @@ struct BatchTests {
     ]
     let dispatcher = Dispatcher(methods: methods, maximumResponseBytes: 100_000)
     let calls = (0..<500).map { #"{"jsonrpc":"2.0","method":"text","params":[\#($0)],"id":\#($0)}"# }
-    let room = BoundedRoom(.max)
+    let capacity = BoundedCapacity(.max)
     let batch = Array("[\(calls.joined(separator: ","))]".utf8)
-    let bytes = try #require(await dispatcher.dispatch(batch, context: (), room: room)).bytes
+    let bytes = try #require(await dispatcher.dispatch(batch, context: (), capacity: capacity)).bytes
     let answers = try #require(try JSON.parse(bytes).arrayValue)
     #expect(begun.withLock { $0.sorted() } == (0..<500).map { $0 })
     #expect(Set(answers.map { $0["id"] }) == Set((0..<500).map { .int($0) }) && answers.count == 500)
@@ -148,7 +148,7 @@ struct BatchTests {
     #expect(answers.contains { $0["id"] == 499 && $0["result"] == "x" })
     #expect(answers.count { $0["error"]?["code"] == -32008 } == 500 - fitting)
     // What did not fit takes no room.
-    #expect(room.taken <= 100_000)
+    #expect(capacity.taken <= 100_000)
   }
 
   @Test("a notification that would wait is carried out otherwise, and its batch does not wait for it")
@@ -180,7 +180,7 @@ struct BatchTests {
   @Test(
     "sixteen calls of a batch run at a time, fewer when there is no room for more, one in any case",
     arguments: [(Int.max, 16), (3 * 8192, 4), (0, 1)])
-  func callsAtATime(room: Int, expected: Int) async throws {
+  func callsAtATime(capacity: Int, expected: Int) async throws {
     let running = Mutex((now: 0, most: 0))
     let methods: [String: Method<Void>] = [
       "wait": Method { _, _ in
@@ -190,11 +190,11 @@ struct BatchTests {
         return .null
       }
     ]
-    let bounded = BoundedRoom(room)
+    let bounded = BoundedCapacity(capacity)
     let call = #"{"jsonrpc":"2.0","method":"wait","id":1}"#
     let batch = Array("[\(Array(repeating: call, count: 60).joined(separator: ","))]".utf8)
     let answer = try JSON.parse(
-      try #require(await Dispatcher(methods: methods).dispatch(batch, context: (), room: bounded)).bytes)
+      try #require(await Dispatcher(methods: methods).dispatch(batch, context: (), capacity: bounded)).bytes)
     #expect(answer.arrayValue?.count == 60 && answer.arrayValue?.contains { $0["error"] != nil } == false)
     #expect(running.withLock { $0.most } <= expected)
     if expected > 1 { #expect(running.withLock { $0.most } > 1) }
@@ -202,7 +202,7 @@ struct BatchTests {
   }
 
   @Test("a request or response over the memory budget is answered -32009, a request before it is parsed")
-  func noRoom() async throws {
+  func budgetExhausted() async throws {
     let methods: [String: Method<Void>] = [
       "text": Method(parameters: ["n", "ignored"]) { (params, _) throws(JSONRPCError) in
         .string(String(repeating: "x", count: Int(try params.int("n", in: 0...100_000, default: 0))))
@@ -212,28 +212,29 @@ struct BatchTests {
       },
     ]
     let dispatcher = Dispatcher(methods: methods)
-    func answer(_ text: String, room: Int) async throws -> JSON {
+    func answer(_ text: String, capacity: Int) async throws -> JSON {
       try JSON.parse(
-        try #require(await dispatcher.dispatch(Array(text.utf8), context: (), room: BoundedRoom(room))).bytes)
+        try #require(await dispatcher.dispatch(Array(text.utf8), context: (), capacity: BoundedCapacity(capacity)))
+          .bytes)
     }
     func call(_ method: String, _ params: String) -> String {
       #"{"jsonrpc":"2.0","method":"\#(method)","params":\#(params),"id":"i"}"#
     }
     // Small ones need none.
-    #expect(try await answer(call("text", "[3]"), room: 0)["result"] == "xxx")
-    #expect(try await answer(call("text", "[20000]"), room: 30_000)["result"]?.stringValue?.utf8.count == 20_000)
+    #expect(try await answer(call("text", "[3]"), capacity: 0)["result"] == "xxx")
+    #expect(try await answer(call("text", "[20000]"), capacity: 30_000)["result"]?.stringValue?.utf8.count == 20_000)
     for text in [call("text", "[20000]"), call("written", "[]")] {
-      let refused = try errorParts(try await answer(text, room: 10_000), id: "i")
+      let refused = try errorParts(try await answer(text, capacity: 10_000), id: "i")
       #expect(refused.code == -32009)
       #expect(refused.data["retry_after_ms"] == 1000)
     }
     let large = call("text", #"[3,"\#(String(repeating: "z", count: 20_000))"]"#)
-    #expect(try await answer(large, room: 30_000)["result"] == "xxx")
-    #expect(try errorParts(try await answer(large, room: 10_000)).code == -32009)
+    #expect(try await answer(large, capacity: 30_000)["result"] == "xxx")
+    #expect(try errorParts(try await answer(large, capacity: 10_000)).code == -32009)
     // Many small values take more than their bytes.
     let values = call("text", "[3,[\(Array(repeating: "1", count: 5000).joined(separator: ","))]]")
-    #expect(try errorParts(try await answer(values, room: 100_000)).code == -32009)
-    #expect(try await answer(values, room: 500_000)["result"] == "xxx")
+    #expect(try errorParts(try await answer(values, capacity: 100_000)).code == -32009)
+    #expect(try await answer(values, capacity: 500_000)["result"] == "xxx")
   }
 
   @Test("a long name that no method has is not sent back in full")
@@ -247,7 +248,7 @@ struct BatchTests {
 }
 
 /// Room for so many bytes.
-private final class BoundedRoom: AnswerRoom {
+private final class BoundedCapacity: AnswerCapacity {
   private let limit: Int
   private let bytes = Mutex(0)
 

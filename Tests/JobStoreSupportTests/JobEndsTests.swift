@@ -9,13 +9,13 @@ struct JobEndsTests {
   private let id = JobID(trusted: "job")
 
   @Test("all who wait for a job are told its end, and nobody else")
-  func tell() async throws {
+  func resolve() async throws {
     try await withLoop { [id] loop in
       let store = Store(on: loop)
       let other = Task { await store.wait(for: JobID(trusted: "other")) }
       let waits = (0..<3).map { _ in Task { await store.wait(for: id) } }
       await eventually { await store.count == 4 }
-      await store.tell(id, .failure(.notFound(id)))
+      await store.resolve(id, .failure(.notFound(id)))
       for wait in waits { #expect(await wait.value == .failure(.notFound(id))) }
       #expect(await store.count == 1)
       await store.close()
@@ -57,7 +57,7 @@ private actor Store {
   }
 
   var count: Int { ends.count }
-  func tell(_ id: JobID, _ end: JobEnds.End) { ends.tell(id, end) }
+  func resolve(_ id: JobID, _ end: JobEnds.End) { ends.resolve(id, end) }
   func close() { ends.close() }
 
   func wait(for id: JobID, found end: JobEnds.End? = nil) async -> JobEnds.End {

@@ -251,7 +251,7 @@ private struct LeaseHistory {
         if database.adopter == nil { plan(.adopt(peer), in: delay()) }
         return nil
       }
-      switch seen.verdict(isPresent: peers[peer].seesNode, hasTold: chance(10)) {
+      switch seen.verdict(isPresent: peers[peer].seesNode, isDeclaredOver: chance(10)) {
       case .wait: break
       case .ask: if chance(90) { plan(.asked(peer, seen), in: delay()) }
       case .end: plan(.end(peer, beat: seen.beat, server: database.server), in: delay())

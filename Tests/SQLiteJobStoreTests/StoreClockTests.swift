@@ -40,7 +40,7 @@ struct StoreClockTests {
     for leap in [10 * 24 * Self.hour, -20 * 24 * Self.hour, 50 * 365 * 24 * Self.hour] {
       machine.error += leap
       machine.truth += 1000
-      guard case .leapt? = clock.advance(to: machine.reading) else {
+      guard case .jumped? = clock.advance(to: machine.reading) else {
         Issue.record("\(leap) was not noticed")
         return
       }

@@ -54,7 +54,7 @@ struct ArgumentLimitTests {
   @Test("variables that are too much together are refused, and up to that bound they run")
   func sum() async throws {
     try await TestNode.run(options) { node async throws in
-      let room = ArgumentLimit().bytes
+      let capacity = ArgumentLimit().bytes
       func variables(_ count: Int) -> JSON {
         var members: [(key: String, value: JSON)] = []
         var rest = count
@@ -66,10 +66,10 @@ struct ArgumentLimitTests {
         }
         return .object(JSONObject(members: members))
       }
-      try await expect(node, refuses: "env_vars", job("big", environment: variables(room)))
+      try await expect(node, refuses: "env_vars", job("big", environment: variables(capacity)))
       var outcomes: Set<Bool> = []
       for (number, spare) in [0, 200, 300, 400, 500, 2000].enumerated() {
-        let sized = job("j\(number)", "echo ran", environment: variables(room - spare))
+        let sized = job("j\(number)", "echo ran", environment: variables(capacity - spare))
         do {
           #expect(try await node.run(sized) == ["success": "ran\n"], "\(spare)")
           outcomes.insert(true)

@@ -37,7 +37,9 @@ struct BudgetTests {
       #expect(answer["id"] == 7)
       #expect(await eventually { await node.server.statistics.requestBudget.known == 0 })
       let held = await node.server.statistics
-      #expect(held.requestBudget.strangers == 0 && held.answerBudget.strangers == 0 && held.answerBudget.known == 0)
+      #expect(
+        held.requestBudget.unauthenticated == 0 && held.answerBudget.unauthenticated == 0
+          && held.answerBudget.known == 0)
     }
   }
 
@@ -64,7 +66,7 @@ struct BudgetTests {
       #expect(!answer.text.contains(Key.user))
       // The request itself, here as the client's and there as the server's; a tree would be as much again.
       #expect(peakKilobytes() - before < 80_000)
-      #expect(await eventually { await node.server.statistics.requestBudget.strangers == 0 })
+      #expect(await eventually { await node.server.statistics.requestBudget.unauthenticated == 0 })
       let header = try await node.post(body, headers: ["Authorization: Bearer \(Key.user)"])
       // With the header it is looked at, and the key that stands in the body beats it.
       let expected: JSON? = beginning.contains("guess") ? -32001 : nil
@@ -115,9 +117,9 @@ struct BudgetTests {
   }
 
   @Test("a body that can have no room is refused with 503, Retry-After and -32009")
-  func noRoom() async throws {
+  func budgetExhausted() async throws {
     var options = Self.closed
-    options.http.maxStrangerBytes = 1 << 20
+    options.http.maxUnauthenticatedBytes = 1 << 20
     try await TestNode.run(options) { node async throws in
       let payload = String(repeating: "x", count: 900_000)
       let body = Self.request(#"{"secret":"\#(Key.user)","job":\#(Self.echo("a", payload))}"#)
@@ -127,7 +129,7 @@ struct BudgetTests {
       ].joined(separator: "\r\n")
       let slow = try HeldSocket(port: Int(node.endpoint.port))
       slow.send(Array((head + "\r\n\r\n" + body.prefix(800_000)).utf8))
-      #expect(await eventually { await node.server.statistics.requestBudget.strangers > 700_000 })
+      #expect(await eventually { await node.server.statistics.requestBudget.unauthenticated > 700_000 })
       let refused = try await node.post(body)
       #expect(refused.status == 503)
       #expect(refused.headers["retry-after"] == "1")
@@ -193,7 +195,7 @@ struct BudgetTests {
       for client in clients { client.close() }
       #expect(await eventually { await node.server.statistics.answerBudget.known == 0 })
       #expect(try await node.call("jobs.list").arrayValue?.count == 9)
-      #expect(await eventually { await node.server.statistics.answerBudget.strangers == 0 })
+      #expect(await eventually { await node.server.statistics.answerBudget.unauthenticated == 0 })
     }
   }
 

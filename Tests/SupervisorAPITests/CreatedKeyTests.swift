@@ -32,8 +32,8 @@ struct CreatedKeyTests {
   @Test("the largest limit fits into a record")
   func largestLimit() {
     let names = (0..<255).map { RunnerName(trusted: "\($0)") }
-    let room = CreatedKey.maximumRunnerBytes
-    #expect(names.reduce(0) { $0 + 1 + $1.rawValue.utf8.count } <= room)
+    let capacity = CreatedKey.maximumRunnerBytes
+    #expect(names.reduce(0) { $0 + 1 + $1.rawValue.utf8.count } <= capacity)
     let long = (0..<7).map { RunnerName(trusted: "\($0)" + String(repeating: "x", count: 127)) }
     for names in [names, long] {
       let key = CreatedKey(hash: Self.sample.hash, scopes: [.user], runners: names, createdAt: .now, expiresAt: nil)

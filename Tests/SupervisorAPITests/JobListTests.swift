@@ -108,13 +108,13 @@ struct JobListTests {
   /// Bytes that are held for answers.
   private func held(_ node: TestNode) async -> Int {
     let budget = await node.server.statistics.answerBudget
-    return budget.known + budget.strangers
+    return budget.known + budget.unauthenticated
   }
 
   @Test("with their payloads find room as large jobs do, however few are asked for")
-  func room() async throws {
+  func capacity() async throws {
     var options = TestNode.Options()
-    (options.http.maxBufferedBytes, options.http.maxStrangerBytes) = (200_000, 200_000)
+    (options.http.maxBufferedBytes, options.http.maxUnauthenticatedBytes) = (200_000, 200_000)
     try await TestNode.run(options) { node async throws in
       func code(_ params: String) async throws -> JSON? {
         let call = #"{"jsonrpc":"2.0","id":1,"method":"jobs.query","params":{"limit":1,\#(params)}}"#
@@ -128,7 +128,7 @@ struct JobListTests {
   }
 
   @Test("with their payloads are read no further than there is room for, however many are asked for")
-  func readWithinRoom() async throws {
+  func readWithinBudget() async throws {
     try await TestNode.run { node async throws in
       let payload = String(repeating: "x", count: 100_000)
       for number in 0..<12 { try await node.create(job("j\(number)", payload)) }

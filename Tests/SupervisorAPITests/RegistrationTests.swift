@@ -34,7 +34,7 @@ struct RegistrationTests {
     let cluster = try ClusterNode(
       ClusterNode.Configuration(
         name: me, cluster: "test", listen: try SocketAddress(host: "127.0.0.1", port: 0),
-        keys: [[UInt8](repeating: 1, count: 32)], memory: "\(directory.path)/peers"),
+        keys: [[UInt8](repeating: 1, count: 32)], snapshotPath: "\(directory.path)/peers"),
       on: loop, logger: .silent, server: { _ in [] },
       onEvent: { event in
         if case .claim(let claim) = event, claim.owner == ghost { return }

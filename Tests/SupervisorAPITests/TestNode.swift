@@ -121,7 +121,7 @@ struct TestNode {
     await server.shutdown(grace: .zero)
     await records.close()
     await store.close()
-    #expect(Leftovers.kill(instance: store.instance) == 0, "processes were left behind")
+    #expect(Orphans.kill(instance: store.instance) == 0, "processes were left behind")
     let handlesAreGone = await eventually { await liveHandles(of: loop).isEmpty }
     #expect(handlesAreGone, "handles are left")
     if handlesAreGone { await loop.stop() }

@@ -231,7 +231,7 @@ struct WorkMethodTests {
       let work = try #require(try await node.fetch(["wait_seconds": 60]).first)
       // The call itself gives up after 30 s.
       async let output = node.call("job.logs", ["job_id": "j", "wait_seconds": 60])
-      #expect(await eventually { await node.server.statistics.answerBudget.strangers > 0 })
+      #expect(await eventually { await node.server.statistics.answerBudget.unauthenticated > 0 })
       _ = try await node.finish(work, ["success": ""])
       #expect(try await output["eof"] == true)
     }

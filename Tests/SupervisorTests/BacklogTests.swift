@@ -66,8 +66,8 @@ struct BacklogTests {
     adjust(.remote)
     for position in Int64(1)...5 { backlog.insert(ticket(position, executor: position == 1 ? python : shell)) }
     #expect(backlog.next() == nil && !backlog.isFree(for: r))
-    backlog.add(Backlog.Fetcher(number: 7, runner: r, executors: [shell], room: 1))
-    backlog.add(Backlog.Fetcher(number: 8, runner: r, executors: nil, room: 100))
+    backlog.add(Backlog.Fetcher(number: 7, runner: r, executors: [shell], capacity: 1))
+    backlog.add(Backlog.Fetcher(number: 8, runner: r, executors: nil, capacity: 100))
     #expect(backlog.hasFetcher(of: r))
     var starts: [Backlog.Start] = []
     while let start = backlog.next() { starts.append(start) }

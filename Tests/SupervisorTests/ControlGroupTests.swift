@@ -65,7 +65,7 @@ struct ControlGroupTests {
   }
 
   @Test("of a node that was killed are emptied and removed when it starts again")
-  func leftovers() async throws {
+  func orphans() async throws {
     try await LaunchFixture.with { fixture in
       let instance = "left-\(getpid())"
       let first = try groups(instance)

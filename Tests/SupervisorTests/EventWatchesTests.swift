@@ -22,7 +22,7 @@ struct EventWatchesTests {
   private static func request(caller: String? = nil) -> LogRequest {
     var filter = EventFilter()
     filter.callerID = caller
-    return LogRequest(node: n1, place: .end, filter: filter, limit: 100, patience: 0)
+    return LogRequest(node: n1, place: .end, filter: filter, limit: 100, waitMilliseconds: 0)
   }
 
   /// Searches that find something when the test says so.
@@ -30,7 +30,7 @@ struct EventWatchesTests {
     private struct State {
       var count = 0
       var cancelled = 0
-      var news: [EventWatches.News?] = []
+      var update: [EventWatches.Update?] = []
     }
     private let state = Mutex(State())
     let loop: EventLoop
@@ -39,12 +39,12 @@ struct EventWatchesTests {
 
     var count: Int { state.withLock { $0.count } }
     var cancelled: Int { state.withLock { $0.cancelled } }
-    func find(_ news: EventWatches.News?) { state.withLock { $0.news.append(news) } }
+    func find(_ update: EventWatches.Update?) { state.withLock { $0.update.append(update) } }
 
-    func search() async -> EventWatches.News? {
+    func search() async -> EventWatches.Update? {
       state.withLock { $0.count += 1 }
       while !Task.isCancelled {
-        if state.withLock({ !$0.news.isEmpty }) { return state.withLock { $0.news.removeFirst() } }
+        if state.withLock({ !$0.update.isEmpty }) { return state.withLock { $0.update.removeFirst() } }
         try? await loop.sleep(for: .milliseconds(1))
       }
       state.withLock { $0.cancelled += 1 }
@@ -55,7 +55,7 @@ struct EventWatchesTests {
   private static func wait(
     _ watches: EventWatches, _ searches: Searches, after positions: ClusterCursor, caller: String? = nil,
     within time: Duration = .seconds(60)
-  ) -> Task<EventWatches.News?, Never> {
+  ) -> Task<EventWatches.Update?, Never> {
     Task(executorPreference: searches.loop) {
       await watches.next(request(caller: caller), after: positions, within: time) { _, _ in await searches.search() }
     }
@@ -67,15 +67,15 @@ struct EventWatchesTests {
       let calls = try (0..<100).map { Self.wait(watches, searches, after: try Self.positions(Int64(5 + $0))) }
       // The loop takes tasks in order: the search begins when all of them wait.
       #expect(await eventually { searches.count == 1 })
-      searches.find(EventWatches.News(node: Self.n1, events: [], positions: try Self.positions(200)))
+      searches.find(EventWatches.Update(node: Self.n1, events: [], positions: try Self.positions(200)))
       #expect(await eventually { searches.count == 2 })
       let event = LoggedEvent(
         position: 201, job: JobID(trusted: "a"), runner: RunnerName(trusted: "demo"), callerID: "",
         event: JobEvent(.created, at: .now, node: Self.n1))
-      searches.find(EventWatches.News(node: Self.n1, events: [event], positions: try Self.positions(201)))
+      searches.find(EventWatches.Update(node: Self.n1, events: [event], positions: try Self.positions(201)))
       for call in calls {
-        let news = try #require(await call.value)
-        #expect(news.events == [event] && news.positions.position(in: Self.n1) == 201)
+        let update = try #require(await call.value)
+        #expect(update.events == [event] && update.positions.position(in: Self.n1) == 201)
       }
       #expect(searches.count == 2 && searches.cancelled == 0)
     }
@@ -89,7 +89,7 @@ struct EventWatchesTests {
         (try Self.positions(5, 5), nil), (try Self.positions(9, 4), nil), (try Self.positions(9), nil),
         (try Self.positions(5, 5), "\u{e9}"), (try Self.positions(5, 5), "e\u{301}"),
       ]
-      var calls: [Task<EventWatches.News?, Never>] = []
+      var calls: [Task<EventWatches.Update?, Never>] = []
       for (positions, caller) in waits {
         calls.append(Self.wait(watches, searches, after: positions, caller: caller))
         #expect(await eventually { searches.count == calls.count })
@@ -105,7 +105,7 @@ struct EventWatchesTests {
       let (watches, searches) = (EventWatches(on: loop), Searches(loop))
       let patient = Self.wait(watches, searches, after: try Self.positions(5))
       #expect(await eventually { searches.count == 1 })
-      searches.find(EventWatches.News(node: Self.n1, events: [], positions: try Self.positions(70)))
+      searches.find(EventWatches.Update(node: Self.n1, events: [], positions: try Self.positions(70)))
       #expect(await eventually { searches.count == 2 })
       let hasty = Self.wait(watches, searches, after: try Self.positions(71), within: .milliseconds(20))
       #expect(await hasty.value?.positions.position(in: Self.n1) == 70)

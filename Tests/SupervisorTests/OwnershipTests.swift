@@ -19,7 +19,8 @@ import Testing
   }
 
   private func ownership(_ me: String, _ members: [Member], _ claims: [RunnerClaim] = []) -> Ownership {
-    var ownership = Ownership(me: NodeName(trusted: me), wishes: [QueueName(trusted: "wish"): NodeName(trusted: "n2")])
+    var ownership = Ownership(
+      me: NodeName(trusted: me), preferences: [QueueName(trusted: "wish"): NodeName(trusted: "n2")])
     for member in members { ownership.learn(member) }
     for claim in claims { ownership.learn(claim, at: .now) }
     return ownership
@@ -171,7 +172,7 @@ import Testing
     func gives(_ members: [Member], isolated: [String]) -> Bool {
       var one = ownership("n1", [member("n1")] + members)
       one.isolated = Set(isolated.map { MemberName($0) })
-      return one.hasCallableHeirs
+      return one.hasCallableSuccessors
     }
     let peers = [member("n2"), member("n3")]
     #expect(gives(peers, isolated: ["n1"]))

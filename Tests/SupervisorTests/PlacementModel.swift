@@ -51,7 +51,7 @@ struct PlacementModel {
     self.fault = fault
     for number in 1...Int.random(in: 3...5, using: &random) {
       let name = NodeName(trusted: "n\(number)")
-      nodes.append(Node(name: name, ownership: Ownership(me: name, wishes: [:]), started: now))
+      nodes.append(Node(name: name, ownership: Ownership(me: name, preferences: [:]), started: now))
     }
     for index in nodes.indices where Bool.random(using: &random) || index == 0 { start(index) }
   }
@@ -102,7 +102,7 @@ struct PlacementModel {
     nodes[index].isUp = true
     nodes[index].isDrained = false
     nodes[index].started = now
-    nodes[index].ownership = Ownership(me: nodes[index].name, wishes: [:])
+    nodes[index].ownership = Ownership(me: nodes[index].name, preferences: [:])
     detect(index, index)
     for claim in nodes[index].claims.values { nodes[index].ownership.learn(claim, at: now) }
     // Joining: it meets whom it can reach, and hears what they know.
@@ -224,8 +224,8 @@ struct PlacementModel {
       log.append("drained \(nodes[index].name) \(nodes[index].isDrained)")
       detect(index, index)
       for queue in Self.queues where nodes[index].isDrained {
-        guard let heir = nodes[index].ownership.place(queue, besides: nodes[index].name) else { continue }
-        move(index, queue, to: heir)
+        guard let successor = nodes[index].ownership.place(queue, besides: nodes[index].name) else { continue }
+        move(index, queue, to: successor)
       }
     case 30..<33 where nodes[index].isUp: move(index, Self.queues.randomElement(using: &random)!, to: nodes[other].name)
     case 33..<55: detect(index, other)

@@ -112,11 +112,11 @@ private struct QueueModel {
     rows[step.job] = row
     log.append("\(step.kind) \(step.job) by \(session)")
     // News for the owner, which may be lost, and which looks again now and then besides.
-    if step.kind != .start, chance(80) { tellOwner() }
+    if step.kind != .start, chance(80) { notifyOwner() }
     return nil
   }
 
-  private mutating func tellOwner() {
+  private mutating func notifyOwner() {
     for number in runners.keys where runners[number]!.isCurrent && runners[number]!.session == owner {
       if step(atOwner: number) { runners[number]!.isToBeRead = true }
     }

@@ -53,19 +53,19 @@ struct StartHoldsTests {
   }
 
   @Test("when a job's process has ended a queue tries at once, but not all the time")
-  func roomMade() {
+  func capacityFreed() {
     var holds = StartHolds()
     _ = holds.failed(queue(1), full, reason: "full", at: start)
-    #expect(holds.roomMade(at: at(30)) == [])
+    #expect(holds.capacityFreed(at: at(30)) == [])
     #expect(holds.due == at(100))
-    #expect(holds.roomMade(at: at(100)) == [.tryOne(queue(1))])
-    #expect(holds.roomMade(at: at(101)) == [])
+    #expect(holds.capacityFreed(at: at(100)) == [.tryOne(queue(1))])
+    #expect(holds.capacityFreed(at: at(101)) == [])
     _ = holds.failed(queue(1), full, reason: "full", at: at(110))
     #expect(holds.due == at(610))
-    #expect(holds.roomMade(at: at(300)) == [.tryOne(queue(1))])
+    #expect(holds.capacityFreed(at: at(300)) == [.tryOne(queue(1))])
     // What a store waits for is not made by jobs.
     _ = holds.failed(queue(2), .store, reason: "away", pause: .seconds(1), at: at(300))
-    #expect(holds.roomMade(at: at(900)) == [])
+    #expect(holds.capacityFreed(at: at(900)) == [])
   }
 
   @Test("queues that wait for other things do not wait for each other")
@@ -110,7 +110,7 @@ private struct World {
     case arrival(Int)
     /// What was begun is seen to go, or not.
     case outcome(Int)
-    case roomMade
+    case capacityFreed
     case elapsed
     case forget(Int)
   }
@@ -146,7 +146,7 @@ private struct World {
       for _ in 0..<generator.number(1...4) { add(.arrival(queue), after: generator.number(0...last + 1)) }
       if generator.number(0...5) == 0 { add(.forget(queue), after: generator.number(0...last + 1)) }
     }
-    for _ in 0..<generator.number(0...10) { add(.roomMade, after: generator.number(0...last + 1)) }
+    for _ in 0..<generator.number(0...10) { add(.capacityFreed, after: generator.number(0...last + 1)) }
   }
 
   private mutating func add(_ event: Event, after milliseconds: Int) {
@@ -207,7 +207,7 @@ private struct World {
         carryOut(holds.started(name(queue)))
         if waiting[queue] > 0, holds.holds[name(queue)] == nil, !trying.contains(queue) { begin(queue) }
       }
-    case .roomMade: carryOut(holds.roomMade(at: now))
+    case .capacityFreed: carryOut(holds.capacityFreed(at: now))
     case .elapsed: carryOut(holds.elapsed(at: now))
     case .forget(let queue):
       waiting[queue] = 0

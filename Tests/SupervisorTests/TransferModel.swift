@@ -50,7 +50,7 @@ struct TransferModel {
     case gossip(ModelClaim)
     case takeOver(ModelClaim)
     case receive(epoch: Int64)
-    case release(epoch: Int64, settled: [TransferID])
+    case release(epoch: Int64, acknowledged: [TransferID])
     case released([IncomingJob], running: Set<JobID>, waits: Bool)
     case claim([TransferID])
     case claimed([TransferID: Bool])
@@ -76,7 +76,7 @@ struct TransferModel {
       case ending
     }
     var state = State.idle
-    var settled: [TransferID] = []
+    var acknowledged: [TransferID] = []
     /// Of the offers that came last.
     var batch: [TransferID] = []
     /// Their positions, in order.
@@ -417,7 +417,8 @@ struct TransferModel {
       send(.claim(pull.batch), from: node, to: giver, call: call)
     } else {
       pull.state = .asking(call: call)
-      send(.release(epoch: nodes[node].claim!.epoch, settled: pull.settled), from: node, to: giver, call: call)
+      send(
+        .release(epoch: nodes[node].claim!.epoch, acknowledged: pull.acknowledged), from: node, to: giver, call: call)
     }
     nodes[node].pulls[giver] = pull
   }
@@ -426,7 +427,7 @@ struct TransferModel {
     _ offers: [IncomingJob], _ running: Set<JobID>, _ waits: Bool, by giver: Int, at node: Int, call: Int
   ) {
     guard var pull = nodes[node].pulls[giver], case .asking(call) = pull.state else { return }
-    pull.settled = []
+    pull.acknowledged = []
     pull.waits = waits
     pull.batch = offers.map(\.transfer)
     let transfer = transfer(from: giver)
@@ -470,7 +471,7 @@ struct TransferModel {
     nodes[node].incoming.end(id, isWritten: true)
     if var pull = nodes[node].pulls[giver], case .ending = pull.state {
       if isMoved {
-        pull.settled.append(id)
+        pull.acknowledged.append(id)
         pull.moved.insert(id)
       }
       if pull.batch.allSatisfy({ nodes[node].incoming[$0] == nil }) {
@@ -517,8 +518,8 @@ struct TransferModel {
     send(.receive(epoch: claim.epoch), from: node, to: claim.owner, call: newCall())
   }
 
-  private mutating func release(to receiver: Int, epoch: Int64, _ settled: [TransferID], at node: Int, call: Int) {
-    let forgotten = nodes[node].out.settled(settled)
+  private mutating func release(to receiver: Int, epoch: Int64, _ acknowledged: [TransferID], at node: Int, call: Int) {
+    let forgotten = nodes[node].out.acknowledged(acknowledged)
     if !forgotten.isEmpty { nodes[node].writes.append(.erase(forgotten)) }
     guard let claim = nodes[node].claim, claim.owner == receiver, claim.epoch == epoch else { return }
     let all = waiting(node)
@@ -612,7 +613,7 @@ struct TransferModel {
     case .receive(let epoch):
       guard owns(node), nodes[node].claim!.epoch >= epoch else { return }
       begin(from, at: node)
-    case .release(let epoch, let settled): release(to: from, epoch: epoch, settled, at: node, call: call)
+    case .release(let epoch, let acknowledged): release(to: from, epoch: epoch, acknowledged, at: node, call: call)
     case .released(let offers, let running, let waits):
       released(offers, running, waits, by: from, at: node, call: call)
     case .claim(let ids): claim(ids, by: from, at: node, call: call)
@@ -631,7 +632,7 @@ struct TransferModel {
       nodes[node].confirmations.append((call, from, ids))
       answerConfirmations(node)
     case .confirmed(let ids):
-      let forgotten = nodes[node].out.settled(ids)
+      let forgotten = nodes[node].out.acknowledged(ids)
       if !forgotten.isEmpty { nodes[node].writes.append(.erase(forgotten)) }
     }
   }

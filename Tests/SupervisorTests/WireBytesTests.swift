@@ -62,7 +62,7 @@ struct WireBytesTests {
 
   private var request: ReleaseRequest {
     ReleaseRequest(
-      runner: runner, epoch: 9, receiver: node, settled: [TransferID(trusted: "0123456789abcdef0123456789abcdef")],
+      runner: runner, epoch: 9, receiver: node, acknowledged: [TransferID(trusted: "0123456789abcdef0123456789abcdef")],
       refused: [id], known: activity)
   }
 
@@ -72,7 +72,7 @@ struct WireBytesTests {
     (filter.kinds, filter.job, filter.callerID) = ([.failed], JobID(trusted: "j"), "c")
     filter.runners = [RunnerName(trusted: "r")]
     try isWritten(
-      LogRequest(node: NodeName(trusted: "n"), place: .after(5), filter: filter, limit: 9, patience: 4),
+      LogRequest(node: NodeName(trusted: "n"), place: .after(5), filter: filter, limit: 9, waitMilliseconds: 4),
       """
       00000001 6e010000 00000000 00050100 00000100 00000666 61696c65 64010000 00016a01 00000001 00000001
       72010000 00016300 00000000 00000900 00000000 000004
@@ -94,7 +94,7 @@ struct WireBytesTests {
       0000000f 31096661 696c6564 0932096e 09780a00 0000016e 01000000 0177
       """)
     var request = OutputRequest(stdout: 1, limit: 9)
-    (request.attempt, request.tail, request.patience) = (2, 3, 4)
+    (request.attempt, request.tail, request.waitMilliseconds) = (2, 3, 4)
     try isWritten(
       request,
       """

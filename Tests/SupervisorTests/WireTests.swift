@@ -32,7 +32,7 @@ import Testing
     try comesBack(JobPage(jobs: [ended, ended], positions: ["1", "2"], isLast: false))
     let output = JobOutput(stdout: [0, 255], stderr: [], stdoutDropped: 1, stderrDropped: 0)
     var request = OutputRequest(stdout: 1, limit: 9)
-    (request.attempt, request.tail, request.patience) = (2, 3, 4)
+    (request.attempt, request.tail, request.waitMilliseconds) = (2, 3, 4)
     try comesBack(request)
     try comesBack(request.part(of: output, attempt: 3, isFinal: true))
   }
@@ -50,7 +50,7 @@ import Testing
     try comesBack(Release(offers: [offer], activity: activity))
     var request = ReleaseRequest(runner: job.runner, epoch: 9, receiver: NodeName(trusted: "n"))
     try comesBack(request)
-    (request.settled, request.refused, request.known) = ([id], [job.id], activity)
+    (request.acknowledged, request.refused, request.known) = ([id], [job.id], activity)
     try comesBack(request)
     // What no giver may offer: a job that runs, one that waits nowhere, an id of another form.
     record.status = .running

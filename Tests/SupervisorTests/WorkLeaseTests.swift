@@ -260,7 +260,11 @@ private struct LeaseModel {
       if isFirst, current.lease?.number != lease.number { fail("an old lease of \(lease.job) ended it") }
       write(lease.job)
       if !isFirst {
-        if records[lease.job]!.isEnded(by: lease, saying: outcome) { counts.repeated += 1 } else { counts.refused += 1 }
+        if records[lease.job]!.isEnded(by: lease, reporting: outcome) {
+          counts.repeated += 1
+        } else {
+          counts.refused += 1
+        }
       }
     case .release(let lease):
       guard holds != nil else { return }

@@ -23,9 +23,9 @@ public struct Program {
 
   /// - Parameters:
   ///   - input: what its standard input holds; the end follows.
-  ///   - patience: after how long it is killed.
+  ///   - timeout: after how long it is killed.
   public static func run(
-    _ name: String, _ arguments: [String], input: String = "", patience: Duration = .seconds(120)
+    _ name: String, _ arguments: [String], input: String = "", timeout: Duration = .seconds(120)
   ) async throws -> Outcome {
     guard let path = path(of: name) else { throw NotRun(description: "this machine has no \(name)") }
     let directory = FileManager.default.temporaryDirectory.appendingPathComponent("hero-program-\(UUID().uuidString)")
@@ -34,7 +34,7 @@ public struct Program {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     try Data(input.utf8).write(to: URL(fileURLWithPath: "\(directory)/in"))
     let pid = try spawn(path, arguments, in: directory)
-    let deadline = ContinuousClock.now + patience
+    let deadline = ContinuousClock.now + timeout
     var status: Int32 = 0
     while waitpid(pid, &status, WNOHANG) != pid {
       if ContinuousClock.now > deadline { kill(pid, SIGKILL) }

@@ -82,9 +82,9 @@ public actor WebSocketConnection {
     guard state.canSend, let (bytes, isText) = messages.take() else { return nil }
     _ = updateReservation()
     resumeReading()
-    let room = BudgetShare(of: setup.answerBudget, with: requestShare)
-    if requestShare.isKnown { room.showKey() }
-    return WebSocketMessage(bytes: bytes, isText: isText, room: room)
+    let capacity = BudgetShare(of: setup.answerBudget, with: requestShare)
+    if requestShare.isKnown { capacity.showKey() }
+    return WebSocketMessage(bytes: bytes, isText: isText, capacity: capacity)
   }
 
   /// Marks a message as handled and releases its bytes from the budget. Call it once for each message from `next`.
@@ -97,7 +97,7 @@ public actor WebSocketConnection {
 
   /// Returns whether the message must carry a key, because it is large and the client is not yet authenticated.
   public func needsKey(_ message: WebSocketMessage) -> Bool {
-    message.bytes.count > setup.configuration.strangerRequestBytes && !requestShare.isKnown
+    message.bytes.count > setup.configuration.unauthenticatedRequestBytes && !requestShare.isKnown
   }
 
   private func onRead(_ event: ByteStream.ReadEvent) {
@@ -192,8 +192,8 @@ public actor WebSocketConnection {
   }
 
   private var budgetFailure: WebSocketFailure {
-    let limit = setup.configuration.maxStrangerBytes
-    if !requestShare.isKnown, assembler.bytesOfMessage ?? 0 > limit - setup.configuration.strangerRequestBytes {
+    let limit = setup.configuration.maxUnauthenticatedBytes
+    if !requestShare.isKnown, assembler.bytesOfMessage ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes {
       return WebSocketFailure(.messageTooBig, "a message of this size needs a key when the connection is opened")
     }
     return WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
@@ -206,11 +206,11 @@ public actor WebSocketConnection {
   ///   - message: the payload, which must be UTF-8 for text.
   ///   - isText: whether to send a text message rather than a binary one.
   ///   - rest: the remainder of the message, to be streamed as fragments.
-  ///   - room: the budget share in which the message is already reserved.
+  ///   - capacity: the budget share in which the message is already reserved.
   /// - Returns: whether the whole message was written to the socket; if not, the connection is closing or closed.
   @discardableResult
   public func send(
-    _ message: [UInt8], isText: Bool = true, rest: HTTPResponse.Rest? = nil, room: BudgetShare? = nil
+    _ message: [UInt8], isText: Bool = true, rest: HTTPResponse.Rest? = nil, capacity: BudgetShare? = nil
   ) async -> Bool {
     await senders.wait(while: { isSending && state.canSend })
     guard state.canSend else { return false }
@@ -221,29 +221,29 @@ public actor WebSocketConnection {
       closeIfIdle()
     }
     transport.write(codec.frame(isText ? .text : .binary, message, isFinal: rest == nil))
-    guard await awaitDrain(room) else { return false }
-    if let rest { return await send(rest, behind: message.count, room) }
+    guard await awaitDrain(capacity) else { return false }
+    if let rest { return await send(rest, behind: message.count, capacity) }
     return true
   }
 
   /// Streams fragments, producing each once the previous one has drained. The largest size stays reserved to the end.
-  private func send(_ rest: HTTPResponse.Rest, behind first: Int, _ room: BudgetShare?) async -> Bool {
-    var counted = min(first, room?.bytes ?? 0)
+  private func send(_ rest: HTTPResponse.Rest, behind first: Int, _ capacity: BudgetShare?) async -> Bool {
+    var counted = min(first, capacity?.bytes ?? 0)
     do {
       while let fragment = try await rest.next() {
         guard state.canSend else { return false }
-        if let room, fragment.count > counted {
-          guard room.take(fragment.count - counted) else {
+        if let capacity, fragment.count > counted {
+          guard capacity.take(fragment.count - counted) else {
             throw WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
           }
           counted = fragment.count
         }
         transport.write(codec.frame(.continuation, fragment, isFinal: false))
-        guard await awaitDrain(room) else { return false }
+        guard await awaitDrain(capacity) else { return false }
       }
       guard state.canSend else { return false }
       transport.write(codec.frame(.continuation, rest.end))
-      return await awaitDrain(room)
+      return await awaitDrain(capacity)
     } catch {
       transport.counters.cutOff &+= 1
       fail(
@@ -253,10 +253,10 @@ public actor WebSocketConnection {
   }
 
   /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
-  private func awaitDrain(_ room: BudgetShare?) async -> Bool {
+  private func awaitDrain(_ capacity: BudgetShare?) async -> Bool {
     let queued = transport.stream.queuedBytes
     if queued == 0 { return state.canSend }
-    if queued > max(room?.bytes ?? 0, setup.configuration.uncountedBytes), !unreadShare.hold(queued) {
+    if queued > max(capacity?.bytes ?? 0, setup.configuration.uncountedBytes), !unreadShare.hold(queued) {
       cutOff("the client reads too slowly, and the server's buffer budget is exhausted")
       return false
     }

@@ -5,5 +5,5 @@ public struct WebSocketMessage: Sendable {
   /// Whether this is a text message rather than a binary one.
   public let isText: Bool
   /// The budget share in which the handler reserves memory before building its response; released on deallocation.
-  public let room: BudgetShare
+  public let capacity: BudgetShare
 }

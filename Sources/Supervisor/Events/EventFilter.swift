@@ -11,7 +11,7 @@ public struct LogRequest: Hashable, Sendable {
   /// The maximum number of steps to read; one step may have several events.
   public var limit: Int
   /// For how long to wait for an event that matches, in milliseconds.
-  public var patience: Int
+  public var waitMilliseconds: Int
 }
 
 /// Selects job events. A `nil` field matches all.

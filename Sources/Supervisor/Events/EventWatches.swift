@@ -4,7 +4,7 @@ import EventLoop
 /// request, and wake only for events that match their filter.
 actor EventWatches {
   /// The result of one long poll.
-  struct News: Sendable {
+  struct Update: Sendable {
     /// The node that logged the events.
     let node: NodeName
     /// Empty if the poll timed out.
@@ -14,7 +14,7 @@ actor EventWatches {
   }
 
   /// Long-polls for events after `start`; returns `nil` when all logs must be read again.
-  typealias Search = @Sendable (LogRequest, _ start: ClusterCursor) async -> News?
+  typealias Search = @Sendable (LogRequest, _ start: ClusterCursor) async -> Update?
 
   /// One search, and those who wait for it.
   private struct Watch {
@@ -24,7 +24,7 @@ actor EventWatches {
     var waiting = 0
     let ended: Waiters
     var isRunning = true
-    var news: News?
+    var update: Update?
     var task: Task<Void, Never>?
   }
 
@@ -46,7 +46,7 @@ actor EventWatches {
   ///   again.
   func next(
     _ request: LogRequest, after positions: ClusterCursor, within time: Duration, search: @escaping Search
-  ) async -> News? {
+  ) async -> Update? {
     let key = request.wireBytes
     let running = joinable[key].flatMap { positions.reaches(watches[$0]!.positions) ? $0 : nil }
     let number = running ?? begin(request, from: positions, key, search)
@@ -59,7 +59,7 @@ actor EventWatches {
       end(number)
       watches[number] = nil
     }
-    return watch.isRunning ? News(node: request.node, events: [], positions: watch.positions) : watch.news
+    return watch.isRunning ? Update(node: request.node, events: [], positions: watch.positions) : watch.update
   }
 
   private func begin(
@@ -76,10 +76,10 @@ actor EventWatches {
 
   private func run(_ number: UInt64, _ request: LogRequest, _ search: Search) async {
     while let start = watches[number]?.positions, !Task.isCancelled {
-      let news = await search(request, start)
-      watches[number]?.news = news
-      guard let news, news.events.isEmpty else { break }
-      watches[number]?.positions = news.positions
+      let update = await search(request, start)
+      watches[number]?.update = update
+      guard let update, update.events.isEmpty else { break }
+      watches[number]?.positions = update.positions
     }
     end(number)
   }

@@ -4,7 +4,7 @@ import EventLoop
 /// An ordered stream of one job's events and output, which ends with the job.
 public actor JobFeed {
   /// One update: an event or a chunk of output.
-  public enum News: Hashable, Sendable {
+  public enum Update: Hashable, Sendable {
     case event(LoggedEvent)
     case output(OutputPart)
   }
@@ -16,13 +16,13 @@ public actor JobFeed {
   private var filter = EventFilter()
   private var cursor: String?
   private var request = OutputRequest(stdout: 0, stderr: 0, limit: 1 << 16)
-  private var news: [News] = []
+  private var updates: [Update] = []
   /// The job's final event, held back until all output has been delivered.
   private var end: LoggedEvent?
   private var isOver = false
 
   /// The timeout of one long poll, after which it is repeated.
-  private static let patience = Duration.seconds(30)
+  private static let pollTimeout = Duration.seconds(30)
 
   /// Begins with the job's state as it is, and with all that it has written.
   public init(_ registry: RunnerRegistry, _ id: JobID, of scope: JobScope) async throws(SupervisorError) {
@@ -37,12 +37,12 @@ public actor JobFeed {
     let event = LoggedEvent(
       position: 0, job: id, runner: details.record.job.runner, callerID: details.record.job.callerID, event: last,
       trace: details.record.job.options?.trace)
-    if details.record.status.isFinal { end = event } else { news = [.event(event)] }
+    if details.record.status.isFinal { end = event } else { updates = [.event(event)] }
   }
 
   /// Waits for what comes next; `nil` once the job has ended, or the task is cancelled.
-  public func next() async throws(SupervisorError) -> News? {
-    while news.isEmpty, !isOver, !Task.isCancelled {
+  public func next() async throws(SupervisorError) -> Update? {
+    while updates.isEmpty, !isOver, !Task.isCancelled {
       if let end {
         if end.event.kind != .deleted {
           let part = try await output(waiting: .zero)
@@ -54,7 +54,7 @@ public actor JobFeed {
       }
       try await wait()
     }
-    return news.isEmpty ? nil : news.removeFirst()
+    return updates.isEmpty ? nil : updates.removeFirst()
   }
 
   private enum Found: Sendable {
@@ -69,13 +69,13 @@ public actor JobFeed {
     let found = await withTaskGroup(of: Found.self) { group in
       group.addTask {
         do throws(SupervisorError) {
-          return .events(try await registry.events(after: cursor, filter, limit: 100, waiting: Self.patience))
+          return .events(try await registry.events(after: cursor, filter, limit: 100, waiting: Self.pollTimeout))
         } catch {
           return .failed(error)
         }
       }
       group.addTask {
-        do throws(SupervisorError) { return .output(try await self.output(waiting: Self.patience)) } catch {
+        do throws(SupervisorError) { return .output(try await self.output(waiting: Self.pollTimeout)) } catch {
           return .failed(error)
         }
       }
@@ -87,7 +87,7 @@ public actor JobFeed {
     case .failed(let error): throw error
     case .output(let part):
       take(part)
-      if !part.isEmpty { news.append(.output(part)) } else if part.isFinal { try await learnEnd() }
+      if !part.isEmpty { updates.append(.output(part)) } else if part.isFinal { try await learnEnd() }
     case .events(let page):
       self.cursor = page.cursor
       for event in page.events {
@@ -95,7 +95,7 @@ public actor JobFeed {
           end = event
         } else {
           end = nil
-          news.append(.event(event))
+          updates.append(.event(event))
         }
       }
     }
@@ -116,7 +116,7 @@ public actor JobFeed {
   /// Requests the next output without advancing the offsets; `take` advances them.
   private func output(waiting time: Duration) async throws(SupervisorError) -> OutputPart {
     var asked = request
-    asked.patience = Int(time / .milliseconds(1))
+    asked.waitMilliseconds = Int(time / .milliseconds(1))
     return try await registry.output(id, of: scope, asked)
   }
 

@@ -28,7 +28,7 @@ public enum GuardProcess {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
-          Leftovers.kill(instance: instance, launchers: launchers)
+          Orphans.kill(instance: instance, launchers: launchers)
           end = nil
           continue
         }
@@ -49,7 +49,7 @@ public enum GuardProcess {
         line.removeAll(keepingCapacity: true)
       }
     }
-    Leftovers.kill(instance: instance, launchers: launchers)
+    Orphans.kill(instance: instance, launchers: launchers)
   }
 
   /// Milliseconds since boot, with the time that the machine slept (CLOCK_BOOTTIME, clock_gettime(2)).

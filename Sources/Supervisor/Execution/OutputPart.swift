@@ -13,7 +13,7 @@ public struct OutputRequest: Hashable, Sendable {
   /// The maximum number of bytes to return per stream.
   public var limit: Int
   /// How long to wait for new output, in milliseconds.
-  public var patience = 0
+  public var waitMilliseconds = 0
 
   /// Creates a request for the latest attempt that does not wait. Offsets and `limit` are in bytes.
   public init(stdout: Int? = nil, stderr: Int? = nil, limit: Int) {

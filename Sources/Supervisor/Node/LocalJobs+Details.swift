@@ -70,7 +70,7 @@ extension LocalJobs {
 
   /// A part of a log. Waits for an event that matches, if there is none yet.
   func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
-    let deadline = ContinuousClock.now + .milliseconds(request.patience)
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     var place = request.place
     while true {
       let signal = context.store.logSignal

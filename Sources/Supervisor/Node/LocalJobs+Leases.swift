@@ -30,7 +30,7 @@ extension LocalJobs {
     let wasFirst = await work(lease)?.close(lease, by: .finished(outcome)) == true
     let record = try await record(lease.job)
     try refuseIfContinued(record, lease)
-    guard wasFirst || record.isEnded(by: lease, saying: outcome) else { throw .leaseOver(lease.job) }
+    guard wasFirst || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
   }
 
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {

@@ -136,7 +136,7 @@ actor LocalJobs {
   func output(
     _ id: JobID, of scope: JobScope, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
-    let deadline = ContinuousClock.now + .milliseconds(request.patience)
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     while true {
       let logged = context.store.logSignal.count
       let record = try await record(id)
@@ -148,8 +148,8 @@ actor LocalJobs {
       let part = request.part(
         of: output, attempt: min(wanted, record.attempt), isFinal: record.status.isFinal || isOver)
       let rest = ContinuousClock.now.duration(to: deadline)
-      let isNews = !part.isEmpty || part.isFinal || request.attempt != 0 && request.attempt != part.attempt
-      guard !isNews, rest > .zero, !Task.isCancelled else { return part }
+      let hasUpdate = !part.isEmpty || part.isFinal || request.attempt != 0 && request.attempt != part.attempt
+      guard !hasUpdate, rest > .zero, !Task.isCancelled else { return part }
       if let signal {
         await signal.wait(after: seen, atMost: rest)
       } else {

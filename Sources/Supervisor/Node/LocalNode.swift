@@ -202,7 +202,7 @@ actor LocalNode {
   /// Kills what a former process of this node left, and begins to remove the workspaces of its jobs.
   func killOrphans(_ recorded: [ProcessIdentity]) async {
     let instance = context.settings.instance
-    let killed = (try? await context.loop.blocking { Leftovers.kill(instance: instance, recorded: recorded) }) ?? 0
+    let killed = (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded) }) ?? 0
     if killed > 0 {
       context.logger.warning("killed what the node had left behind", metadata: ["processes": "\(killed)"])
     }

@@ -47,7 +47,7 @@ public struct ClusterStatus: Sendable {
   /// Why the node takes no work; `nil` if it is ready.
   public let unreadiness: String?
   /// The number of local jobs that await transfer to their runner's new owner.
-  public let jobsToHandOver: Int
+  public let jobsToTransfer: Int
   /// The number of incoming jobs whose transfer the giver has not confirmed or withdrawn yet.
   public let jobsInDoubt: Int
   /// The status of the shared store; `nil` with per-node stores.
@@ -55,5 +55,5 @@ public struct ClusterStatus: Sendable {
   /// The network faults that members report between each other.
   public let pathFaults: [ReportedFault]
   /// Why the node has reached none of its configured peers; `nil` if that is not the case.
-  public let solitude: String?
+  public let joinFailure: String?
 }

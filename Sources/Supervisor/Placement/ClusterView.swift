@@ -52,7 +52,7 @@ final class ClusterView: Sendable {
   var lastingIsolation: Duration? {
     get async {
       guard let cluster, let time = await cluster.isolation, time >= cluster.configuration.isolationLimit,
-        ownership.hasCallableHeirs
+        ownership.hasCallableSuccessors
       else { return nil }
       return time
     }

@@ -5,7 +5,7 @@ import Gossip
 struct Ownership: Sendable {
   let me: MemberName
   /// The configured placement preferences.
-  let wishes: [QueueName: NodeName]
+  let preferences: [QueueName: NodeName]
   /// The claims of all registered runners.
   private(set) var claims: [RunnerName: RunnerClaim] = [:]
   /// Runner counts by queue and owner. This index avoids scanning all claims for each of thousands of queues.
@@ -18,9 +18,9 @@ struct Ownership: Sendable {
   private var hasZones = false
   /// Owners that are not known as members yet, and when each was first seen. A claim can arrive before the membership
   /// update for its node.
-  private var strangers: [MemberName: ContinuousClock.Instant] = [:]
+  private var unknownOwners: [MemberName: ContinuousClock.Instant] = [:]
   /// How long an unknown owner has to appear as a member before it counts as gone.
-  private static let patience = Duration.seconds(10)
+  private static let unknownOwnerTimeout = Duration.seconds(10)
   /// Members that report that no peer can call them.
   var isolated: Set<MemberName> = []
   private var sortedNames: [RunnerName]?
@@ -30,9 +30,9 @@ struct Ownership: Sendable {
   /// `demands` grouped by queue, because a queue is placed on one node as a whole.
   private var queueDemands: [QueueName: [RunnerName: NodeDemand]] = [:]
 
-  init(me: NodeName, wishes: [QueueName: NodeName]) {
+  init(me: NodeName, preferences: [QueueName: NodeName]) {
     self.me = me.member
-    self.wishes = wishes
+    self.preferences = preferences
   }
 
   /// The names of all runners, in order.
@@ -58,8 +58,8 @@ struct Ownership: Sendable {
     } else {
       claims[name] = claim
       removed[name] = nil
-      if claim.owner != me, members[claim.owner] == nil, strangers[claim.owner] == nil {
-        strangers[claim.owner] = now
+      if claim.owner != me, members[claim.owner] == nil, unknownOwners[claim.owner] == nil {
+        unknownOwners[claim.owner] = now
       }
     }
   }
@@ -74,7 +74,7 @@ struct Ownership: Sendable {
   mutating func learn(_ member: Member) {
     members[member.name] = member
     if !member.profile.zone.utf8.isEmpty { hasZones = true }
-    strangers[member.name] = nil
+    unknownOwners[member.name] = nil
   }
 
   /// Forgets members that the cluster has forgotten.
@@ -98,7 +98,7 @@ struct Ownership: Sendable {
 
   /// Whether a node is gone, so that others may adopt its runners.
   private func isGone(_ node: MemberName, at now: ContinuousClock.Instant) -> Bool {
-    if let since = strangers[node] { return since.duration(to: now) > Self.patience }
+    if let since = unknownOwners[node] { return since.duration(to: now) > Self.unknownOwnerTimeout }
     return !isPresent(node)
   }
 
@@ -131,7 +131,7 @@ struct Ownership: Sendable {
 
   /// Whether this node, when isolated, should release its runners: at least two peers are not isolated, and one of them
   /// accepts runners. If every node is isolated, no owner is better than another.
-  var hasCallableHeirs: Bool {
+  var hasCallableSuccessors: Bool {
     let others = members.values.filter { $0.isPresent && $0.name != me && !isolated.contains($0.name) }
     return others.count >= 2 && others.contains { !$0.profile.isDraining }
   }
@@ -189,7 +189,9 @@ struct Ownership: Sendable {
     // If no node meets the requirements, any node may hold the backlog.
     let able = fitting(all, queue)
     let candidates = able.isEmpty ? all : able
-    if let wish = wishes[queue]?.member, candidates.contains(wish) { return NodeName(trusted: wish.rawValue) }
+    if let preferred = preferences[queue]?.member, candidates.contains(preferred) {
+      return NodeName(trusted: preferred.rawValue)
+    }
     return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue)).map {
       NodeName(trusted: $0.rawValue)
     }

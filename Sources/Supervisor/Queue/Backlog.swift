@@ -43,7 +43,7 @@ struct Backlog: Sendable {
     /// The executors that the worker supports; `nil` for any.
     let executors: Set<ExecutorName>?
     /// How many more jobs it takes.
-    var room: Int
+    var capacity: Int
   }
 
   /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
@@ -89,7 +89,7 @@ struct Backlog: Sendable {
   }
 
   /// The key of a sub-queue: tickets with the same executor and priority share a line.
-  struct Line: Hashable, Sendable {
+  struct Lane: Hashable, Sendable {
     let executor: ExecutorName
     let priority: Int
 
@@ -97,11 +97,11 @@ struct Backlog: Sendable {
   }
 
   /// Tickets by position, in one line per priority and executor, since a runner may be restricted to some executors.
-  private var lines: [Line: TicketLine] = [:]
+  private var lanes: [Lane: TicketLane] = [:]
   /// The jobs that wait only for their turn, with the position of each one's valid ticket.
   private var waiting: [JobID: Int64] = [:]
   /// Delayed jobs that are not due yet.
-  private var early: [JobID: Ticket] = [:]
+  private var delayed: [JobID: Ticket] = [:]
   private var moments = JobMoments()
   /// Jobs that wait for dependencies, and those among them that `takeDependent` has not returned yet.
   private var dependent: [JobID: Ticket] = [:]
@@ -143,11 +143,11 @@ struct Backlog: Sendable {
   // MARK: Queries
 
   /// The number of waiting jobs in memory; unless `isWhole`, the store may have more.
-  var count: Int { waiting.count + early.count + dependent.count }
+  var count: Int { waiting.count + delayed.count + dependent.count }
   var isEmpty: Bool { count == 0 }
   /// The waiting job with the lowest position.
   var first: JobID? {
-    lines.values.compactMap { line in line.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
+    lanes.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
       .id
   }
   /// Whether the whole backlog is in memory.
@@ -162,10 +162,10 @@ struct Backlog: Sendable {
   /// not wait here.
   func count(before id: JobID) -> Int? {
     guard let position = waiting[id] else { return nil }
-    let priority = lines.first { $0.value.has(id, at: position) }?.key.priority ?? 0
-    let before = lines.reduce(0) { count, line in
-      if line.key.priority < priority { return count }
-      return count + (line.key.priority > priority ? line.value.count : line.value.count(before: position))
+    let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
+    let before = lanes.reduce(0) { count, lane in
+      if lane.key.priority < priority { return count }
+      return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
     }
     return min(before, waiting.count - 1)
   }
@@ -174,11 +174,11 @@ struct Backlog: Sendable {
   func aside(_ id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
 
   /// Returns the earliest start time of a delayed job; `nil` for any other job.
-  func time(of id: JobID) -> Timestamp? { early[id]?.timing.value?.notBefore }
+  func time(of id: JobID) -> Timestamp? { delayed[id]?.timing.value?.notBefore }
 
   /// Whether a job waits, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool {
-    waiting[id] != nil || held[id] != nil || early[id] != nil || dependent[id] != nil
+    waiting[id] != nil || held[id] != nil || delayed[id] != nil || dependent[id] != nil
   }
 
   /// Whether a job submitted now would start immediately on this runner.
@@ -272,8 +272,8 @@ struct Backlog: Sendable {
     let ticket = prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
     moments.add(ticket)
-    if isNotInLine(ticket) { return }
-    lines[Line(ticket), default: TicketLine()].insert(ticket)
+    if setAside(ticket) { return }
+    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
     waiting[ticket.id] = ticket.position
     if ticket.timing.value == nil { truncateIfLong() }
   }
@@ -288,7 +288,7 @@ struct Backlog: Sendable {
 
   /// Leaves jobs beyond two pages in the store, unless a runner is starved of jobs that it may start.
   private mutating func truncateIfLong() {
-    guard waiting.count / 2 > window.size, !isStarved, let last = lines.values.compactMap(\.last?.position).max() else {
+    guard waiting.count / 2 > window.size, !isStarved, let last = lanes.values.compactMap(\.last?.position).max() else {
       return
     }
     window.truncate(slots.keys, at: last)
@@ -306,13 +306,13 @@ struct Backlog: Sendable {
   }
 
   /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
-  private mutating func isNotInLine(_ ticket: Ticket) -> Bool {
+  private mutating func setAside(_ ticket: Ticket) -> Bool {
     guard let timing = ticket.timing.value else { return false }
     if !timing.after.isEmpty {
       dependent[ticket.id] = ticket
       newlyDependent.append(ticket)
     } else if timing.notBefore != nil {
-      early[ticket.id] = ticket
+      delayed[ticket.id] = ticket
     } else {
       return false
     }
@@ -338,11 +338,11 @@ struct Backlog: Sendable {
     var new: [Ticket] = []
     for ticket in tickets.lazy.map(prepared) where !knows(ticket.id) && window.admit(ticket) {
       moments.add(ticket)
-      if !isNotInLine(ticket) { new.append(ticket) }
+      if !setAside(ticket) { new.append(ticket) }
     }
     new.sort { $0.position < $1.position }
-    for (line, tickets) in Dictionary(grouping: new, by: { Line($0) }) {
-      lines[line, default: TicketLine()].merge(tickets)
+    for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
+      lanes[lane, default: TicketLane()].merge(tickets)
     }
     waiting.reserveCapacity(waiting.count + new.count)
     for ticket in new { waiting[ticket.id] = ticket.position }
@@ -353,8 +353,8 @@ struct Backlog: Sendable {
   mutating func withdraw(_ id: JobID) -> Bool {
     window.noteRemoved(id)
     let wasReturning = returning.removeValue(forKey: id) != nil
-    let wasEarly = early.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil
-    return waiting.removeValue(forKey: id) != nil || wasEarly || wasReturning
+    let wasSetAside = delayed.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil
+    return waiting.removeValue(forKey: id) != nil || wasSetAside || wasReturning
   }
 
   // MARK: Time
@@ -369,13 +369,13 @@ struct Backlog: Sendable {
     while let moment = moments.take(at: now) {
       let ticket = moment.ticket
       if moment.isEnd {
-        if early[ticket.id] == ticket || dependent[ticket.id]?.position == ticket.position
+        if delayed[ticket.id] == ticket || dependent[ticket.id]?.position == ticket.position
           || waiting[ticket.id] == ticket.position,
           withdraw(ticket.id)
         {
           late.append(ticket)
         }
-      } else if early[ticket.id] == ticket {
+      } else if delayed[ticket.id] == ticket {
         enter(ticket.id)
       }
     }
@@ -384,7 +384,7 @@ struct Backlog: Sendable {
 
   /// Ends a job's delay.
   mutating func enter(_ id: JobID) {
-    guard var ticket = early.removeValue(forKey: id) ?? dependent[id] else { return }
+    guard var ticket = delayed.removeValue(forKey: id) ?? dependent[id] else { return }
     var timing = ticket.timing.value
     timing?.notBefore = nil
     ticket.timing = Rare(timing)
@@ -393,7 +393,7 @@ struct Backlog: Sendable {
       dependent[id] = ticket
       return
     }
-    lines[Line(ticket), default: TicketLine()].insert(ticket)
+    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
     waiting[id] = ticket.position
   }
 
@@ -403,7 +403,7 @@ struct Backlog: Sendable {
   mutating func next(at now: ContinuousClock.Instant) -> Start? {
     if waiting.isEmpty { isStarved = false }
     guard !waiting.isEmpty, mayStart else { return nil }
-    while let key = limits.takeOpening(at: now) { letIn(key) }
+    while let key = limits.takeOpening(at: now) { readmit(key) }
     let limit = arrived.values.min() ?? .max
     for (runner, slots) in slots where slots.takesJobs && slots.free > 0 && slots.opening(at: now) == nil {
       guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
@@ -431,12 +431,12 @@ struct Backlog: Sendable {
     for runner: RunnerName, _ slots: Slots, upTo limit: Int64, at now: ContinuousClock.Instant
   ) -> (Ticket, fetcher: UInt64?)? {
     if slots.workers.includesRemote {
-      for (place, fetcher) in fetchers.enumerated() where fetcher.runner == runner && fetcher.room > 0 {
+      for (place, fetcher) in fetchers.enumerated() where fetcher.runner == runner && fetcher.capacity > 0 {
         let ticket = takeFirst(upTo: limit, at: now) {
           slots.mayLease($0) && fetcher.executors?.contains($0) ?? true
         }
         guard let ticket else { continue }
-        fetchers[place].room -= 1
+        fetchers[place].capacity -= 1
         return (ticket, fetcher.number)
       }
     }
@@ -451,14 +451,14 @@ struct Backlog: Sendable {
   ) -> Ticket? {
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
-    for (line, tickets) in lines where isAllowed(line.executor) {
+    for (lane, tickets) in lanes where isAllowed(lane.executor) {
       guard let head = tickets.first else { continue }
       guard head.position <= limit else { continue }
       let hasAllBefore = head.position <= window.horizon
       if hasAllBefore, head.position < oldest?.position ?? .max { oldest = head }
       // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
-      guard line.priority > 0 || hasAllBefore && (line.priority == 0 || window.isComplete) else { continue }
-      if first.map({ (-line.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
+      guard lane.priority > 0 || hasAllBefore && (lane.priority == 0 || window.isComplete) else { continue }
+      if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
     }
     isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
     guard let first else { return nil }
@@ -467,7 +467,7 @@ struct Backlog: Sendable {
     startsOfUrgent = first.priority > lowest ? startsOfUrgent + 1 : 0
     var taken = first
     if let oldest, aging > 0, startsOfUrgent >= aging { (taken, startsOfUrgent) = (oldest, 0) }
-    lines[Line(taken)]!.removeFirst()
+    lanes[Lane(taken)]!.removeFirst()
     waiting[taken.id] = nil
     limits.begin(taken, at: now)
     return taken
@@ -478,17 +478,17 @@ struct Backlog: Sendable {
     var isDone = false
     while !isDone {
       isDone = true
-      for line in Array(lines.keys) where isAllowed(line.executor) {
-        while let head = lines[line]!.first {
+      for lane in Array(lanes.keys) where isAllowed(lane.executor) {
+        while let head = lanes[lane]!.first {
           // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
           let isWithdrawn = waiting[head.id] != head.position
           // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
           guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
-          lines[line]!.removeFirst()
+          lanes[lane]!.removeFirst()
           // Its turn passes to other jobs with the same keys, possibly in a line that this loop has already visited.
-          for key in limits.free(of: head, at: now) where letIn(key) { isDone = false }
+          for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
         }
-        if lines[line]!.first == nil { lines[line] = nil }
+        if lanes[lane]!.first == nil { lanes[lane] = nil }
       }
     }
   }
@@ -496,9 +496,9 @@ struct Backlog: Sendable {
   /// Reinserts the first job of every line that was set aside for a key, since it is unknown which of them can start.
   /// - Returns: whether any job was reinserted.
   @discardableResult
-  private mutating func letIn(_ key: KeyedLimits.Key) -> Bool {
+  private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
     let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
-    for ticket in tickets { lines[Line(ticket), default: TicketLine()].insert(ticket) }
+    for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
     return !tickets.isEmpty
   }
 
@@ -513,7 +513,7 @@ struct Backlog: Sendable {
   mutating func drop(_ id: JobID) {
     release(id)
     held[id] = nil
-    for key in limits.end(id) { letIn(key) }
+    for key in limits.end(id) { readmit(key) }
     if let ticket = returning.removeValue(forKey: id) { insert(ticket) }
   }
 

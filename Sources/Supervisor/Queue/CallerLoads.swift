@@ -58,9 +58,9 @@ struct CallerLoads: Sendable {
     if entries.count >= Self.callersAtOnce { entries = entries.filter { now < $0.value.end } }
     if entries.count >= Self.callersAtOnce { entries = [:] }
     let sum = load + job
-    let hasRoom = sum.jobs <= limit.jobs && sum.bytes <= limit.bytes
+    let hasCapacity = sum.jobs <= limit.jobs && sum.bytes <= limit.bytes
     let rest = took * 10
-    entries[caller] = Entry(load: load, end: now + max(Self.shortestTrust, rest), pause: hasRoom ? now : now + rest)
+    entries[caller] = Entry(load: load, end: now + max(Self.shortestTrust, rest), pause: hasCapacity ? now : now + rest)
   }
 }
 

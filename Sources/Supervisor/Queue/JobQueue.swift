@@ -255,14 +255,14 @@ public actor JobQueue {
   /// Waits for jobs that a worker may have.
   /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is draining.
   func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
-    let deadline = ContinuousClock.now + .milliseconds(request.patience)
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     let signal = ChangeSignal(on: loop)
     lastFetch += 1
     let number = lastFetch
     fetches[number] = Fetch(runner: request.runner, signal: signal)
     backlog.add(
       Backlog.Fetcher(
-        number: number, runner: request.runner, executors: request.executors, room: request.limit))
+        number: number, runner: request.runner, executors: request.executors, capacity: request.limit))
     pump()
     while fetches[number]!.tickets.isEmpty, !isDraining, runners[request.runner] != nil, !Task.isCancelled {
       let rest = ContinuousClock.now.duration(to: deadline)

@@ -30,7 +30,7 @@ struct KeyedLimits: Sendable {
   private var running: [JobID: [Key]] = [:]
   private var counts: [Key: Int] = [:]
   /// The held-back tickets, by key and original line.
-  private var aside: [Key: [Backlog.Line: TicketLine]] = [:]
+  private var aside: [Key: [Backlog.Lane: TicketLane]] = [:]
   private var latest: [Key: LatestStarts] = [:]
   private var openings = Heap<Opening>()
   /// The keys in `openings`, each once.
@@ -63,7 +63,7 @@ struct KeyedLimits: Sendable {
         guard let time = opening(of: bound, at: now) else { continue }
         open(bound.key, at: time)
       }
-      aside[bound.key, default: [:]][Backlog.Line(ticket), default: TicketLine()].insert(ticket)
+      aside[bound.key, default: [:]][Backlog.Lane(ticket), default: TicketLane()].insert(ticket)
       return true
     }
     return false
@@ -106,19 +106,19 @@ struct KeyedLimits: Sendable {
   /// Removes and returns the first job of each line that a key holds back.
   /// - Parameter isWaiting: whether a ticket is still valid; stale ones are discarded.
   mutating func takeAside(_ key: Key, where isWaiting: (Backlog.Ticket) -> Bool) -> [Backlog.Ticket] {
-    guard var lines = aside.removeValue(forKey: key) else { return [] }
+    guard var lanes = aside.removeValue(forKey: key) else { return [] }
     var tickets: [Backlog.Ticket] = []
-    for line in Array(lines.keys) {
-      while let ticket = lines[line]!.first {
-        lines[line]!.removeFirst()
+    for lane in Array(lanes.keys) {
+      while let ticket = lanes[lane]!.first {
+        lanes[lane]!.removeFirst()
         if isWaiting(ticket) {
           tickets.append(ticket)
           break
         }
       }
-      if lines[line]!.first == nil { lines[line] = nil }
+      if lanes[lane]!.first == nil { lanes[lane] = nil }
     }
-    if !lines.isEmpty { aside[key] = lines }
+    if !lanes.isEmpty { aside[key] = lanes }
     return tickets
   }
 

@@ -5,7 +5,7 @@ import Logging
 /// counters to `StartHolds`.
 ///
 /// A job that could not be started keeps its position, and its attempt is not counted. Runners report the outcome of
-/// starts (`failed`, `started`, `idle`) and process exits (`roomMade`); the gate tells queues when to retry or resume.
+/// starts (`failed`, `started`, `idle`) and process exits (`capacityFreed`); the gate tells queues when to retry or resume.
 public actor StartGate {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -68,8 +68,8 @@ public actor StartGate {
   }
 
   /// Reports that a job has released its resources, which may end a shortage.
-  func roomMade() {
-    if !holds.isEmpty { carryOut(holds.roomMade(at: .now)) }
+  func capacityFreed() {
+    if !holds.isEmpty { carryOut(holds.capacityFreed(at: .now)) }
   }
 
   /// Stops tracking a queue that will start no more jobs.

@@ -30,7 +30,7 @@ struct StartHolds: Sendable {
     let since: ContinuousClock.Instant
   }
 
-  private struct Line {
+  private struct Lane {
     /// The queues that await a trial, next one first.
     var waiting: Deque<QueueName> = []
     /// The queues with a trial in progress.
@@ -55,13 +55,13 @@ struct StartHolds: Sendable {
   static let shortestPause: Duration = .milliseconds(100)
 
   private(set) var holds: [QueueName: Hold] = [:]
-  private var lines: [Cause: Line] = [:]
+  private var lanes: [Cause: Lane] = [:]
 
   var isEmpty: Bool { holds.isEmpty }
 
   /// When `elapsed` is to be called; `nil` for never.
   var due: ContinuousClock.Instant? {
-    lines.values.filter { $0.trying.isEmpty }.map(\.due).min()
+    lanes.values.filter { $0.trying.isEmpty }.map(\.due).min()
   }
 
   /// A queue could not start a job.
@@ -77,23 +77,23 @@ struct StartHolds: Sendable {
     holds[queue] = Hold(cause: cause, reason: reason, since: hold?.since ?? now)
     guard let hold, hold.cause == cause else {
       let first = pause ?? Self.firstPause
-      lines[
+      lanes[
         cause,
-        default: Line(
+        default: Lane(
           firstPause: first, longestPause: pause ?? Self.longestPause, pause: first, due: now + first, lastFailure: now)
       ].waiting.append(queue)
       return hold.map { leave(queue, $0.cause) } ?? []
     }
-    var line = lines[cause]!
-    line.trying.remove(queue)
-    line.waiting.append(queue)
-    line.width = 1
-    line.lastFailure = now
-    if line.trying.isEmpty {
-      line.pause = min(line.pause * 2, line.longestPause)
-      line.due = now + line.pause
+    var lane = lanes[cause]!
+    lane.trying.remove(queue)
+    lane.waiting.append(queue)
+    lane.width = 1
+    lane.lastFailure = now
+    if lane.trying.isEmpty {
+      lane.pause = min(lane.pause * 2, lane.longestPause)
+      lane.due = now + lane.pause
     }
-    lines[cause] = line
+    lanes[cause] = lane
     return []
   }
 
@@ -101,8 +101,8 @@ struct StartHolds: Sendable {
   mutating func started(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
     // This limit is enough to clear the longest wait list in a few rounds.
-    lines[hold.cause]!.width = min(lines[hold.cause]!.width * 2, 1024)
-    lines[hold.cause]!.pause = lines[hold.cause]!.firstPause
+    lanes[hold.cause]!.width = min(lanes[hold.cause]!.width * 2, 1024)
+    lanes[hold.cause]!.pause = lanes[hold.cause]!.firstPause
     return [.open(queue)] + leave(queue, hold.cause)
   }
 
@@ -113,9 +113,9 @@ struct StartHolds: Sendable {
   }
 
   /// Brings retries forward because a job's process has exited and freed resources.
-  mutating func roomMade(at now: ContinuousClock.Instant) -> [Directive] {
-    for (cause, line) in lines where cause != .store {
-      lines[cause]!.due = min(line.due, line.lastFailure + Self.shortestPause)
+  mutating func capacityFreed(at now: ContinuousClock.Instant) -> [Directive] {
+    for (cause, lane) in lanes where cause != .store {
+      lanes[cause]!.due = min(lane.due, lane.lastFailure + Self.shortestPause)
     }
     return elapsed(at: now)
   }
@@ -123,7 +123,7 @@ struct StartHolds: Sendable {
   /// Starts the trials that are due.
   mutating func elapsed(at now: ContinuousClock.Instant) -> [Directive] {
     var directives: [Directive] = []
-    for (cause, line) in lines where line.trying.isEmpty && line.due <= now { directives += next(cause) }
+    for (cause, lane) in lanes where lane.trying.isEmpty && lane.due <= now { directives += next(cause) }
     return directives
   }
 
@@ -132,27 +132,27 @@ struct StartHolds: Sendable {
     let wasTrying = isTrying(queue)
     guard let hold = holds.removeValue(forKey: queue) else { return [] }
     if wasTrying { return leave(queue, hold.cause) }
-    lines[hold.cause]!.waiting.removeAll { $0 == queue }
-    if lines[hold.cause]!.isEmpty { lines[hold.cause] = nil }
+    lanes[hold.cause]!.waiting.removeAll { $0 == queue }
+    if lanes[hold.cause]!.isEmpty { lanes[hold.cause] = nil }
     return []
   }
 
   private func isTrying(_ queue: QueueName) -> Bool {
-    holds[queue].map { lines[$0.cause]!.trying.contains(queue) } ?? false
+    holds[queue].map { lanes[$0.cause]!.trying.contains(queue) } ?? false
   }
 
   /// Ends a queue's trial and lets the next queues take its place.
   private mutating func leave(_ queue: QueueName, _ cause: Cause) -> [Directive] {
-    lines[cause]!.trying.remove(queue)
-    guard lines[cause]!.isEmpty else { return next(cause) }
-    lines[cause] = nil
+    lanes[cause]!.trying.remove(queue)
+    guard lanes[cause]!.isEmpty else { return next(cause) }
+    lanes[cause] = nil
     return []
   }
 
   private mutating func next(_ cause: Cause) -> [Directive] {
     var directives: [Directive] = []
-    while lines[cause]!.trying.count < lines[cause]!.width, let queue = lines[cause]!.waiting.popFirst() {
-      lines[cause]!.trying.insert(queue)
+    while lanes[cause]!.trying.count < lanes[cause]!.width, let queue = lanes[cause]!.waiting.popFirst() {
+      lanes[cause]!.trying.insert(queue)
       directives.append(.tryOne(queue))
     }
     return directives

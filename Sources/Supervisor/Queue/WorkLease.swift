@@ -206,7 +206,7 @@ struct LeaseHold: Hashable, Sendable {
 
 extension JobRecord {
   /// Whether this report under this lease was already applied: it ended the job or queued it for a retry.
-  func isEnded(by lease: WorkLease, saying outcome: WorkOutcome) -> Bool {
+  func isEnded(by lease: WorkLease, reporting outcome: WorkOutcome) -> Bool {
     guard self.lease?.number == lease.number else { return false }
     return status == .queued || result == outcome.result
   }
@@ -223,17 +223,18 @@ public struct WorkRequest: Hashable, Sendable {
   /// The maximum number of jobs to lease, at least 1.
   public var limit: Int
   /// How long to wait for the first job, in milliseconds.
-  public var patience: Int
+  public var waitMilliseconds: Int
 
   /// Creates a request; by default, for one job of any executor, without waiting.
   public init(
-    runner: RunnerName, worker: WorkerName, executors: Set<ExecutorName>? = nil, limit: Int = 1, patience: Int = 0
+    runner: RunnerName, worker: WorkerName, executors: Set<ExecutorName>? = nil, limit: Int = 1,
+    waitMilliseconds: Int = 0
   ) {
     self.runner = runner
     self.worker = worker
     self.executors = executors
     self.limit = limit
-    self.patience = patience
+    self.waitMilliseconds = waitMilliseconds
   }
 }
 

@@ -60,7 +60,7 @@ extension RunnerRegistry {
         try await start(jobs[place].id, of: JobScope(runners: [jobs[place].runner]))
       } catch {
         errors[place] = error
-        if error.isPassing { outages[jobs[place].runner] = error }
+        if error.isTransient { outages[jobs[place].runner] = error }
       }
     }
     return errors

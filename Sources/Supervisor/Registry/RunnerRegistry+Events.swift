@@ -19,13 +19,13 @@ extension RunnerRegistry {
     /// The opaque cursor to pass to the next `events` call.
     public var cursor: String { positions.text }
 
-    /// Returns the next page, built from `news` without the events that were already read.
-    fileprivate func followed(by news: EventWatches.News) -> EventPage {
-      let known = positions.position(in: news.node)
+    /// Returns the next page, built from `update` without the events that were already read.
+    fileprivate func followed(by update: EventWatches.Update) -> EventPage {
+      let known = positions.position(in: update.node)
       var next = positions
-      next.advance(to: news.positions)
+      next.advance(to: update.positions)
       return EventPage(
-        events: news.events.filter { $0.position > known }, positions: next, missing: missing, oldest: nil)
+        events: update.events.filter { $0.position > known }, positions: next, missing: missing, oldest: nil)
     }
   }
 
@@ -39,7 +39,7 @@ extension RunnerRegistry {
     after cursor: String?, _ filter: EventFilter, limit: Int, waiting time: Duration
   ) async throws(SupervisorError) -> EventPage {
     let deadline = ContinuousClock.now + time
-    var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, patience: 0)
+    var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, waitMilliseconds: 0)
     var page = await read(request, try ClusterCursor(cursor), isNew: cursor == nil)
     // A log that could not be read is followed from this cursor's start time, which other watchers do not share.
     if let start = page.positions.start, !([node] + view.ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
@@ -48,10 +48,10 @@ extension RunnerRegistry {
     while page.events.isEmpty, page.oldest == nil, !Task.isCancelled {
       let rest = ContinuousClock.now.duration(to: deadline)
       guard rest > .zero,
-        let news = await watches.next(
+        let update = await watches.next(
           request, after: page.positions, within: rest, search: { await self.search($0, $1) })
       else { break }
-      page = page.followed(by: news)
+      page = page.followed(by: update)
     }
     return page
   }
@@ -105,33 +105,33 @@ extension RunnerRegistry {
   }
 
   /// The timeout of one long poll for a node's events.
-  private static let patience = Duration.seconds(30)
+  private static let pollTimeout = Duration.seconds(30)
 
   /// Long-polls all nodes for events after `start`, and returns the first response.
   /// - Returns: `nil` if membership changed or a log was truncated; the caller must then read all logs again.
-  private func search(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.News? {
+  private func search(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.Update? {
     let peers = view.ownership.peers
-    return await withTaskGroup(of: EventWatches.News?.self) { group in
+    return await withTaskGroup(of: EventWatches.Update?.self) { group in
       group.addTask {
         await self.membersChange(from: peers)
         return nil
       }
       for node in [node] + peers {
         var part = request
-        (part.node, part.patience) = (node, Int(Self.patience / .milliseconds(1)))
+        (part.node, part.waitMilliseconds) = (node, Int(Self.pollTimeout / .milliseconds(1)))
         part.place = place(of: node, start, isNew: false)
         let asked = part
         group.addTask {
-          let limit = Self.patience + ClusterSystem.defaultLimit
+          let limit = Self.pollTimeout + ClusterSystem.defaultLimit
           guard let page = try? await self.router.ask(node, within: limit, "events", { try await $0.log(asked) }) else {
             // The node may be back soon. Meanwhile, let the polls of the other nodes continue.
-            try? await self.context.loop.sleep(for: Self.patience)
-            return EventWatches.News(node: node, events: [], positions: start)
+            try? await self.context.loop.sleep(for: Self.pollTimeout)
+            return EventWatches.Update(node: node, events: [], positions: start)
           }
           if page.oldest != nil { return nil }
           var positions = start
           positions[node] = "\(page.last)"
-          return EventWatches.News(node: node, events: page.events, positions: positions)
+          return EventWatches.Update(node: node, events: page.events, positions: positions)
         }
       }
       let first = await group.next()!

@@ -84,7 +84,7 @@ extension RunnerRegistry {
   public func output(
     _ id: JobID, of scope: JobScope = .all, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
-    try await routing.askHolder(of: id, within: .milliseconds(request.patience) + .seconds(10)) {
+    try await routing.askHolder(of: id, within: .milliseconds(request.waitMilliseconds) + .seconds(10)) {
       try await $0.output(id, of: scope, request)
     }
   }

@@ -4,11 +4,11 @@ extension RunnerRegistry {
   /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
   public func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     try context.lifecycle.requireOpen()
-    let deadline = ContinuousClock.now + .milliseconds(request.patience)
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     while true {
       var asked = request
       let rest = max(.zero, ContinuousClock.now.duration(to: deadline))
-      asked.patience = Int(rest / .milliseconds(1))
+      asked.waitMilliseconds = Int(rest / .milliseconds(1))
       let request = asked
       do throws(SupervisorError) {
         return try await router.askOwner(of: request.runner, within: rest + .seconds(10)) {

@@ -21,7 +21,7 @@ extension RunnerRegistry {
     }
     let (now, wall) = (GossipNode.now, Timestamp.now)
     let faults = await faultReports.current
-    let isIsolated = await cluster.isolation.map { $0 >= PathFaults.patience } ?? false
+    let isIsolated = await cluster.isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     return await cluster.members.map { member in
       let (seconds, attoseconds) = (now - member.since).components
       let age = max(0, seconds * 1000 + attoseconds / 1_000_000_000_000_000)
@@ -48,15 +48,15 @@ extension RunnerRegistry {
       ownedRunners: view.ownership.claims.values.filter { $0.owner == node.member }.count,
       unavailableRunners: unavailable,
       unreachable: view.ownership.absent, health: await view.cluster?.healthScore ?? 0, unreadiness: await unreadiness,
-      jobsToHandOver: status.jobsToTransfer, jobsInDoubt: status.jobsInDoubt,
+      jobsToTransfer: status.jobsToTransfer, jobsInDoubt: status.jobsInDoubt,
       sharedStore: status.sharedStore, pathFaults: await faultReports.current,
-      solitude: await view.cluster?.reasonForBeingAlone)
+      joinFailure: await view.cluster?.joinFailure)
   }
 
   /// A one-sentence connectivity warning for operators about a node that is otherwise serving; `nil` if there is none.
   public var remark: String? {
     get async {
-      if let reason = await view.cluster?.reasonForBeingAlone {
+      if let reason = await view.cluster?.joinFailure {
         return "alone: this node was told to join others, and none lets it: \(reason)"
       }
       if let remark = await isolationRemark { return remark }
@@ -68,7 +68,7 @@ extension RunnerRegistry {
   /// Describes the isolation for operators; `nil` if a member can call this node.
   private var isolationRemark: String? {
     get async {
-      guard let time = await view.cluster?.isolation, time >= PathFaults.patience else { return nil }
+      guard let time = await view.cluster?.isolation, time >= PathFaults.linkTimeout else { return nil }
       let remark = "no member of the cluster can call this node, for \(time.components.seconds) s: no peer link"
       guard await view.lastingIsolation != nil, let outcome = ownership.isolationOutcome else { return remark }
       return "\(remark); \(outcome)"

@@ -28,10 +28,10 @@ public actor RunnerRegistry {
 
   /// Creates a registry that does not serve yet; call `recover` next.
   /// - Parameters:
-  ///   - wishes: the configured placement preferences.
+  ///   - preferences: the configured placement preferences.
   ///   - system: the cluster's actor system, or `nil` for a standalone node. If set, call `join` after `recover`.
   public init(
-    context: RunnerContext, configured: [RunnerSettings] = [], wishes: [QueueName: NodeName] = [:],
+    context: RunnerContext, configured: [RunnerSettings] = [], preferences: [QueueName: NodeName] = [:],
     system: ClusterSystem? = nil
   ) {
     let isClustered = system != nil
@@ -43,7 +43,7 @@ public actor RunnerRegistry {
     let peers = Peers(system)
     self.context = context
     peerCalls = peers.times
-    view = ClusterView(Ownership(me: context.node, wishes: wishes), on: context.loop)
+    view = ClusterView(Ownership(me: context.node, preferences: preferences), on: context.loop)
     schedule = ReconciliationSchedule(on: context.loop)
     watches = EventWatches(on: context.loop)
     local = LocalNode(context, configured: configured)

@@ -5,7 +5,7 @@ import Logging
 public struct JobSettings: Sendable {
   /// This node's name, which jobs see as `HERO_NODE`.
   public var node: NodeName
-  /// Identity of the data directory; every child carries it (`Leftovers`).
+  /// Identity of the data directory; every child carries it (`Orphans`).
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes: Int
@@ -58,7 +58,7 @@ public struct JobSettings: Sendable {
     variables["HERO_NODE"] = node.rawValue
     variables[Job.callerVariable] = job.callerID
     variables[Job.contextVariable] = job.contextID
-    variables[Leftovers.instanceVariable] = instance
+    variables[Orphans.instanceVariable] = instance
     return variables
   }
 }

@@ -19,7 +19,7 @@ extension Runner {
     do throws(UVError) {
       let made = try await workspace.make(payload: record.job.payload)
       group = made.group
-      // No suspension between here and the spawn: a job stopped earlier must never get a process (`isStillNow`).
+      // No suspension between here and the spawn: a job stopped earlier must never get a process (`isQuiescent`).
       if isLifeOver { handBack(id, "the lease of its node is over") }
       if let reason = running[id]?.stopReason {
         await end(record, .stopped(reason), of: nil)
@@ -57,7 +57,7 @@ extension Runner {
       return try await cannotRun(record, executor, error)
     }
     await workspace.remove(group)
-    await context.gate.roomMade()
+    await context.gate.capacityFreed()
   }
 
   /// If the job is the trial of a queue on hold, returns a callback that tells the gate when its command has started.

@@ -208,13 +208,13 @@ public actor Runner: QueueConsumer {
   }
 
   /// Whether no local job process is running or about to start. Pending store writes do not count.
-  var isStillNow: Bool {
+  var isQuiescent: Bool {
     running.values.allSatisfy { $0.isGone || $0.lease != nil || $0.process == nil && $0.stopReason != nil }
   }
 
-  /// Waits until `isStillNow` is true or the task is cancelled.
-  func becomeStill() async {
-    await changes.waitUnlessCancelled(while: { !isStillNow })
+  /// Waits until `isQuiescent` is true or the task is cancelled.
+  func waitUntilQuiescent() async {
+    await changes.waitUnlessCancelled(while: { !isQuiescent })
   }
 
   /// Notes that all processes of a job have exited.

@@ -251,7 +251,7 @@ public struct Firing: Hashable, Sendable {
 
 extension Schedule {
   /// A firing that is overdue by more than this many seconds counts as missed.
-  static let patience: Int64 = 60
+  static let misfireSeconds: Int64 = 60
   private static let maximumCaughtUp = 100
 
   /// Returns the firings to run now, in order, and the latest elapsed firing time, up to which nothing is reconsidered.
@@ -259,7 +259,7 @@ extension Schedule {
   func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64)? {
     guard !isPaused, let first = next(after: max(last?.time ?? createdAt, createdAt)), first <= now else { return nil }
     let all = times(from: first, to: now)
-    let missed = all.filter { now - $0 > Self.patience }
+    let missed = all.filter { now - $0 > Self.misfireSeconds }
     let timely = all.suffix(all.count - missed.count)
     let caughtUp: ArraySlice<Int64> =
       switch catchUp {
@@ -273,7 +273,7 @@ extension Schedule {
   /// Returns the latest firing times in a range: all, or at least more than the catch-up limit. Searches from the end,
   /// because the range may span years.
   private func times(from first: Int64, to now: Int64) -> [Int64] {
-    var span = Self.patience + 4
+    var span = Self.misfireSeconds + 4
     while true {
       var times = now - span <= first ? [first] : []
       while let next = next(after: times.last ?? now - span), next <= now { times.append(next) }

@@ -172,7 +172,7 @@ public actor Scheduler {
     }
     let job = schedule.job(at: time)
     if let error = await registry.submit([job], starts: true)[0] {
-      if error.isPassing { throw error }
+      if error.isTransient { throw error }
       logger.error("a schedule's job was refused", metadata: ["schedule": "\(schedule.name)", "reason": "\(error)"])
       return .refused
     }

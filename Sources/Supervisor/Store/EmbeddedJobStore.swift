@@ -54,7 +54,7 @@ public protocol EmbeddedJobStore: JobStore {
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
 
   /// Deletes the registration of a runner that has another owner, unless it has returned meanwhile.
-  func forgetDeparted(_ runner: RunnerName) async throws(JobStoreError)
+  func forgetReleased(_ runner: RunnerName) async throws(JobStoreError)
 
   /// Returns the unresolved transfers: staged incoming jobs and unacknowledged moves.
   func transfers() async throws(JobStoreError) -> (incoming: [IncomingJob], moved: [MovedJob])

@@ -16,7 +16,7 @@ public protocol SharedJobStore: JobStore {
   /// Returns why this node must not run jobs now, or `nil` if it may.
   func leaseLoss() async -> String?
   /// Returns whether this process has lost its lease. If so, also invalidates any renewal in flight.
-  func sayLeaseOver() async -> Bool
+  func declareLeaseOver() async -> Bool
 
   /// Records that this node listens at `address`. From now on, a refused connection there means its process is gone.
   func noteJoined(at address: String) async throws(JobStoreError)
@@ -77,7 +77,7 @@ public protocol SharedJobStore: JobStore {
   func place(_ id: JobID) async throws(JobStoreError) -> JobPlace
 
   /// Stops waiting for pending writes, during shutdown.
-  func giveUp() async
+  func abandonWrites() async
 
   /// The state of lease and connections, for operators.
   func sharedStatus() async -> SharedStoreStatus

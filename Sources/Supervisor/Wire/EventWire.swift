@@ -59,7 +59,7 @@ extension LogRequest: WireValue {
     writer.add(filter.runners.map { $0.sorted() })
     writer.add(filter.callerID)
     writer.add(limit)
-    writer.add(patience)
+    writer.add(waitMilliseconds)
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     node = try reader.value()
@@ -70,8 +70,8 @@ extension LogRequest: WireValue {
     filter.runners = try reader.value([RunnerName]?.self).map { Set($0) }
     filter.callerID = try reader.value()
     limit = try reader.value()
-    patience = try reader.value()
-    guard limit > 0, patience >= 0 else { throw MalformedWire("a page of a log without a place") }
+    waitMilliseconds = try reader.value()
+    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a page of a log without a place") }
   }
 }
 

@@ -135,7 +135,7 @@ extension OutputRequest: WireValue {
     writer.add(stderr)
     writer.add(tail)
     writer.add(limit)
-    writer.add(patience)
+    writer.add(waitMilliseconds)
     // An optional trailing field, which older nodes ignore.
     if let wanted { writer.add(wanted) }
   }
@@ -145,9 +145,9 @@ extension OutputRequest: WireValue {
     self.init(stdout: stdout, stderr: stderr, limit: try reader.value())
     self.attempt = attempt
     self.tail = tail
-    patience = try reader.value()
+    waitMilliseconds = try reader.value()
     if reader.remaining > 0 { wanted = try reader.value(Int.self) }
-    guard limit > 0, patience >= 0, [stdout, stderr, tail].allSatisfy({ $0 ?? 0 >= 0 }) else {
+    guard limit > 0, waitMilliseconds >= 0, [stdout, stderr, tail].allSatisfy({ $0 ?? 0 >= 0 }) else {
       throw MalformedWire("no place in an output")
     }
   }

@@ -62,7 +62,7 @@ struct ReleaseRequest: Hashable, Sendable {
   let epoch: UInt64
   let receiver: NodeName
   /// Transfers that the giver has committed and the receiver has completed.
-  var settled: [TransferID] = []
+  var acknowledged: [TransferID] = []
   /// Offered jobs that the receiver rejected, because it has a different job with the same id.
   var refused: [JobID] = []
   /// The activity that the receiver saw last; `nil` in the first request.
@@ -74,7 +74,7 @@ extension ReleaseRequest: WireValue {
     writer.add(runner)
     writer.add(epoch)
     writer.add(receiver)
-    writer.add(settled)
+    writer.add(acknowledged)
     writer.add(refused)
     writer.add(known)
   }
@@ -82,7 +82,7 @@ extension ReleaseRequest: WireValue {
     runner = try reader.value()
     epoch = try reader.value()
     receiver = try reader.value()
-    settled = try reader.value()
+    acknowledged = try reader.value()
     refused = try reader.value()
     known = try reader.value()
   }

@@ -12,15 +12,15 @@ extension WorkRequest: WireValue {
     writer.add(worker)
     writer.add(executors.map { $0.sorted() })
     writer.add(limit)
-    writer.add(patience)
+    writer.add(waitMilliseconds)
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let (runner, worker): (RunnerName, WorkerName) = (try reader.value(), try reader.value())
     self.init(runner: runner, worker: worker)
     executors = try reader.value([ExecutorName]?.self).map { Set($0) }
     limit = try reader.value()
-    patience = try reader.value()
-    guard limit > 0, patience >= 0 else { throw MalformedWire("a worker that takes no job") }
+    waitMilliseconds = try reader.value()
+    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a worker that takes no job") }
   }
 }
 

@@ -42,7 +42,7 @@ actor RPCSession {
           await connection.close(.unsupportedData, "JSON-RPC is text")
           break
         }
-        if await acquireSlot(message.room) {
+        if await acquireSlot(message.capacity) {
           group.addTask { await self.answer(message) }
         } else {
           await refuse(message)
@@ -55,14 +55,14 @@ actor RPCSession {
 
   // MARK: Slots
 
-  private func acquireSlot(_ room: BudgetShare) async -> Bool {
+  private func acquireSlot(_ capacity: BudgetShare) async -> Bool {
     let slotTimeout = isStuck ? .zero : Self.slotTimeout
     guard await slots.waitUnlessCancelled(while: { running >= Self.maximumCalls }, atMost: slotTimeout) else {
       isStuck = true
       return false
     }
     // One message may always run, even if the budget is exhausted.
-    guard running == 0 || room.take(Self.costOfCall) else { return false }
+    guard running == 0 || capacity.take(Self.costOfCall) else { return false }
     running += 1
     return true
   }
@@ -88,11 +88,13 @@ actor RPCSession {
   private func answer(_ message: WebSocketMessage) async {
     messages += 1
     let opener = Subscriptions.Opener(subscriptions, message: messages)
-    let call = APICall(opening, bearer: bearer, room: message.room, subscriptions: opener)
+    let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
     if await isServed(message, call) {
-      let answer = await service.dispatcher.dispatch(message.bytes, context: call, room: message.room)
+      let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity)
       if !call.wrongKeys.isEmpty { await service.authenticator.delayResponse(call) }
-      if let answer { await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), room: message.room) }
+      if let answer {
+        await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), capacity: message.capacity)
+      }
       // The client now has the subscription ids, so events may follow.
       await subscriptions.begin(opener)
     }
@@ -106,7 +108,7 @@ actor RPCSession {
     switch service.keys.judge(message.bytes, call) {
     case .needsNoKey: return true
     case .showsKey:
-      message.room.showKey()
+      message.capacity.showKey()
       return true
     case .refused(let response, let pause):
       if pause > .zero { try? await service.loop.sleep(for: pause) }

@@ -111,7 +111,7 @@ final class GossipOwnership: RunnerOwnership {
     guard await giver.cancel(name) != nil else { return }
     let ids = try await storing(await store.waiting(of: name, limit: .max))
     await context.fail(ids, "its runner \(name) was removed")
-    try await storing(await store.forgetDeparted(name))
+    try await storing(await store.forgetReleased(name))
   }
 
   func waitForTransfers(of names: [RunnerName]) async { await giver.waitForBacklogs(of: names) }

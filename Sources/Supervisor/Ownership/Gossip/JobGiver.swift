@@ -167,7 +167,7 @@ actor JobGiver {
             continue
           }
           (released[name], progress[name]) = (nil, nil)
-          try? await store.forgetDeparted(name)
+          try? await store.forgetReleased(name)
           return changed()
         }
         let (owner, epoch, node) = (former.newOwner, former.entry.epoch, context.node)
@@ -203,7 +203,7 @@ actor JobGiver {
   /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
   /// while there is neither an offer nor a change to report.
   func release(_ request: ReleaseRequest) async throws(SupervisorError) -> Release {
-    try await forgetMoved(request.settled)
+    try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
       let change = changeCount
@@ -319,7 +319,7 @@ actor JobGiver {
 
   /// Deletes the records of moves that the receiver has acknowledged.
   private func forgetMoved(_ ids: [TransferID]) async throws(SupervisorError) {
-    let known = outgoing.settled(ids)
+    let known = outgoing.acknowledged(ids)
     guard !known.isEmpty else { return }
     try await storing(await store.forgetMoved(known))
     outgoing.forget(known)

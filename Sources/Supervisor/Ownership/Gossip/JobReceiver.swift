@@ -100,7 +100,7 @@ actor JobReceiver {
         let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
           try await $0.release(asked)
         }
-        (request.settled, request.refused, request.known) = ([], [], nil)
+        (request.acknowledged, request.refused, request.known) = ([], [], nil)
         deadline = nil
         if release.activity.waits {
           await queue.begin(transfer)
@@ -111,7 +111,7 @@ actor JobReceiver {
         if !release.offers.isEmpty {
           try await take(release, from: transfer, runner, &request)
           // Back off while the giver cannot commit any move.
-          if request.settled.isEmpty {
+          if request.acknowledged.isEmpty {
             guard (try? await context.loop.sleep(for: pause)) != nil else { return }
             pause = min(pause * 2, .seconds(2))
           } else {
@@ -161,7 +161,7 @@ actor JobReceiver {
     let ids = jobs.map(\.transfer)
     let verdicts = try await peers.ask(transfer.giver, "jobs of runner \(runner.name)") { try await $0.claim(ids) }
     try await resolve(ids, verdicts)
-    request.settled = zip(ids, verdicts).filter(\.1).map(\.0)
+    request.acknowledged = zip(ids, verdicts).filter(\.1).map(\.0)
     // The backlog is complete up to the first job that was not moved.
     let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
     if let arrived, request.refused.isEmpty { await runner.queue.advance(transfer, to: arrived) }

@@ -183,7 +183,7 @@ struct OutgoingTransfers: Sendable {
 
   /// Looks up transfers that the receiver has committed and acknowledged.
   /// - Returns: those whose move records can be deleted from the store.
-  func settled(_ ids: [TransferID]) -> [TransferID] {
+  func acknowledged(_ ids: [TransferID]) -> [TransferID] {
     ids.filter { if case .moved = states[$0] { true } else { false } }
   }
 

@@ -60,7 +60,7 @@ actor LeasedOwnership: RunnerOwnership {
     context.tasks.start { await self.leases.endLease(of: member) }
   }
 
-  func abandonWrites() async { await shared.giveUp() }
+  func abandonWrites() async { await shared.abandonWrites() }
 
   func close() async {
     await backlogs.cancelWaits()

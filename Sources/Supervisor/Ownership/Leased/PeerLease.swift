@@ -48,13 +48,13 @@ public struct PeerLease: Hashable, Sendable {
   /// Decides whether to wait, ask the holder or end the lease.
   /// - Parameters:
   ///   - isPresent: whether the membership sees a node of this name.
-  ///   - hasTold: whether that node has said that this lease is over.
-  public func verdict(isPresent: Bool, hasTold: Bool = false) -> Verdict {
+  ///   - isDeclaredOver: whether that node has said that this lease is over.
+  public func verdict(isPresent: Bool, isDeclaredOver: Bool = false) -> Verdict {
     if !isPresent { return isOver ? .end : .wait }
     // Only an observer that stayed connected may conclude that the holder alone is cut off. After a database outage,
     // this gives every node time to renew its lease.
     guard watched >= Self.workingTime(of: length) else { return .wait }
-    return hasTold || silence >= length / 2 ? .ask : .wait
+    return isDeclaredOver || silence >= length / 2 ? .ask : .wait
   }
 
   /// Decides what to do after a live node has reported the state of this lease.

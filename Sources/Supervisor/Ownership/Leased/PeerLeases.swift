@@ -33,15 +33,15 @@ actor PeerLeases {
   func leaseState(_ session: Int64) async -> LeaseState {
     guard session == shared.session else { return .unknown }
     // Order matters: a renewal sent after this first check carries a different heartbeat than the peer has read.
-    guard await shared.sayLeaseOver() else { return .inForce }
-    for runner in await context.held.runners where await !runner.isStillNow { return .inForce }
+    guard await shared.declareLeaseOver() else { return .inForce }
+    for runner in await context.held.runners where await !runner.isQuiescent { return .inForce }
     return .over
   }
 
   /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
   func announceLoss() async {
     guard context.lifecycle.isSuspended else { return }
-    for runner in await context.held.runners { await runner.becomeStill() }
+    for runner in await context.held.runners { await runner.waitUntilQuiescent() }
     let session = Int(shared.session)
     guard context.lifecycle.isSuspended, !Task.isCancelled else { return }
     await peers.notify(view.ownership.peers) { try await $0.leaseIsOver(session) }
@@ -53,25 +53,26 @@ actor PeerLeases {
   func leaseIsOver(_ session: Int64) {
     guard !context.lifecycle.isSuspended, context.lifecycle.phase == .open else { return }
     context.tasks.start {
-      await self.tryToEndLeases(told: session)
+      await self.tryToEndLeases(declaredOver: session)
       self.schedule.request()
     }
   }
 
   /// Ends the leases that are over. Only logs a failure, so as not to delay the adoption of known orphans.
-  func tryToEndLeases(told: Int64? = nil) async {
-    do throws(SupervisorError) { try await endLeases(told: told) } catch {
+  func tryToEndLeases(declaredOver: Int64? = nil) async {
+    do throws(SupervisorError) { try await endLeases(declaredOver: declaredOver) } catch {
       context.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
     }
   }
 
   /// Ends the leases of nodes that do not work any more.
-  /// - Parameter told: the session of a lease that its holder has just reported as over.
-  private func endLeases(told: Int64? = nil) async throws(SupervisorError) {
+  /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
+  private func endLeases(declaredOver: Int64? = nil) async throws(SupervisorError) {
     // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
     let leases = try await storing(await shared.peerLeases())
     for lease in leases {
-      var verdict = lease.verdict(isPresent: view.isPresent(lease.node.member), hasTold: lease.session == told)
+      var verdict = lease.verdict(
+        isPresent: view.isPresent(lease.node.member), isDeclaredOver: lease.session == declaredOver)
       if case .ask = verdict {
         let answer = try? await peers.ask(lease.node, within: .seconds(2), "the state of its lease") {
           try await $0.leaseState(Int(lease.session))

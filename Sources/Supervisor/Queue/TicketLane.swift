@@ -2,7 +2,7 @@ import DequeModule
 
 /// The tickets of one executor and priority, sorted by position and without duplicates. The common operations,
 /// appending and removing the first, take constant time.
-struct TicketLine: Sendable {
+struct TicketLane: Sendable {
   private var tickets = Deque<Backlog.Ticket>()
 
   var first: Backlog.Ticket? { tickets.first }

@@ -5,7 +5,7 @@ import Glibc
 /// Launchers normally end their own jobs when the node dies; this covers launchers that were killed too, and waits for
 /// all processes to exit. `HERO_INSTANCE` in a process's environment identifies its node's data directory, which
 /// distinguishes it from the jobs of other nodes on the machine.
-public enum Leftovers {
+public enum Orphans {
   /// The environment variable by which a node recognizes its descendants.
   public static let instanceVariable: VariableName = "HERO_INSTANCE"
 

@@ -5,7 +5,7 @@ import Testing
 @testable import Supervisor
 
 @Suite("Processes that a record names", .timeLimit(.minutes(5)))
-struct LeftoversTests {
+struct OrphansTests {
   /// How a record differs from the living process of its number.
   enum Difference: CaseIterable { case none, startTime, boot, name }
 
@@ -26,7 +26,7 @@ struct LeftoversTests {
         bootID: difference == .boot ? "another" : ProcessTable.bootID())
       // Nothing carries this name.
       let instance = "test-\(UInt64.random(in: 0 ... .max))"
-      let killed = try await loop.blocking { Leftovers.kill(instance: instance, recorded: [identity]) }
+      let killed = try await loop.blocking { Orphans.kill(instance: instance, recorded: [identity]) }
       #expect(killed == 0)
       #expect((ProcessTable.entry(child.pid)?.isZombie == false) == (difference != .none))
       child.kill(SIGTERM)

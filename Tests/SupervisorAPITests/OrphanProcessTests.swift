@@ -8,7 +8,7 @@ import TestKit
 import Testing
 
 @Suite("What jobs leave behind", .timeLimit(.minutes(5)))
-struct LeftoverTests {
+struct OrphanProcessTests {
   /// Starts daemons that ignore SIGTERM and write their process ids: a child of the group, one in a session of its own,
   /// one whose parent is gone as well, and one that hides its environment. All but the last hold the job's output.
   private func daemons(_ node: NodeProcess, then end: String) -> String {

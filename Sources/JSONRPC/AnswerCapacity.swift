@@ -3,7 +3,7 @@
 /// The dispatcher does not release the bytes reserved for a response; the share's owner does, after sending it.
 ///
 /// The protocol is class-bound because a reference is cheaper to pass than an existential of arbitrary size.
-public protocol AnswerRoom: AnyObject, Sendable {
+public protocol AnswerCapacity: AnyObject, Sendable {
   /// Reserves additional bytes.
   /// - Returns: `false`, reserving nothing, if they exceed the budget.
   func take(_ bytes: Int) -> Bool
@@ -12,7 +12,7 @@ public protocol AnswerRoom: AnyObject, Sendable {
 }
 
 /// A budget that grants every reservation.
-public final class UnboundedRoom: AnswerRoom {
+public final class UnboundedCapacity: AnswerCapacity {
   /// Creates the budget, which keeps no state.
   public init() {}
   public func take(_ bytes: Int) -> Bool { true }
