@@ -46,7 +46,9 @@ final class RetentionSweeper {
     }
     await truncateLog()
     let count = expiredJobs - before
-    if count > 0 { context.logger.info("deleted finished jobs, as the retention says", metadata: ["jobs": "\(count)"]) }
+    if count > 0 {
+      context.logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"])
+    }
   }
 
   /// Deletes the jobs that ended before an instant, in batches.

@@ -26,7 +26,7 @@ final class RetentionClock: Sendable {
     case .jumped(let leap):
       logger.warning(
         """
-        the date has leapt, or this machine was off: finished jobs are kept that much longer, because retention counts \
+        the clock jumped, or this machine was off: finished jobs are kept that much longer, because retention counts \
         the time that has certainly passed
         """, metadata: ["seconds": "\(leap.milliseconds / 1000)"])
     case .returned: logger.notice("the date is back where it was before its leap")

@@ -56,7 +56,7 @@ final class RetentionSweeper {
       while await deleteBatch() {}
       await truncateLog()
       let count = expiredJobs - before
-      if count > 0 { logger.info("deleted finished jobs, as the retention says", metadata: ["jobs": "\(count)"]) }
+      if count > 0 { logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"]) }
     }
     isRunning = false
     connections.progress.resumeAll()

@@ -12,7 +12,7 @@ package enum ExportDamage: Error, Equatable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .line(let number, let reason): "line \(number) \(reason)"
-    case .truncated(let count): "it is broken off after line \(count)"
+    case .truncated(let count): "it is truncated after line \(count)"
     case .unreadable(let failure): "\(failure.path): \(failure.reason)"
     }
   }

@@ -40,7 +40,7 @@ struct ClockTests {
     }
   }
 
-  @Test("a clock that has leapt is named in the log, in /ready and in metrics, until it is back")
+  @Test("a clock that has jumped is named in the log, in /ready and in metrics, until it is back")
   func shown() async throws {
     try await ClusterScene.run { scene async throws in
       let file = scene.write("+0d\n", to: "time")
@@ -62,7 +62,7 @@ struct ClockTests {
       try await scene.eventually("the next leap is seen") {
         try await scene.get("n1", "/ready").contains("s behind where")
       }
-      #expect(await scene.log("n1").matches(of: /the date has leapt/).count == 1, "once a leap")
+      #expect(await scene.log("n1").matches(of: /the clock jumped/).count == 1, "once a leap")
       let confirmed = try await scene.admin("store.confirm_clock", [:], at: "n1")["confirmed_seconds"]?.intValue ?? 0
       #expect((-864_000 - 3600 ... -864_000 + 3600).contains(confirmed))
       #expect(try await scene.get("n1", "/ready") == "ready\n")

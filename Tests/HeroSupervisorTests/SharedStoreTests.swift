@@ -415,7 +415,7 @@ struct SharedStoreTests {
       for leap in [60, -3600, 864_000, 0] {
         try "+\(leap)".replacing("+-", with: "-").write(toFile: offset, atomically: true, encoding: .utf8)
         let seconds = try #require(Double(try server.sql("SELECT extract(epoch FROM clock_timestamp())")))
-        #expect(abs(seconds - Date().timeIntervalSince1970 - Double(leap)) < 30, "the clock has not leapt")
+        #expect(abs(seconds - Date().timeIntervalSince1970 - Double(leap)) < 30, "the clock has not jumped")
         // More than a lease, with each node's look at the others.
         try await scene.loop.sleep(for: .seconds(4))
       }

@@ -108,7 +108,7 @@ struct RetentionTests {
       for number in 0..<50 { _ = try await store.create(.queued(.sample("\(number)"))) }
       for number in (0..<50).reversed() {
         clocks.pass(milliseconds: 1)
-        // What the records say of their end is no help: the date has leapt back meanwhile.
+        // What the records say of their end is no help: the clock jumped back meanwhile.
         let end = Timestamp.at(number < 25 ? -1_000_000 : 0)
         _ = try await store.transition(JobID(trusted: "\(number)"), .completed(at: end))
       }

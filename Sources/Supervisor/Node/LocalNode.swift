@@ -204,7 +204,7 @@ actor LocalNode {
     let instance = context.settings.instance
     let killed = (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded) }) ?? 0
     if killed > 0 {
-      context.logger.warning("killed what the node had left behind", metadata: ["processes": "\(killed)"])
+      context.logger.warning("killed orphaned processes of the previous run", metadata: ["processes": "\(killed)"])
     }
     await context.workspaces.removeRemains()
   }

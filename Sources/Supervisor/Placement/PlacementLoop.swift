@@ -252,6 +252,7 @@ actor PlacementLoop {
     let names = unplaced.map(\.rawValue).joined(separator: ", ")
     guard !names.isEmpty else { return }
     context.logger.warning(
-      "no node has these runners of the configuration; do all nodes have the same?", metadata: ["runners": "\(names)"])
+      "no node hosts these configured runners; do all nodes have the same configuration?",
+      metadata: ["runners": "\(names)"])
   }
 }

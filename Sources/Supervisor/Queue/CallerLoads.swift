@@ -97,6 +97,6 @@ extension RunnerContext {
       settings.maxWaitingPerCaller.map { "\($0) jobs (jobs.max_waiting_per_caller)" },
       settings.maxWaitingBytesPerCaller.map { "\($0) bytes of payloads (jobs.max_waiting_bytes_per_caller)" },
     ].compactMap(\.self).joined(separator: " and ")
-    throw .store(.unavailable("of one caller_id at most \(bounds) may wait", retryAfterMilliseconds: 5000))
+    throw .store(.unavailable("at most \(bounds) may wait per caller_id", retryAfterMilliseconds: 5000))
   }
 }

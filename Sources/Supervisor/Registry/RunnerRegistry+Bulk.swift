@@ -96,7 +96,7 @@ extension RunnerRegistry {
   }
 
   public static var refusedWithOthers: SupervisorError {
-    .invalidJob(field: "id", reason: "another job of the call was refused, and all were to be made or none")
+    .invalidJob(field: "id", reason: "another job of the call was refused, and the call is all-or-nothing")
   }
 
   /// Sends one owner's batches sequentially, to preserve the queue order.

@@ -12,7 +12,7 @@ extension RunnerRegistry {
   }
 
   static var cycle: SupervisorError {
-    .invalidJob(field: "after", reason: "the job would wait for itself, by way of those that it names")
+    .invalidJob(field: "after", reason: "the job would wait for itself through a dependency cycle")
   }
 
   /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one.

@@ -57,11 +57,11 @@ extension RunnerRegistry {
   public var remark: String? {
     get async {
       if let reason = await view.cluster?.joinFailure {
-        return "alone: this node was told to join others, and none lets it: \(reason)"
+        return "alone: this node is configured to join a cluster, but no member has accepted it: \(reason)"
       }
       if let remark = await isolationRemark { return remark }
       let mine = await faultReports.current.filter { $0.observer == node }.map(\.fault.description)
-      return mine.isEmpty ? nil : "not everything arrives between members: \(mine.joined(separator: "; "))"
+      return mine.isEmpty ? nil : "connectivity problems between members: \(mine.joined(separator: "; "))"
     }
   }
 
@@ -85,15 +85,15 @@ extension RunnerRegistry {
   /// Makes the cluster forget a node that failed or left, which otherwise happens after 72 hours. Jobs stored only on
   /// that node are unknown from then on, unless it returns.
   public func forgetNode(_ target: NodeName) async throws(SupervisorError) {
-    guard let cluster = view.cluster else { throw .nodeUnavailable(target, "this node is in no cluster") }
+    guard let cluster = view.cluster else { throw .nodeUnavailable(target, "this node is not in a cluster") }
     do throws(ForgetRefusal) { try await cluster.forget(target.member) } catch {
       switch error {
       case .unknown: throw .nodeUnavailable(target, "this node knows no member of that name")
       case .present:
         throw .nodeUnavailable(
-          nil, "node \(target) takes part; stop it first, or wait until it is found to have failed")
+          nil, "node \(target) is a live member; stop it first, or wait until it is declared failed")
       case .unwritable(let reason):
-        throw .store(.unavailable("the disk does not take it: \(reason)", retryAfterMilliseconds: 1000))
+        throw .store(.unavailable("cannot write to disk: \(reason)", retryAfterMilliseconds: 1000))
       }
     }
     view.keep(await cluster.members)

@@ -98,7 +98,7 @@ extension Runner {
       let reason =
         hold.ending == .expired ? "its worker was lost" : hold.ending == .released ? "given back" : "it failed"
       context.logger.info(
-        "a leased job waits again",
+        "a leased job was requeued",
         metadata: [
           "job": "\(id)", "runner": "\(name)", "worker": "\(worker)", "attempt": "\(record.attempt)",
           "reason": "\(reason)",

@@ -356,7 +356,7 @@ public actor Runner: QueueConsumer {
   /// The earlier attempt must write nothing more, because the store could not tell it from the later one.
   func isOvertaken(_ id: JobID) -> Bool {
     let isOvertaken = context.held.assumeIsolated { $0.holder(of: id) } !== self
-    if isOvertaken { context.logger.warning("a later attempt of a job runs already", metadata: ["job": "\(id)"]) }
+    if isOvertaken { context.logger.warning("a later attempt of a job is already running", metadata: ["job": "\(id)"]) }
     return isOvertaken
   }
 

@@ -149,7 +149,7 @@ public actor Scheduler {
       return true
     } catch {
       logger.warning(
-        "cannot make the job of a schedule yet", metadata: ["schedule": "\(schedule.name)", "reason": "\(error)"])
+        "cannot create a scheduled job yet", metadata: ["schedule": "\(schedule.name)", "reason": "\(error)"])
       try? await registry.context.loop.sleep(for: .seconds(1))
       return false
     }
@@ -163,7 +163,7 @@ public actor Scheduler {
       if try await isUnfinished(at: formerTime, schedule) {
         guard schedule.overlap == .replace else {
           logger.info(
-            "a schedule skips a firing, since the job before has not ended",
+            "a schedule skips a firing because its previous job has not ended",
             metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
           return .skipped
         }

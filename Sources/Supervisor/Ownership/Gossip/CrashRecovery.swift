@@ -93,7 +93,7 @@ struct CrashRecovery {
     for entry in registered {
       if let present = local.configured[entry.name], present.queue != entry.queue {
         context.logger.warning(
-          "the configuration gives a runner another queue than its registration; the configuration holds",
+          "a runner's configured queue differs from its registered queue; the configuration wins",
           metadata: ["runner": "\(entry.name)", "queue": "\(present.queue)", "registered": "\(entry.queue)"])
       }
       if await local.runners[entry.name] != nil { continue }

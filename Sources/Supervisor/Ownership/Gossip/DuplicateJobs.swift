@@ -97,7 +97,7 @@ actor DuplicateJobs {
     // It may have been started here meanwhile.
     do throws(JobStoreError) { try await store.dropCreated(job.id) } catch { return }
     context.logger.notice(
-      "a job that was created here as well was started elsewhere, where its result is",
+      "a duplicate of a job was started on another node, which keeps its result",
       metadata: ["job": "\(job.id)", "node": "\(holder)"])
   }
 }

@@ -255,7 +255,7 @@ actor JobGiver {
   }
 
   private func notReleased(_ name: RunnerName) -> SupervisorError {
-    .nodeUnavailable(context.node, "it has not heard of the new owner of runner \(name)")
+    .nodeUnavailable(context.node, "it does not yet know the new owner of runner \(name)")
   }
 
   private func firstRecords(of ids: [JobID], _ former: ReleasedRunner) async -> [JobRecord] {
@@ -339,7 +339,7 @@ actor JobGiver {
         try await forgetMoved(ids)
       } catch {
         context.logger.debug(
-          "a node to which jobs were moved cannot be asked", metadata: ["node": "\(receiver)", "reason": "\(error)"])
+          "cannot reach a node to which jobs were moved", metadata: ["node": "\(receiver)", "reason": "\(error)"])
       }
     }
     return !outgoing.moved.isEmpty

@@ -128,7 +128,7 @@ actor JobReceiver {
         let now = ContinuousClock.now
         if let deadline, deadline < now {
           context.logger.warning(
-            "jobs start although a former owner of their runner cannot be asked what it has",
+            "starting jobs although a former owner of their runner is unreachable",
             metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
           await queue.end(transfer)
         }
@@ -183,7 +183,7 @@ actor JobReceiver {
         try await resolve(ids, try await peers.ask(giver, "its decision") { try await $0.claim(ids) })
       } catch {
         context.logger.debug(
-          "a node that may have moved jobs here cannot be asked",
+          "cannot reach a node that may have moved jobs here",
           metadata: ["node": "\(giver)", "reason": "\(error)"])
       }
     }
@@ -192,7 +192,7 @@ actor JobReceiver {
 
   /// Admits or discards staged jobs as the giver decided; returns once that is committed.
   private func resolve(_ ids: [TransferID], _ verdicts: [Bool]) async throws(SupervisorError) {
-    guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for another number of jobs") }
+    guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for the wrong number of jobs") }
     let errors = await failures(of: Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
       try await staged.resolve(id) { (job) async throws(SupervisorError) in
         if isMoved { try await admit(job) } else { try await storing(await store.drop([id])) }

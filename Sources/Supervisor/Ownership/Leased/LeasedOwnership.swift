@@ -50,7 +50,7 @@ actor LeasedOwnership: RunnerOwnership {
   func open(at address: String?) async -> [PlacementAction] {
     // The store remembers the address even if this write fails.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
-      context.logger.warning("cannot note in the store that this node has joined", metadata: ["reason": "\(error)"])
+      context.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
     }
     return await failovers()
   }
@@ -193,7 +193,7 @@ actor LeasedOwnership: RunnerOwnership {
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
       return context.logger.warning(
-        "no member can call this node, and its runners cannot be given away yet", metadata: ["reason": "\(error)"])
+        "no member can call this node, and its runners cannot be released yet", metadata: ["reason": "\(error)"])
     }
     for runner in hosted {
       // This is a prediction: the actual owner is known only once it claims the runner.
@@ -201,7 +201,7 @@ actor LeasedOwnership: RunnerOwnership {
       await release(runner.name, to: successor, epoch: runner.epoch)
     }
     context.logger.warning(
-      "no member can call this node: others take its runners, and what runs here ends here",
+      "no member can call this node: others take its runners, and running jobs finish here",
       metadata: [
         "seconds": "\(time.components.seconds)", "runners": "\(names.map(\.rawValue).joined(separator: ", "))",
       ])

@@ -83,7 +83,7 @@ public enum LeaseState: UInt8, Hashable, Sendable {
 extension LeaseState: WireValue {
   public func encode(into writer: inout WireWriter) { writer.addInteger(rawValue) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
-    guard let state = LeaseState(rawValue: try reader.integer()) else { throw MalformedWire("no state of a lease") }
+    guard let state = LeaseState(rawValue: try reader.integer()) else { throw MalformedWire("invalid lease state") }
     self = state
   }
 }

@@ -159,7 +159,7 @@ actor SharedBacklogs {
       }
     } catch {
       // `catchUp` finds them again.
-      context.logger.warning("cannot go on with leased jobs yet", metadata: ["reason": "\(error)"])
+      context.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
     }
   }
 
