@@ -40,7 +40,7 @@ public struct HTTPServerConfiguration: Sendable {
   /// The minimum rate at which a client must send a body or read a response. By default, 10 MiB may take about eleven
   /// and a half minutes.
   public var minimumBodyBytesPerSecond = 16 * 1024
-  /// The minimum rate for unauthenticated bodies above `unauthenticatedRequestBytes`, so that none ties up the shared budget.
+  /// The minimum rate for unauthenticated bodies above `unauthenticatedRequestBytes`, to protect the shared budget.
   public var minimumUnauthenticatedBytesPerSecond = 64 * 1024
   /// How long a handler may run after its client half-closes, before it is cancelled. A disconnected client looks the
   /// same as a half-closed one, and its handler might otherwise wait for hours.

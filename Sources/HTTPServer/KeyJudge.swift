@@ -5,7 +5,7 @@ public protocol KeyJudge: Sendable {
   /// Whether the header fields of a request carry a valid key. Its body has not come yet.
   func showsKey(_ headers: HTTPHeaders) -> Bool
 
-  /// Checks a complete request that exceeds `HTTPServerConfiguration.unauthenticatedRequestBytes` and has no valid key in its
+  /// Checks a complete request that exceeds `unauthenticatedRequestBytes` and has no valid key in its
   /// headers, before the handler decodes its body.
   func judge(_ request: HTTPRequest) -> KeyJudgement
 }

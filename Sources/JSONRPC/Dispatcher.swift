@@ -37,7 +37,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Answers a request or a batch.
-  /// - Parameter capacity: the memory budget. The response's bytes stay reserved until the caller releases them; temporary
+  /// - Parameter capacity: the memory budget. Response bytes stay reserved until the caller releases them; temporary
   ///   reservations are released here.
   /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(

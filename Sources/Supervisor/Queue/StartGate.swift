@@ -5,7 +5,7 @@ import Logging
 /// counters to `StartHolds`.
 ///
 /// A job that could not be started keeps its position, and its attempt is not counted. Runners report the outcome of
-/// starts (`failed`, `started`, `idle`) and process exits (`capacityFreed`); the gate tells queues when to retry or resume.
+/// starts (`failed`, `started`, `idle`) and process exits (`capacityFreed`); the gate tells queues to retry or resume.
 public actor StartGate {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
