@@ -31,6 +31,8 @@ struct ClusterScheduleTests {
         try await scene.loop.sleep(for: .milliseconds(1500))
         try await scene.start(owner)
         try await scene.ready(owner)
+        // The next round needs an owner to kill.
+        try await scene.agree(names)
       }
       try await scene.loop.sleep(for: .seconds(2))
       _ = try await scene.admin("schedule.pause", ["name": "tick"], at: "n3")

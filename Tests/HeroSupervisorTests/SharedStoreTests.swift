@@ -79,6 +79,8 @@ struct SharedStoreTests {
       }
       print("a job of the killed node runs again after \(ContinuousClock.now - start)")
       _ = scene.write("", to: "runs.gate")
+      // An adopter starts jobs before its claim reaches the peers.
+      try await scene.agree(["n1", "n2"])
       let owner = try await scene.owners("n1")["r"] ?? ""
       #expect(["n1", "n2"].contains(owner))
       #expect(try await last == ["success": .string("\(owner)\n")])
@@ -348,7 +350,9 @@ struct SharedStoreTests {
       let status = try await scene.call("n2", "cluster.status")
       #expect(
         status["ready"] == false && status["reason"]?.stringValue?.contains("lost its lease") == true, "\(status)")
-      #expect(try await scene.owners("n1") == ["r": successor])
+      try await scene.eventually("n1 knows the heir") {
+        try await scene.owners("n1") == ["r": successor]
+      }
       network.heal()
       try await scene.eventually("n2 is ready again") {
         try await scene.call("n2", "cluster.status")["ready"] == true
