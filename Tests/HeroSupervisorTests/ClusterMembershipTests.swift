@@ -74,7 +74,9 @@ struct ClusterMembershipTests {
         ])
       try await scene.ready("n2")
       #expect(await scene.log("n2").contains("no seed answered, this node goes on alone"))
-      #expect(await scene.log("n1").contains("another cluster name or key"))
+      try await scene.eventually("n1 says why") {
+        await scene.log("n1").contains("another cluster name or key")
+      }
       #expect(try await scene.call("n1", "cluster.members").arrayValue?.count == 1)
     }
   }

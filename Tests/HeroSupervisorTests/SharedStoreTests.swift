@@ -346,7 +346,9 @@ struct SharedStoreTests {
       let logs = await [scene.log("n1"), scene.log("n3")]
       #expect(logs.contains { $0.contains("the lease of a node is over") })
       // In log, readiness and status.
-      #expect(await scene.log("n2").contains("the lease is lost, all jobs of this node are stopped"))
+      try await scene.eventually("n2 notices") {
+        await scene.log("n2").contains("the lease is lost, all jobs of this node are stopped")
+      }
       let status = try await scene.call("n2", "cluster.status")
       #expect(
         status["ready"] == false && status["reason"]?.stringValue?.contains("lost its lease") == true, "\(status)")
