@@ -9,6 +9,7 @@ struct PlacementTests {
     try await ClusterScene.run { scene async throws in
       try await scene.start("n1")
       for name in ["n2", "n3"] { try await scene.start(name, environment: ["HERO_CLUSTER_LABELS=gpu,made-by=\(name)"]) }
+      for name in ["n1", "n2", "n3"] { try await scene.sees(name, ["n1": "alive", "n2": "alive", "n3": "alive"]) }
       try await scene.agree(["n1", "n2", "n3"])
       let members = try await scene.call("n1", "cluster.members").arrayValue ?? []
       #expect(members.first { $0["name"] == "n2" }?["labels"] == ["gpu", "made-by=n2", "node=n2"])
