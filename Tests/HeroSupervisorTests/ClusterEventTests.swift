@@ -68,10 +68,12 @@ struct ClusterEventTests {
         } while query["cursor"]?.stringValue != nil
         return found
       }
-      // Until none of three nodes has more to tell, and nothing waits.
+      // Until none of three nodes has more to tell, and nothing waits or runs.
       var silent = 0
       while silent < 3 {
-        let isQuiet = try await jobs(["status": "queued"]).isEmpty
+        let queued = try await jobs(["status": "queued"])
+        let running = try await jobs(["status": "running"])
+        let isQuiet = queued.isEmpty && running.isEmpty
         silent = try await readOn() == 0 && isQuiet ? silent + 1 : 0
       }
       print("\(Int(Double(counts.count) / (time / .seconds(1)))) events a second, while a node was killed")
