@@ -84,12 +84,12 @@ struct HungNodeTests {
       try await scene.start(["n1", "n2"])
       try await scene.register("r", at: "n2")
       let endpoints = await [scene.endpoints["n2"]!, scene.endpoints["n1"]!]
-      let job = try tool(
-        ["job", "run", "-r", "r", "--id", "j1", "echo $HERO_JOB_ID >>\(scene.runs); sleep 1; echo done"], at: endpoints,
-        scene)
+      let payload = "echo $HERO_JOB_ID >>\(scene.runs); until [ -e \(scene.runs).gate ]; do sleep 0.02; done; echo done"
+      let job = try tool(["job", "run", "-r", "r", "--id", "j1", payload], at: endpoints, scene)
       try await scene.eventually("it runs") { scene.countRuns() == ["j1": 1] }
       await scene.kill("n2")
       #expect(await job.said("waiting for job j1 until it is back"))
+      _ = scene.write("", to: "runs.gate")
       try await scene.start("n2", atNewPort: true)
       let ran = await job.outcome()
       #expect(ran.status == 0 && ran.output == "done\n", "\(ran)")

@@ -440,8 +440,9 @@ struct SharedStoreTests {
     try await withCluster(leaseSeconds: 3, runners: #"[{"name": "configured"}]"#) { scene, _ in
       try await scene.start(names)
       try await scene.register("r", at: "n3")
-      try await scene.start(job: "job", on: "r", "sleep 1; echo $HERO_NODE", at: "n1")
+      try await scene.start(job: "job", on: "r", Self.beating(scene), at: "n1")
       for name in names { await scene.kill(name) }
+      _ = scene.write("", to: "runs.gate")
       for name in ["x1", "x2"] { try await scene.start(name, knowsOthers: name == "x2") }
       let answer = try await scene.call("x1", "job.result", ["job"])
       #expect(["x1\n", "x2\n"].contains(answer["success"]?.stringValue ?? ""), "\(answer.text)")
