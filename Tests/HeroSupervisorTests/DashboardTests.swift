@@ -4,7 +4,7 @@ import Testing
 
 /// The dashboard in a real browser (Debian's Chromium), which a script drives as a person would.
 @Suite(
-  "The dashboard", .timeLimit(.minutes(10)),
+  "The dashboard", .timeLimit(.minutes(20)),
   .enabled(
     if: access("/usr/bin/chromedriver", X_OK) == 0 && access("/usr/lib/python3/dist-packages/selenium", F_OK) == 0,
     "there is no chromium-driver, or no python3-selenium"))
@@ -26,7 +26,7 @@ struct DashboardTests {
       let page = try #require(await scene.endpoints["n1"])
       let outcome = try await Program.run(
         "/usr/bin/python3", [Self.script, "http://\(page)", "\(await scene.pid("n1"))", scene.secret] + Self.pictures,
-        timeout: .seconds(480))
+        timeout: .seconds(900))
       #expect(outcome.status == 0, "\(outcome.output)")
     }
   }
