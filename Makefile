@@ -2,6 +2,8 @@
 BUILD ?= .build
 NODES ?= 1
 PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libcurl4-openssl-dev musl-dev pkg-config
+PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
+BLACK = /usr/bin/black --quiet --line-length 120
 
 .PHONY: help run cluster check test test-long build release deps lint format bench bench-cluster bench-store python install clean
 
@@ -36,9 +38,14 @@ release: deps  ## optimised build
 
 lint:  ## the checks that .ci/run fails on
 	swift format lint --strict --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
+	@scripts/deps black pyflakes3
+	$(BLACK) --check $(PYTHON_SOURCES) || { $(BLACK) --diff $(PYTHON_SOURCES); exit 1; }
+	pyflakes3 $(PYTHON_SOURCES)
 
 format:  ## rewrite the sources in the repository's format
 	swift format format --in-place --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
+	@scripts/deps black
+	$(BLACK) $(PYTHON_SOURCES)
 
 bench: deps  ## processor time a call, and ratios against the ceilings of this machine (AGAINST=BINARY: beside an earlier build)
 	@Benchmarks/run $(if $(AGAINST),--against $(AGAINST))

@@ -1,0 +1,64 @@
+"""The command line that the three commands share: their options, and running the selected parts."""
+import argparse
+import contextlib
+import os
+import time
+import typing
+
+from . import processes
+
+
+class Build(typing.NamedTuple):
+    name: str
+    binary: str
+
+
+class Command:
+    """A command made of named parts. Add its own options to `parser` before calling `parse`."""
+
+    def __init__(self, name, parts, default=None):
+        self._name, self._parts = name, parts
+        self.parser = argparse.ArgumentParser(prog=f"Benchmarks/{name}")
+        add = self.parser.add_argument
+        add(
+            "parts",
+            nargs="*",
+            metavar="PART",
+            default=[default] if default else list(parts),
+            help=f"of {', '.join(parts)}; {default or 'all'} by default",
+        )
+        add("--quick", action="store_true", help="short rounds and few of them: shows that it works")
+        add("--against", metavar="BINARY", help="an earlier build, measured in turn with this one")
+        add("--strict", action="store_true", help="exit status 1 if a figure is worse than the earlier build's")
+        add("--rounds", type=int, help="of each figure (5; 3 if --quick)")
+        add("--binary", required=True, help=argparse.SUPPRESS)
+
+    def parse(self):
+        """Returns the options, with `builds` added; the earlier build comes last."""
+        options = self.parser.parse_args()
+        options.parts = [part for name in options.parts for part in self._matching(name)]
+        options.rounds = options.rounds or (3 if options.quick else 5)
+        options.builds = [Build("node", options.binary)]
+        if options.against:
+            if not os.access(options.against, os.X_OK):
+                self.parser.error(f"--against: {options.against} is not executable")
+            options.builds.append(Build("earlier", os.path.realpath(options.against)))
+        elif options.strict:
+            self.parser.error("--strict needs --against")
+        processes.end_tidily()
+        return options
+
+    def _matching(self, name):
+        """A prefix selects a group: `growth` means `growth-sqlite` and `growth-postgres`."""
+        found = [part for part in self._parts if name in (part, part.partition("-")[0])]
+        return found or self.parser.error(f"no part is named {name}")
+
+    def run(self, options, measure):
+        """Calls `measure(name, stack)` for each selected part, and unwinds the stack after each."""
+        print(f"{os.cpu_count()} processors; figures are: median (lowest to highest); us: of processor time a call")
+        for name in options.parts:
+            load, started = os.getloadavg()[0], time.monotonic()
+            print(f"\n{name} (load of this machine before it: {load:.1f})", flush=True)
+            with contextlib.ExitStack() as stack:
+                measure(name, stack)
+            print(f"  ({time.monotonic() - started:.0f} s)", flush=True)

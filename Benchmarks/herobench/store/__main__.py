@@ -1,0 +1,61 @@
+"""Runs the parts one after another, each with nodes and databases of its own, and leaves no process behind.
+
+Nothing here passes or fails, unless --strict: it prints. With --against the parts transactions, queues, beanstalkd, workers
+and bulk measure the earlier build as well. Only what makes a figure meaningless ends it: a server that does not start, a call
+that is answered with an error.
+"""
+import argparse
+import contextlib
+import functools
+import sys
+import tempfile
+
+from ..command import Command
+from ..figures import Figures
+
+from . import beanstalk, bulk, growth, queues, scaling, servers, transactions, workers
+
+PARTS = {
+    "transactions": transactions.measure,
+    "queues": queues.measure,
+    "beanstalkd": beanstalk.measure,
+    "workers": workers.measure,
+    "bulk": bulk.measure,
+    "scaling": scaling.measure,
+    "growth-sqlite": growth.measure_sqlite,
+    "growth-postgres": growth.measure_postgres,
+}
+
+
+class Run:
+    """What all parts share."""
+
+    def __init__(self, options, home, stack):
+        self.binary, self.builds, self.libraries = options.binary, options.builds, options.libraries
+        self.figures = Figures(options)
+        self.home, self._stack = home, stack
+        self.is_quick = options.quick
+        self.seconds, self.rounds = 1 if options.quick else 3, options.rounds
+        self.size = options.jobs
+
+    @functools.cached_property
+    def postgres(self):
+        return servers.Postgres(self.home, self._stack)
+
+
+def main():
+    command = Command("store", PARTS)
+    parser = command.parser
+    parser.add_argument("--jobs", type=int, default=1_000_000, help="in the big store (1000000)")
+    parser.add_argument("--libraries", required=True, help=argparse.SUPPRESS)
+    options = command.parse()
+    print("apart: processor time of the database server")
+    with contextlib.ExitStack() as everything:
+        home = everything.enter_context(tempfile.TemporaryDirectory(prefix="hero-store-bench-"))
+        run = Run(options, home, everything)
+        command.run(options, lambda name, stack: PARTS[name](run, stack))
+    sys.exit(run.figures.compare())
+
+
+if __name__ == "__main__":
+    main()
