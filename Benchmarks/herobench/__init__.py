@@ -1,1 +1,1 @@
-"""The benchmarks: a subpackage for each of the three commands, and here the node, client, load and figures they share."""
+"""The benchmarks: a subpackage for each command, and here the node, client, load and figures they share."""

@@ -5,7 +5,7 @@ import os
 import time
 import typing
 
-from . import processes
+from . import processes, report
 
 
 class Build(typing.NamedTuple):
@@ -31,6 +31,7 @@ class Command:
         add("--against", metavar="BINARY", help="an earlier build, measured in turn with this one")
         add("--strict", action="store_true", help="exit status 1 if a figure is worse than the earlier build's")
         add("--rounds", type=int, help="of each figure (5; 3 if --quick)")
+        add("--record", action="store_true", help="rewrite the tables of these parts in docs/benchmarks.md")
         add("--binary", required=True, help=argparse.SUPPRESS)
 
     def parse(self):
@@ -45,6 +46,8 @@ class Command:
             options.builds.append(Build("earlier", os.path.realpath(options.against)))
         elif options.strict:
             self.parser.error("--strict needs --against")
+        if options.record and options.quick:
+            self.parser.error("figures of --quick are too rough for --record")
         processes.end_tidily()
         return options
 
@@ -59,6 +62,10 @@ class Command:
         for name in options.parts:
             load, started = os.getloadavg()[0], time.monotonic()
             print(f"\n{name} (load of this machine before it: {load:.1f})", flush=True)
+            report.begin()
             with contextlib.ExitStack() as stack:
                 measure(name, stack)
             print(f"  ({time.monotonic() - started:.0f} s)", flush=True)
+            if options.record:
+                caption = f"{time.strftime('%-d %B %Y, %H:%M')}; {os.cpu_count()} processors, load {load:.1f} before."
+                report.record(f"Benchmarks/{self._name} {name}", caption)

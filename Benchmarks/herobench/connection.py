@@ -1,4 +1,4 @@
-"""The HTTP client: one call at a time over a persistent connection. http.client would cost more than what is measured."""
+"""The HTTP client: one call at a time over a persistent connection. http.client would be too slow."""
 import json
 import socket
 import ssl

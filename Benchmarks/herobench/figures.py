@@ -2,8 +2,20 @@
 import collections
 import statistics
 
+from . import report
+
 # "No figure is worse" means: the median of the rounds is at most this much above the earlier build's processor time.
 TOLERANCE = 1.05
+# The fields of `Load` that are shown, with heading and unit.
+COLUMNS = (
+    ("cpu", "CPU", "us"),
+    ("apart", "apart", "us"),
+    ("rate", "rate", "/s"),
+    ("p50", "p50", "ms"),
+    ("p99", "p99", "ms"),
+    ("p999", "p99.9", "ms"),
+    ("generator", "load generator", "%"),
+)
 
 
 class Figures:
@@ -32,19 +44,14 @@ class Figures:
     def show(self, figure):
         """A line for each who was measured."""
         for who, loads in self._rounds[figure].items():
-            cells = [f"{figure + ': ' + who:<62}"]
-            for field, words, unit in (
-                ("cpu", "", "us"),
-                ("apart", "apart ", "us"),
-                ("rate", "", "/s"),
-                ("p50", "p50 ", "ms"),
-                ("p99", "p99 ", "ms"),
-                ("generator", "load generator ", "%"),
-            ):
+            name, cells = f"{figure}: {who}", {}
+            for field, heading, unit in COLUMNS:
                 values = [getattr(load, field) for load in loads]
                 if None not in values:
-                    cells.append(f"{words + spread(values, unit):<32}")
-            print(" ".join(cells).rstrip(), flush=True)
+                    cells[heading] = spread(values, unit)
+            line = " ".join(f"{heading} {value}".ljust(32) for heading, value in cells.items())
+            print(f"{name:<62} {line}".rstrip(), flush=True)
+            report.add({"": name, **cells})
 
     def compare(self):
         """Prints how the processor time of this build compares with the earlier one's, the verdict last. Exit status."""
@@ -78,7 +85,18 @@ def number(value):
     return f"{value:.0f}" if value >= 100 else f"{value:.3g}"
 
 
+def percentile(ordered, percent):
+    return ordered[min(int(len(ordered) * percent / 100), len(ordered) - 1)]
+
+
+def latency_cells(name, seconds, percent):
+    """Table cells with the median, a percentile and the maximum, in milliseconds."""
+    ordered, columns = sorted(seconds), {"p50": 50, f"p{percent}": percent, "max": 100}
+    return {f"{name} {label}, ms": number(percentile(ordered, rank) * 1000) for label, rank in columns.items()}
+
+
 def row(name, values, aim, unit=""):
+    report.add({"": name, "median (lowest to highest)": spread(values, unit.strip()), "aim": aim})
     print(
         f"{name:<58} {number(statistics.median(values)):>10}{unit}   "
         f"({number(min(values))} to {number(max(values))})   aim {aim}",

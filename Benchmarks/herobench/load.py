@@ -5,6 +5,7 @@ import os
 import subprocess
 import typing
 
+from .figures import percentile
 from .node import Node, call
 from .processor_time import Stopwatch
 
@@ -32,6 +33,7 @@ class Load(typing.NamedTuple):
     cpu: float | None
     apart: float | None = None
     generator: float | None = None
+    p999: float | None = None
 
 
 class Target(typing.NamedTuple):
@@ -50,7 +52,7 @@ class Target(typing.NamedTuple):
     prepare: typing.Callable | None = None
 
 
-def load_in_turn(targets, expected, calls, connections, tag, turn=0, is_coarse=False):
+def load_in_turn(targets, expected, calls, connections, tag, turn=0, is_coarse=False, slices=SLICES):
     """One round: as many calls to each of the targets, by name, in slices in turn, of which the one with the number `turn`
     comes first. Answers a `Load` for each.
 
@@ -58,9 +60,9 @@ def load_in_turn(targets, expected, calls, connections, tag, turn=0, is_coarse=F
     exists already is answered, but not run."""
     rounds = {name: _Round(target) for name, target in targets.items()}
     names = sorted(targets)
-    for n in range(SLICES):
+    for n in range(slices):
         for place in in_turn(range(len(names)), n + turn):
-            rounds[names[place]].slice(expected, calls // SLICES, connections, f"{tag}-{place}-{n}")
+            rounds[names[place]].slice(expected, calls // slices, connections, f"{tag}-{place}-{n}")
     return {name: done.result(is_coarse) for name, done in rounds.items()}
 
 
@@ -110,11 +112,12 @@ class _Round:
         count = len(ordered)
         return Load(
             count / self._seconds,
-            ordered[count // 2] * 1e3,
-            ordered[count * 99 // 100] * 1e3,
+            percentile(ordered, 50) * 1e3,
+            percentile(ordered, 99) * 1e3,
             self._own.per_call(count, is_coarse),
             self._apart.per_call(count, True) if self._target.apart else None,
             self._busy / self._seconds * 100,
+            percentile(ordered, 99.9) * 1e3,
         )
 
 

@@ -14,7 +14,7 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import detection, failover, forwarding, idle, many_runners, watching
+from . import detection, dns, failover, forwarding, idle, many_runners, watching
 from .hosts import Hosts
 
 PARTS = {
@@ -25,6 +25,7 @@ PARTS = {
     "detection": detection.measure,
     "watching": watching.measure,
     "silence": detection.measure_silence,
+    "dns": dns.measure,
 }
 
 

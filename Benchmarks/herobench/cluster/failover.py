@@ -6,7 +6,8 @@ import signal
 import subprocess
 import time
 
-from ..figures import row
+from .. import report
+from ..figures import number, row
 from ..load import job
 from ..node import until
 from ..processor_time import Stopwatch
@@ -16,10 +17,11 @@ from .many_runners import BATCH, registration
 
 
 def measure(options, hosts, stack, home, figures):
-    pair = hosts.make(2)
+    pair, points = hosts.make(2), []
     for count in (100, 300) if options.quick else (1000, 3000, 6000, 10_000):
         with contextlib.ExitStack() as nodes:
-            adopt(Cluster(options.binary, f"{home}-{count}", pair, nodes), count)
+            points.append((count, adopt(Cluster(options.binary, f"{home}-{count}", pair, nodes), count)))
+    report.plot("failover", points, "runners to adopt", "us a runner")
     hang(Cluster(options.binary, home, pair, stack))
 
 
@@ -39,11 +41,10 @@ def adopt(cluster, count):
     until(120, "runners have no owner", lambda: heir.rpc("cluster.status")["runners"]["unavailable"] == 0, 0.2)
     everything = time.monotonic() - started
     stopwatch.stop()
-    print(
-        f"{count:>6} runners: a job of the last one after {first:.2f} s, all adopted after {everything:.2f} s, "
-        f"{stopwatch.per_call(count, is_coarse=True):.0f} us of processor time each",
-        flush=True,
-    )
+    us = stopwatch.per_call(count, is_coarse=True)
+    times = {"a job of the last one, s": number(first), "all adopted, s": number(everything)}
+    report.show({"runners": count, **times, "us a runner": number(us)})
+    return us
 
 
 def hang(cluster):

@@ -1,16 +1,19 @@
 """Runs the parts that measure a single node."""
+import functools
 import sys
 
 from ..command import Command
 from ..figures import Figures
-from . import calls, self_check
+from . import calls, lag, profile, self_check
 
-PARTS = {"calls": calls.measure}
+PARTS = {"calls": calls.measure, "lag": lag.measure}
+PARTS |= {f"profile-{name}": functools.partial(profile.measure, name) for name in ("list", "status", "echo", "process")}
 
 
 def main():
     command = Command("run", PARTS, default="calls")
     command.parser.add_argument("--self-check", action="store_true", help="tests the measurement itself")
+    command.parser.add_argument("--seconds", type=int, default=15, help="of each load of the part lag (15)")
     options = command.parse()
     if options.self_check:
         return self_check.run()

@@ -21,7 +21,7 @@ PARTS = {
     "beanstalkd": beanstalk.measure,
     "workers": workers.measure,
     "bulk": bulk.measure,
-    "scaling": scaling.measure,
+    **{f"scaling-{dimension.name}": dimension.measure for dimension in scaling.DIMENSIONS},
     "growth-sqlite": growth.measure_sqlite,
     "growth-postgres": growth.measure_postgres,
 }

@@ -39,8 +39,8 @@ class SQLite:
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
-    def queued(self, count, now_ms, options="NULL"):
-        """`options` is SQL for the options of the job number `i`."""
+    def queued(self, count, now_ms, options="NULL", not_before="NULL"):
+        """`options` and `not_before` are SQL for these columns of the job number `i`."""
         with self.open() as database:
             database.execute("PRAGMA cache_size = -400000")
             database.execute("BEGIN")
@@ -49,10 +49,10 @@ class SQLite:
                 WITH RECURSIVE numbers(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < {count}),
                   last AS (SELECT max(seq) AS seq FROM jobs)
                 INSERT INTO jobs (seq, id, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
-                  created_at, updated_at, queue_order, options)
+                  created_at, updated_at, queue_order, options, not_before)
                 SELECT last.seq + i, 'q-' || i, 'parked', 'echo', 'caller-' || (abs(random()) % 8),
                   'context-' || (abs(random()) % 8), CAST('some payload' AS BLOB), 60.0, 1, 0, {now_ms}, {now_ms},
-                  last.seq + i, {options}
+                  last.seq + i, {options}, {not_before}
                 FROM numbers, last"""
             )
             database.execute("COMMIT")

@@ -1,70 +1,81 @@
-"""What things cost as there are more of them: processor time of the node for each, and its memory. Each size has a node of its
-own. A cost that grows is marked: n·log n is what may be, 1.5 times the cost of the size before for ten times as many."""
+"""The node's processor time and memory as one dimension grows. Each size gets a new node."""
+import asyncio
+import json
+import math
 import os
-import resource
-import time
+import typing
 
+import websockets
+
+from .. import processes, report
 from ..figures import number
-from ..load import Target, call, job, job_run, load_in_turn
-from ..node import Node
+from ..load import Target, job, job_run, load_in_turn
+from ..node import Node, call
 from ..processor_time import Stopwatch
-
 from . import filling, nodes, workers
 
+# A cost for each item that grows by more than this factor for ten times as many is marked as worse than n log n.
 GROWTH = 1.5
+MIB = 1 << 20
+# The largest sizes are just beyond the default limits.
+LIMITS = {
+    "api": {"max_connections": 10_100, "max_request_bytes": 11 * MIB, "max_response_bytes": 11 * MIB},
+    "jobs": {"max_output_bytes": 11 * MIB},
+}
 
 
-def measure(run, stack):
-    # Each connection is an open file, here and in http_load.
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    most = 1000 if run.is_quick else 10_000
-    for words, unit, sizes, cost in (
-        ("connections that call list_runners", "us a call", (1, 10, 100, 1000, 10_000), connections),
-        ("runners, of which one is asked", "us a call", (1, 10, 100, 1000, 10_000), runners),
-        ("jobs that wait, while others run", "us a job", (10, 1000, 100_000, 1_000_000), waiting_jobs),
-        ("jobs that wait by priority and limit", "us a job", (100, 10_000, 1_000_000), ranked_jobs),
-        ("bytes of a payload", "us for each KiB", (1024, 10_240, 102_400, 1_024_000, 9_000_000), payloads),
-        ("workers that fetch and finish", "us a job", (1, 10, 100, 1000), remote_workers),
-    ):
-        before = None
-        for size in sizes:
-            if run.is_quick and size > max(most, sizes[1]):
-                continue
-            us, mib = cost(run, size)
-            bar = "#" * max(1, round(us**0.5))
-            worse = " grows" if before and us > before * GROWTH else ""
-            print(f"{words:<40} {size:>9} {number(us):>8} {unit:<16} {mib:>6.0f} MiB  {bar[:60]}{worse}", flush=True)
-            before = us
+class Dimension(typing.NamedTuple):
+    name: str
+    title: str
+    sizes: tuple
+    # Takes the run and a size; returns microseconds of processor time and resident MiB.
+    cost: typing.Callable
+    unit: str = "us a job"
+    # Whether one job has to touch every item, so that its cost is expected to be proportional to the size.
+    is_linear: bool = False
+
+    def measure(self, run, _):
+        processes.raise_open_files()
+        points = []
+        for size in self.sizes[:2] if run.is_quick else self.sizes:
+            us, mib = self.cost(run, size)
+            verdict = "grows" if points and us > points[-1][1] * self._allowed(size / points[-1][0]) else ""
+            report.show({self.title: f"{size:,}", self.unit: number(us), "resident MiB": number(mib), "": verdict})
+            points.append((size, us))
+        report.plot(f"scaling-{self.name}", points, self.title, self.unit)
+
+    def _allowed(self, factor):
+        return GROWTH ** math.log10(factor) * (factor if self.is_linear else 1)
 
 
-def loaded(node, target, expected, calls, connections, tag):
-    """Microseconds of processor time a call, and the memory afterwards."""
-    calls = max(calls, connections * 10) // 10 * 10
-    found = load_in_turn({"node": target}, expected, calls, min(connections, calls // 10), tag, is_coarse=True)["node"]
-    return found.cpu, node.resident_mib()
+def loaded(node, target, calls, connections):
+    """Uses one slice: each slice reconnects, which would dominate the cost with many connections."""
+    found = load_in_turn({"node": target}, '"result":', calls, connections, "load", is_coarse=True, slices=1)
+    return found["node"].cpu, node.resident_mib()
+
+
+def echo_cost(node):
+    return loaded(node, Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node), 5000, 16)
 
 
 def connections(run, size):
-    with Node.standalone(run.binary) as node:
-        return loaded(node, Target(node.port, call("list_runners", []), [node.pid]), "runner-1", 20_000, size, "c")
+    with Node.standalone(run.binary, **LIMITS) as node:
+        return loaded(node, Target(node.port, call("list_runners", []), [node.pid]), max(20_000, 30 * size), size)
 
 
 def runners(run, size):
-    names = [{"name": f"r{n}", "queue": f"q{n}"} for n in range(size)] + [{"name": "bench", "concurrency": 16}]
+    names = [{"name": f"r{n}", "queue": f"q{n}"} for n in range(size - 1)] + [nodes.RUNNERS[0]]
     with Node.standalone(run.binary, names) as node:
-        return loaded(
-            node, Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node), '"result":', 5000, 16, "r"
-        )
+        return echo_cost(node)
 
 
-def with_backlog(run, name, size, **options):
+def with_backlog(run, name, size, ended=1, **options):
     """A node whose runner `parked` has so many jobs waiting, for remote workers."""
     path = os.path.join(run.home, f"{name}-{size}.db")
     runners = [nodes.RUNNERS[0], {"name": "parked", "workers": "remote"}]
     nodes.start(run.binary, nodes.sqlite(path)).stop()
     filler = filling.SQLite(path)
-    filler.finished(1, filling.now_ms())
+    filler.finished(ended, filling.now_ms())
     filler.queued(size, filling.now_ms(), **options)
     return Node.standalone(run.binary, runners, store=nodes.sqlite(path), retention=nodes.RETENTION)
 
@@ -85,27 +96,114 @@ def ranked_jobs(run, size):
 
 def waiting_jobs(run, size):
     with with_backlog(run, "waiting", size) as node:
-        return loaded(
-            node,
-            Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node),
-            '"result":',
-            5000,
-            16,
-            f"w{size}",
-        )
+        return echo_cost(node)
+
+
+def scheduled_jobs(run, size):
+    with with_backlog(run, "scheduled", size, not_before=f"{filling.now_ms() + 86_400_000} + i") as node:
+        return echo_cost(node)
+
+
+def ended_jobs(run, size):
+    with with_backlog(run, f"ended-{size}", 1, ended=size) as node:
+        return echo_cost(node)
 
 
 def payloads(run, size):
-    with Node.standalone(run.binary) as node:
-        count = max(5, 5_000_000 // size)
-        own = Stopwatch(node.pid)
+    return result_cost(run, size, "echo", "x" * size)
+
+
+def outputs(run, size):
+    """The cost includes the job's own processes."""
+    return result_cost(run, size, "shell", f"head -c {size} /dev/zero | tr -c x x")
+
+
+def result_cost(run, size, executor, payload):
+    with Node.standalone(run.binary, **LIMITS) as node:
+        own, count = Stopwatch(node.pid), min(300, 50 * MIB // size)
         own.start()
         for n in range(count):
-            node.rpc("job.run", {"secret": node.secret, "job": job(f"p{n}-{time.time_ns()}", "echo", "x" * size)})
+            result = node.rpc("job.run", {"job": job(f"j{n}", executor, payload)})
+            if len(result.get("success", "")) != size:
+                raise SystemExit(f"no figure: expected {size} bytes, got {str(result)[:200]}")
         own.stop()
-        return own.per_call(count, is_coarse=True) / (size / 1024), node.resident_mib()
+        return own.per_call(count, is_coarse=True), node.resident_mib()
+
+
+def subscribers(run, size):
+    with Node.standalone(run.binary, **LIMITS) as node:
+        return asyncio.run(notify(node, size))
+
+
+async def notify(node, size):
+    """Runs jobs one at a time. Each subscriber has its own WebSocket and must receive every completion."""
+    clients, headers = [], {"Authorization": f"Bearer {node.secret}"}
+    for _ in range(size):
+        client = await websockets.connect(f"ws://127.0.0.1:{node.port}/ws", extra_headers=headers, ping_interval=None)
+        await client.send(json.dumps(call("events.subscribe", {"kinds": ["job.completed"]})))
+        await asyncio.wait_for(expect([client], '"result"'), 60)
+        clients.append(client)
+    own, count = Stopwatch(node.pid), min(100, 50_000 // size)
+    own.start()
+    for n in range(count):
+        node.rpc("job.run", {"job": job(f"j{n}", "echo")})
+        await asyncio.wait_for(expect(clients, f'"j{n}"'), 120)
+    own.stop()
+    mib = node.resident_mib()
+    await asyncio.gather(*(client.close() for client in clients))
+    return own.per_call(count), mib
+
+
+async def expect(clients, text):
+    for client in clients:
+        if text not in (message := await client.recv()):
+            raise SystemExit(f"no figure: expected {text}, got {message}")
+
+
+def waiters(run, size):
+    """Each waiter calls job.result for the same job on its own connection; then a worker finishes the job."""
+    with Node.standalone(run.binary, [{"name": "bench", "workers": "remote"}], **LIMITS) as node:
+        clients = [node.connect() for _ in range(size)]
+        for client in clients:
+            client.request("GET", "/health")
+        own, count = Stopwatch(node.pid), 5
+        for n in range(count):
+            node.fill([job(f"j{n}", "echo")])
+            [taken] = node.rpc("work.fetch", workers.fetch(node))
+            own.start()
+            for client in clients:
+                client.send("POST", "/", json.dumps(call("job.result", [f"j{n}"])).encode())
+            own.stop()  # Returns once the node is idle, so all calls are waiting.
+            mib = node.resident_mib()
+            own.start()
+            node.rpc("work.finish", {"lease": taken["lease"], "success": ""})
+            for client in clients:
+                if b'"success"' not in (answer := client.receive()[1]):
+                    raise SystemExit(f"no figure: a waiter got {answer.decode()}")
+            own.stop()
+        for client in clients:
+            client.close()
+        return own.per_call(count), mib
 
 
 def remote_workers(run, size):
     with nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, f"workers-{size}.db")), workers="remote") as node:
-        return loaded(node, workers.target(node), '"result":', 2000, size, f"x{size}")
+        return loaded(node, workers.target(node), max(2000, 10 * size), size)
+
+
+COUNTS = (1, 10, 100, 1000, 10_000)
+JOBS = (10, 1000, 100_000, 1_000_000)
+BYTES = (1, 1024, 10_240, 102_400, MIB, 10 * MIB)
+DIMENSIONS = (
+    Dimension("connections", "connections calling list_runners", COUNTS, connections, unit="us a call"),
+    Dimension("runners", "runners, one of them busy", COUNTS, runners),
+    Dimension("payload", "bytes of payload, echoed", BYTES, payloads, is_linear=True),
+    Dimension("output", "bytes of output", BYTES, outputs, is_linear=True),
+    Dimension("subscribers", "subscribers to every job", COUNTS, subscribers, is_linear=True),
+    Dimension("waiters", "waiters for one job", COUNTS, waiters, is_linear=True),
+    Dimension("workers", "remote workers", COUNTS[:-1], remote_workers),
+    Dimension("ended", "ended jobs", JOBS, ended_jobs),
+    Dimension("waiting", "waiting jobs", JOBS, waiting_jobs),
+    Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
+    Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
+)
