@@ -30,9 +30,10 @@ final class GossipOwnership: RunnerOwnership {
   // MARK: Lifecycle
 
   func recover(isStandalone: Bool) async throws(SupervisorError) {
+    // Read first: recovered queues set timers, which a later failure would leave open.
+    let transfers = try await storing(await store.transfers())
     let released = try await CrashRecovery(context: context, store: store, local: local).run(
       hostsConfigured: isStandalone)
-    let transfers = try await storing(await store.transfers())
     await receiver.restore(transfers.incoming)
     await giver.restore(transfers.moved)
     for runner in released { await giver.begin(runner) }
