@@ -25,6 +25,9 @@ actor LocalNode {
     throw .runnerNotFound(name)
   }
 
+  /// Returns those of the named runners that are hosted; all hosted runners if `names` is `nil`.
+  func runners(named names: [RunnerName]?) -> [Runner] { names?.compactMap { runners[$0] } ?? Array(runners.values) }
+
   // MARK: Status
 
   func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {

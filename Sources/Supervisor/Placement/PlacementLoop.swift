@@ -70,7 +70,7 @@ actor PlacementLoop {
     demand.preferred = overrides.preferred ?? demand.preferred
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()
-    schedule.request()
+    schedule.request(isUrgent: false)
   }
 
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.

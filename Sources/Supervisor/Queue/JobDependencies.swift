@@ -145,6 +145,7 @@ actor JobDependencies {
     let next = ContinuousClock.now + pause
     watches[id]!.state = .paused(until: next)
     watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
+    watches[id]!.runners = Set(watches[id]!.dependents.compactMap { waiting[$0]?.runner })
     for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
   }
 

@@ -22,8 +22,7 @@ actor SharedBacklogs {
   /// Reloads the jobs of those named runners that this node hosts; of all hosted runners if `names` is `nil`.
   func reload(_ names: [RunnerName]?) async {
     guard !context.lifecycle.isSuspended else { return }
-    let hosted = await local.runners
-    let found = names.map { $0.compactMap { hosted[$0] } } ?? Array(hosted.values)
+    let found = await local.runners(named: names)
     guard !found.isEmpty else { return }
     do throws(SupervisorError) { try await takeJobs(of: found) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
