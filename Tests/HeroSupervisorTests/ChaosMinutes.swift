@@ -89,5 +89,6 @@ struct ChaosMinutes {
     guard memory.count > 2 else { return }
     let growth = String(format: "%+.1f", 100 * (Double(memory.last!) / Double(memory[1]) - 1))
     print("memory of \(name) after each minute: \(memory) KiB, from the second on \(growth) %")
+    if memory.count >= 60 { #expect(Double(memory.last!) <= 1.05 * Double(memory[1]), "memory grew by \(growth) %") }
   }
 }
