@@ -156,6 +156,9 @@ actor HTTPConnection {
     case .answer(let response, let framing, let pause):
       if pause > .zero { try? await setup.loop.sleep(for: pause) }
       return (response, framing)
+    case .upgrade where reader.isStopped:
+      // The bytes behind the request exceeded the budget and were dropped, so the WebSocket would lack its beginning.
+      return (Refusal.budgetExhausted.response(setup.configuration), ResponseFraming(closes: true))
     case .upgrade(let handshake):
       upgrade(with: handshake)
       return (.empty(101), ResponseFraming(closes: true))

@@ -30,6 +30,17 @@ struct WebSocketTests {
     }
   }
 
+  @Test("is refused if frames behind the request do not fit the budget, instead of losing them")
+  func earlyFramesOverBudget() async throws {
+    var configuration = HTTPServerConfiguration.echoing()
+    (configuration.maxBufferedBytes, configuration.maxUnauthenticatedBytes) = (5000, 5000)
+    try await ServerFixture.run(configuration) { fixture in
+      let client = try fixture.client()
+      await client.send(Array(RawClient.upgrade().utf8) + ClientFrame.text(String(repeating: "x", count: 8000)).bytes)
+      #expect(try await client.answer(isHead: true).status == 503)
+    }
+  }
+
   @Test("is refused with a reason, and HTTP goes on")
   func refusals() async throws {
     var configuration = HTTPServerConfiguration.echoing()
