@@ -141,6 +141,7 @@ final class Committer {
       progress.resumeAll()
     }
     commits = nil
+    progress.resumeAll()
   }
 
   /// The number of steps in the next transaction: at most one per job, within the size limits. Steps keep their request
