@@ -5,7 +5,7 @@ import PackageDescription
 // so that nothing leaves the event loop by accident (docs/architecture.md).
 let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefault")]
 
-// For generic code that every call runs through: whoever uses it has its own of it.
+// Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
 // The launcher's C library (docs/dependencies.md): its files, headers and the kernel's headers.
@@ -56,8 +56,8 @@ let package = Package(
     .target(name: "CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
     // openrpc.json and the dashboard's page.
     .target(name: "CEmbeddedFiles", cSettings: [.unsafeFlags(["-std=c23"])]),
-    // Between a node and each job's process. Static and without Swift's runtime, since it is started for each job, and
-    // since nothing is to be looked up before it has given up the node's rights.
+    // The parent process of each job. It is static and has no Swift runtime, so that it starts quickly and loads no
+    // library while it has the node's privileges.
     .executableTarget(
       name: "CLauncher", cSettings: [.unsafeFlags(["-O2", "-Wall", "-Wextra"] + muslHeaders)],
       linkerSettings: [
@@ -67,7 +67,7 @@ let package = Package(
           "\(musl)/libc.a", "\(musl)/crtn.o", "-Xlinker", "-lgcc",
         ])
       ]),
-    // Text compared by its bytes; everything that meets strangers' text uses it.
+    // Bytewise string comparison, used for all untrusted text.
     .target(name: "ExactText", swiftSettings: swift),
 
     .target(
@@ -76,7 +76,7 @@ let package = Package(
     .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
     .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),
     .target(name: "TLS", dependencies: ["COpenSSL", "EventLoop"], swiftSettings: swift),
-    // The protocol as values without socket, clock or task, and a thin shell that has them.
+    // The gossip protocol as pure state machines, and a thin shell that does the I/O.
     .target(
       name: "Gossip",
       dependencies: [
@@ -118,7 +118,7 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
         .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
-    // The page for browsers: its files, which the binary carries.
+    // The web dashboard, whose files are embedded in the binary.
     .target(name: "Dashboard", dependencies: ["CEmbeddedFiles"], exclude: ["Page"], swiftSettings: swift),
     .target(
       name: "SupervisorAPI",
@@ -128,7 +128,7 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     .target(name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "JSONRPC", "TLS"], swiftSettings: swift),
-    // What the program says to whoever started it.
+    // Terminal output and command failures.
     .target(name: "Terminal", swiftSettings: swift),
     .target(
       name: "Configuration",
@@ -136,7 +136,7 @@ let package = Package(
         "Cluster", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
         "Supervisor", "SupervisorAPI", "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
-    // The jobs of a store as a file, and back.
+    // Exports a store's jobs to a file, and imports them.
     .target(
       name: "StoreTransfer",
       dependencies: [
@@ -145,7 +145,7 @@ let package = Package(
         "Supervisor",
         "Terminal", .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
-    // Servers that are told of the ends of jobs.
+    // Notifies HTTP endpoints when jobs end.
     .target(
       name: "Webhooks",
       dependencies: [
@@ -211,7 +211,7 @@ let package = Package(
       name: "JobStoreConformance", dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"],
       path: "Tests/JobStoreConformance",
       swiftSettings: swift),
-    // A real server of the tests' own.
+    // Starts a private PostgreSQL server for tests.
     .target(name: "PostgresServer", path: "Tests/PostgresServer", swiftSettings: swift),
     .testTarget(
       name: "PostgresJobStoreTests",

@@ -40,7 +40,7 @@ int hero_post_prepare(char *error, size_t error_size) {
   return 0;
 }
 
-/* RFC 6890: what is not reached over the public internet, or means more than one machine. */
+/* Returns whether the address is outside the special-purpose (RFC 6890) and multicast ranges. */
 static int is_public_v4(uint32_t address) {
   static const struct { uint32_t network; int length; } others[] = {
     {0x00000000, 8}, {0x0A000000, 8}, {0x64400000, 10}, {0x7F000000, 8}, {0xA9FE0000, 16}, {0xAC100000, 12},
@@ -67,7 +67,7 @@ static int is_public(const struct sockaddr *address) {
     memcpy(&inner, bytes + 2, 4);
     return is_public_v4(ntohl(inner));
   }
-  /* All that is global is in 2000::/3; 2001::/23 is for protocols. */
+  /* Global unicast is 2000::/3, except 2001::/23 (IETF protocol assignments). */
   return bytes[0] >> 5 == 1 && !(bytes[0] == 0x20 && bytes[1] == 0x01 && bytes[2] < 2);
 }
 
@@ -76,7 +76,7 @@ struct call {
   int was_private;
 };
 
-/* Looks at the address that is really called, whatever name servers said before. */
+/* Checks the address at connect time, so that DNS rebinding cannot bypass the check. */
 static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_sockaddr *address) {
   (void)purpose;
   struct call *call = data;
@@ -117,7 +117,7 @@ long hero_post(
   curl.easy_setopt(handle, CURLOPT_HTTPHEADER, lines);
   curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, patience_ms);
   curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
-  /* The address of a proxy would be looked at instead of the server's. */
+  /* Disable proxies: `open_socket` would check the proxy's address instead of the server's. */
   curl.easy_setopt(handle, CURLOPT_PROXY, "");
   curl.easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
   curl.easy_setopt(handle, CURLOPT_OPENSOCKETDATA, &call);

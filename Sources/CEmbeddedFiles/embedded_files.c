@@ -1,4 +1,4 @@
-/* Files that the binary carries. #embed (C23) takes a second where a literal of bytes takes the Swift compiler a minute. */
+/* Files embedded in the binary. #embed (C23) compiles in a second; a Swift byte literal takes a minute. */
 
 #include "embedded_files.h"
 

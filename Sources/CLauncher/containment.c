@@ -1,4 +1,4 @@
-/* What bounds a job: its limits and rights, set before its command runs, and the end of all its processes. */
+/* Applies a job's resource limits, drops its privileges, and kills its descendants. */
 
 #define _GNU_SOURCE
 #include "launcher.h"
@@ -18,7 +18,7 @@
 
 static int set_limit(int resource, uint64_t value) {
   if (value == UNLIMITED) return 0;
-  /* At its hard limit of processor time a process gets SIGKILL, which says nothing; SIGXCPU comes first, a second before. */
+  /* The hard CPU limit is a second above the soft one, so that SIGXCPU, which reveals the cause, precedes SIGKILL. */
   struct rlimit limit = {.rlim_cur = value, .rlim_max = value + (resource == RLIMIT_CPU)};
   return setrlimit(resource, &limit);
 }
@@ -61,15 +61,15 @@ enum step restrict_process(const struct order *order) {
   int is_final = (order->flags & FLAG_NO_NEW_PRIVILEGES) != 0;
   if (is_final && (has_identity || is_sandbox) && empty_bounding_set() != 0) return STEP_PRIVILEGES;
   if (has_identity && change_identity(order->uid, order->gid) != 0) return STEP_IDENTITY;
-  /* A process that made a user namespace has all of them in it. */
+  /* The creator of a user namespace has every capability in it. */
   if (is_sandbox && empty_capabilities() != 0) return STEP_PRIVILEGES;
-  /* As the user whose processes it counts: before, a user with more of them could not even execute the command. */
+  /* Set RLIMIT_NPROC after changing user; otherwise execve(2) fails if that user is already over the limit. */
   if (!is_sandbox && limit_processes(order) != 0) return STEP_LIMITS;
   if (is_final && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return STEP_PRIVILEGES;
   return 0;
 }
 
-/* Whether a process is the child of another, which a number alone does not say: it may be another process's by now. */
+/* Returns whether `child` is still a child of `parent`; its PID may have been reused. */
 static int is_child(pid_t child, pid_t parent) {
   char path[64], text[512];
   snprintf(path, sizeof path, "/proc/%d/stat", child);
@@ -101,7 +101,7 @@ static void kill_children(pid_t process, int generations) {
   if (file < 0) return;
   ssize_t size = read(file, text, sizeof text - 1);
   close(file);
-  /* Numbers, each with a blank behind it. One that was cut off is left to the next round. */
+  /* Each PID is followed by a space. A truncated one is left for the next round. */
   while (size > 0 && text[size - 1] != ' ') size--;
   if (size <= 0) return;
   text[size] = 0;
@@ -110,7 +110,7 @@ static void kill_children(pid_t process, int generations) {
     pid_t child = strtol(end, &end, 10);
     if (child <= 0) return;
     if (generations > 1) kill_children(child, generations - 1);
-    /* Nobody but this process reaps its own children, so their numbers are theirs. */
+    /* Only this process reaps its children, so their PIDs cannot have been reused. */
     if (process == getpid()) kill(child, SIGKILL);
     else kill_grandchild(child, process);
   }

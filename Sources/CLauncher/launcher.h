@@ -1,4 +1,7 @@
-/* The launcher: the process between a node and each job. See main.c. */
+/* The launcher: the process between a node and each job. See main.c.
+
+   The "order" is the node's launch request (`struct order`); the "report" is the outcome that the launcher writes
+   back. */
 #ifndef HERO_LAUNCHER_H
 #define HERO_LAUNCHER_H
 
@@ -8,10 +11,10 @@
 /* What the launcher inherits from the node beside the job's three standard streams. */
 enum {
   ORDER_DESCRIPTOR = 3,    /* a memory file with the order, which the report is written into */
-  LIFE_DESCRIPTOR = 4,     /* a pipe whose other end only the node has: it ends with the node */
+  LIFE_DESCRIPTOR = 4,     /* a pipe that reaches EOF when the node exits */
   LAUNCHER_DESCRIPTOR = 5, /* this program */
   GROUP_DESCRIPTOR = 6,    /* the directory of the job's control group, if FLAG_GROUP says so */
-  BEGIN_DESCRIPTOR = 7,    /* if FLAG_BEGIN says so: a pipe that ends when the job's command runs, or cannot */
+  BEGIN_DESCRIPTOR = 7,    /* with FLAG_BEGIN: a pipe that is closed once the command has started or failed to */
 };
 
 /* Bits of `flags`. */
@@ -23,7 +26,7 @@ enum {
   FLAG_SANDBOX = 16,          /* namespaces of its own, `mounts` for its files, and a filter of system calls */
   FLAG_USER_NAMESPACE = 32,   /* with a user namespace, for a node that is not root */
   FLAG_NETWORK = 64,          /* in the node's network namespace */
-  FLAG_BEGIN = 128,           /* the node waits for the end of BEGIN_DESCRIPTOR */
+  FLAG_BEGIN = 128,           /* the node waits for EOF on BEGIN_DESCRIPTOR */
 };
 
 /* Where the start of a job failed, for the node's error text. LaunchReport.swift has the same numbers. */
@@ -40,12 +43,12 @@ enum step {
   STEP_FILTER,
 };
 
-/* What is put at a place of a sandbox's root: the first letter of a mount's string, which the place follows. */
+/* The kinds of sandbox mount. A mount string is one of these letters followed by an absolute path, such as "r/usr". */
 enum {
-  MOUNT_SYSTEM = 'r', /* what is there outside, not to be changed; nothing if it is not there */
-  MOUNT_OWN = 'w',    /* the job's directory, which is the launcher's, at its path outside */
+  MOUNT_SYSTEM = 'r', /* a read-only bind mount of the host's path; skipped if that is missing */
+  MOUNT_OWN = 'w',    /* the job's directory (the launcher's working directory), writable */
   MOUNT_DEVICE = 'd', /* a device file */
-  MOUNT_EMPTY = 't',  /* an empty directory for everybody, in memory */
+  MOUNT_EMPTY = 't',  /* an empty, world-writable directory on tmpfs */
   MOUNT_PROCESSES = 'p',
 };
 
@@ -65,16 +68,16 @@ struct order {
   uint64_t limits[LIMIT_COUNT]; /* UNLIMITED leaves the node's own */
   int64_t priority;             /* added to the node's nice value */
   int64_t oom_score;            /* of proc_pid_oom_score_adj(5), if the node's is lower */
-  uint64_t memory;              /* of all files in the sandbox's memory together, bytes */
+  uint64_t memory;              /* the size of the sandbox's tmpfs, in bytes */
   uint64_t wrapper_words, wrapper_variables, mounts, words, variables, filter_size;
   /* The report, zero until the launcher writes it. */
   uint64_t failed_step, error; /* enum step, and errno(3), if the job could not be started */
   uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended */
   uint64_t survivors;          /* 1 if something of the job could not be killed */
-  uint64_t main_ended, main_status; /* the same as `has_ended` and `status`, by the first process of a sandbox */
+  uint64_t main_ended, main_status; /* like `has_ended` and `status`, but written by the sandbox's init */
 };
 
-/* What an order's strings are, as execve(2) takes them. */
+/* The argv and envp for execve(2). */
 struct command {
   char **words;
   char **environment;
@@ -90,12 +93,12 @@ struct work {
 
 /* main.c */
 
-/* Signals the job's process group, which is there once its process has made its session. */
+/* Signals the job's process group, or its main process if that has not called setsid(2) yet. */
 void signal_job(pid_t job, int number);
 
 /* containment.c */
 
-/* Drops what `order` says; from then on the process has no rights but those of the job.
+/* Applies the order's resource limits and drops privileges to those of the job.
    Returns the step that failed, with errno set, or 0. */
 enum step restrict_process(const struct order *order);
 /* Sets the limit of processes; `restrict_process` does so where there is no sandbox. Returns -1 with errno set. */
@@ -109,7 +112,7 @@ void kill_descendants(int round);
 /* The namespaces that the first process of a sandbox starts in, as clone(2) takes them; 0 without a sandbox. */
 uint64_t sandbox_namespaces(const struct order *order);
 
-/* In the first process of a sandbox: puts its root in place, and forgets the old one.
+/* Builds the sandbox's root, pivots to it and detaches the old one. Runs in the sandbox's init (PID 1).
    Returns the step that failed, with errno set, or 0. */
 enum step enter_sandbox(const struct work *work);
 
@@ -117,8 +120,8 @@ enum step enter_sandbox(const struct work *work);
    Returns the step that failed, with errno set, or 0. */
 enum step filter_system_calls(const struct work *work);
 
-/* The rest of the first process's life: waits for the job's main process, writes how it ended, and ends, which ends all
-   others of the sandbox (pid_namespaces(7)). */
+/* The main loop of the sandbox's init: waits for the job's main process, records its status and exits, which kills
+   every other process in the sandbox (pid_namespaces(7)). */
 _Noreturn void keep_sandbox(struct order *order, pid_t job);
 
 #endif

@@ -1,16 +1,15 @@
 /* The launcher stands between a node and one job.
 
-   It starts the job's command with the rights, limits and environment that the node ordered, waits for it, and ends only
-   when nothing of the job is left. The order comes in a memory file, so that nothing that the job chose (environment,
-   PATH, arguments) has any effect on a process with the node's rights: the launcher itself runs with an empty
-   environment, is linked statically, and looks nothing up. It is a subreaper (prctl(2)): whatever a job does to its
-   session, its parents or its environment, its processes become children of the launcher, which kills them when the
-   job's main process ends, when it is told to (SIGQUIT), and when its node is gone (LIFE_DESCRIPTOR). SIGTERM is passed
-   on to the job's process group.
+   It starts the job's command with the requested privileges, limits and environment, and exits once all the job's
+   processes are gone. The request (the "order") arrives in a memfd, so that nothing the job controls (environment,
+   PATH, arguments) affects a process with the node's privileges: the launcher has an empty environment, is
+   statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized processes are reparented
+   to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits (LIFE_DESCRIPTOR). It
+   forwards SIGTERM to the job's process group.
 
-   A wrapper such as bwrap runs with the job's rights, but with the node's environment. Behind it the launcher is run
-   again, with an order that says so (FLAG_INNER), and gives the job's environment to the command. What it does is never
-   decided by its arguments: these have the job's id, which a client chooses. */
+   A wrapper such as bwrap runs with the job's privileges but the node's environment. It runs the launcher again
+   (FLAG_INNER), which executes the command with the job's environment. The launcher ignores its own arguments,
+   because they contain the client-chosen job ID. */
 
 #define _GNU_SOURCE
 #include "launcher.h"
@@ -65,7 +64,7 @@ static struct order *map_order(int descriptor) {
   return order;
 }
 
-/* Points `list` at `count` strings from `*next` on, and moves `*next` behind them. */
+/* Returns a NULL-terminated array of the `count` strings at `*next`, and advances `*next`; NULL on failure. */
 static char **take_strings(char **next, const char *end, uint64_t count) {
   if (count > (uint64_t)(end - *next)) return 0;
   char **list = calloc(count + 1, sizeof(char *));
@@ -114,7 +113,7 @@ static void execute(const struct command *command) {
     int size = snprintf(file, sizeof file, "%.*s%s%s", (int)(colon - path), path, colon == path ? "" : "/", name);
     if (size > 0 && size < (int)sizeof file) {
       execve(file, command->words, command->environment);
-      /* As execvp(3): another directory may have it, unless this one's could be read but not run. */
+      /* Like execvp(3), try the next directory only if the file is missing or access is denied. */
       if (errno != ENOENT && errno != ENOTDIR && errno != EACCES) return;
       if (errno == EACCES) error = EACCES;
     }
@@ -124,8 +123,8 @@ static void execute(const struct command *command) {
   errno = error;
 }
 
-/* Puts the part of the order that the inner launcher needs into a memory file of its own, as descriptor 3 of a process
-   that is about to execute a wrapper: what the job may write to is not what the node reads. */
+/* Copies the command and environment to a new memfd on descriptor 3, for the inner launcher. A copy keeps the job
+   from writing to the report that the node reads. */
 static int hand_over(const struct work *work) {
   int file = memfd_create("order", 0);
   if (file < 0) return -1;
@@ -144,12 +143,12 @@ static int hand_over(const struct work *work) {
   return dup2(file, ORDER_DESCRIPTOR) < 0 ? -1 : 0;
 }
 
-/* Below the node: when there is not time or memory enough for both, the job waits, or goes. */
+/* Raises the nice value and the OOM score, so that the job yields CPU to the node and is OOM-killed before it. */
 static int come_after_node(const struct order *order) {
   int priority = node_priority + order->priority;
   if (setpriority(PRIO_PROCESS, 0, priority < 19 ? priority : 19) != 0) return -1;
   char text[16] = "";
-  /* Its files belong to root as long as nobody may look into this process. */
+  /* The files in /proc/self belong to root while the process is not dumpable. */
   prctl(PR_SET_DUMPABLE, 1);
   int file = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
   prctl(PR_SET_DUMPABLE, 0);
@@ -162,14 +161,14 @@ static int come_after_node(const struct order *order) {
   return close(file);
 }
 
-/* Dies with its parent. */
+/* Requests SIGKILL when the parent dies. Fails if it has died already. */
 static int follow(pid_t parent) {
-  /* After the last change of identity, which clears it. */
+  /* This must follow the last change of credentials, which clears the parent-death signal. */
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent ? 0 : -1;
 }
 
-/* In the job's main process, which has its rights: executes its command. Returns only if that failed: the step, with
-   errno set. */
+/* Executes the command in the job's main process, after privileges are dropped. Returns only on failure, with the
+   failed step and errno set. */
 static enum step become_job(const struct work *work, pid_t parent) {
   if (setsid() < 0 || follow(parent) != 0) return STEP_SESSION;
   int has_wrapper = work->wrapper.words[0] != 0;
@@ -182,7 +181,8 @@ static enum step become_job(const struct work *work, pid_t parent) {
     first = BEGIN_DESCRIPTOR + 1;
   }
   if (close_range(first, ~0U, 0) != 0) return STEP_EXECUTE;
-  /* All others have their default action: the node sees to that, but for two that posix_spawn(3) leaves ignored. */
+  /* Reset the signals that the launcher handles, and the two that posix_spawn(3) leaves ignored. The node has reset
+     all others. */
   static const int changed[] = {SIGCHLD, SIGTERM, SIGQUIT, 32, 33};
   static const unsigned long by_default[4];
   for (int i = 0; i < 5; i++) syscall(SYS_rt_sigaction, changed[i], by_default, 0, sizeof(uint64_t));
@@ -198,7 +198,7 @@ static enum step become_sandbox(const struct work *work, int launcher) {
   enum step failed = enter_sandbox(work);
   if (!failed) failed = restrict_process(work->order);
   if (failed) return failed;
-  /* Its parent has no number in here. */
+  /* getppid(2) returns 0 in a new PID namespace, so poll the launcher's pidfd to check that it is alive. */
   struct pollfd end = {.fd = launcher, .events = POLLIN};
   if (follow(0) != 0 || poll(&end, 1, 0) != 0) return STEP_SESSION;
   failed = filter_system_calls(work);
@@ -206,8 +206,8 @@ static enum step become_sandbox(const struct work *work, int launcher) {
   pid_t job = fork();
   if (job < 0) return STEP_FORK;
   if (job == 0) {
-    /* Only now, since sandboxes of one user are counted together: one that has all its processes keeps no other from
-       starting. */
+    /* Set RLIMIT_NPROC after the fork. It counts all of a user's sandboxes, so one at the limit would otherwise keep
+       others from starting. */
     return limit_processes(work->order) != 0 ? STEP_LIMITS : become_job(work, 1);
   }
   keep_sandbox(work->order, job);
@@ -227,9 +227,8 @@ static enum step begin(const struct work *work, pid_t parent, int launcher) {
   return failed ? failed : become_job(work, parent);
 }
 
-/* clone3(2) for a process that shares the memory of this one, the stack included (CLONE_VM | CLONE_VFORK), as vfork(2) does
-   it: the new process overwrites what lies below its caller's frame, so the return address is kept in a register. Returns
-   a negated errno(3) if it failed. */
+/* clone3(2) with vfork(2) semantics (CLONE_VM | CLONE_VFORK). The child shares the stack and overwrites it below the
+   caller's frame, so the return address is kept in a register. Returns a negated errno(3) on failure. */
 __attribute__((returns_twice)) long clone_sharing(struct clone_args *arguments, size_t size);
 #if defined __x86_64__
 __asm__("clone_sharing: pop %rdx; mov $435, %eax; syscall; push %rdx; ret");
@@ -247,7 +246,7 @@ static pid_t start(const struct work *work) {
       .flags = has_group ? CLONE_INTO_CGROUP : 0, .exit_signal = SIGCHLD, .cgroup = has_group ? GROUP_DESCRIPTOR : 0};
   pid_t child;
   if (namespaces) {
-    /* Its first process lives beside this one. */
+    /* The sandbox's init runs concurrently with the launcher, so it cannot share its memory. */
     launcher = syscall(SYS_pidfd_open, parent, 0);
     arguments.flags |= namespaces;
     child = syscall(SYS_clone3, &arguments, sizeof arguments);
@@ -260,8 +259,7 @@ static pid_t start(const struct work *work) {
       child = -1;
     }
   }
-  /* Filters of system calls cannot see the flags of clone3, so some say that there is no such call (systemd's
-     RestrictNamespaces=). */
+  /* Seccomp cannot inspect the flags of clone3, so some filters return ENOSYS (systemd's RestrictNamespaces=). */
   int is_plain = child < 0 && errno == ENOSYS;
   if (is_plain) child = syscall(SYS_clone, namespaces | SIGCHLD, 0, 0, 0, 0);
   if (child == 0) {
@@ -292,7 +290,7 @@ void signal_job(pid_t job, int number) {
 static void kill_group(void) {
   int file = openat(GROUP_DESCRIPTOR, "cgroup.kill", O_WRONLY | O_CLOEXEC);
   if (file < 0) return;
-  /* Without it, as on Linux before 5.14, they are found one by one. */
+  /* If this fails, or before Linux 5.14, `kill_descendants` kills the processes one by one. */
   ssize_t ignored = write(file, "1", 1);
   (void)ignored;
   close(file);
@@ -301,7 +299,7 @@ static void kill_group(void) {
 /* Reaps what has ended. Returns whether anything is left. */
 static int reap(struct order *order, pid_t job) {
   siginfo_t end = {0};
-  /* The job's process group is killed before its number can be another's. */
+  /* Kill the process group before reaping its leader, while its ID cannot be reused. */
   if (!order->has_ended && waitid(P_PID, job, &end, WEXITED | WNOHANG | WNOWAIT) == 0 && end.si_pid == job) {
     kill(-job, SIGKILL);
   }
@@ -311,7 +309,7 @@ static int reap(struct order *order, pid_t job) {
     if (reaped == 0) return 1;
     if (reaped < 0) return errno != ECHILD;
     if (reaped != job) continue;
-    /* Of a sandbox's first process only what it found: what killed itself was not the job. */
+    /* In a sandbox, `job` is the init process, so prefer the status that it recorded for the job's main process. */
     order->status = order->main_ended ? order->main_status : (uint64_t)status;
     order->has_ended = 1;
   }
@@ -319,7 +317,7 @@ static int reap(struct order *order, pid_t job) {
 
 /* Waits until nothing of the job is left. */
 static void supervise(struct order *order, pid_t job) {
-  /* Let in while it waits; the others never are. */
+  /* The signal mask for ppoll(2): only these three signals are ever delivered. */
   sigset_t others;
   memset(&others, 0xFF, sizeof others);
   sigdelset(&others, SIGCHLD);
@@ -339,7 +337,7 @@ static void supervise(struct order *order, pid_t job) {
         order->survivors = 1;
         return;
       }
-      /* Those that fork all the time are found only by looking more often than they do. */
+      /* Catching a process that keeps forking takes polling faster than it forks. */
       struct timespec pause = {.tv_nsec = round < 3 ? 1000000 : 20000};
       ppoll(0, 0, &pause, &others);
       continue;
@@ -373,11 +371,11 @@ int main(void) {
   }
   struct work work = {.order = order};
   if (order->flags & FLAG_INNER) return run_inner(&work);
-  /* Who runs with the same user id may neither look into it nor trace it. */
+  /* Keep processes of the same user from tracing the launcher or reading its memory. */
   prctl(PR_SET_DUMPABLE, 0);
   prctl(PR_SET_NAME, "hero-launcher");
   prctl(PR_SET_CHILD_SUBREAPER, 1);
-  /* Before what it has to kill; only root may. */
+  /* Run at a higher priority than the processes to be killed. This works only for root. */
   node_priority = getpriority(PRIO_PROCESS, 0);
   setpriority(PRIO_PROCESS, 0, -20);
   if (read_work(&work) != 0) {
@@ -395,7 +393,7 @@ int main(void) {
   pid_t child = start(&work);
   if (child < 0) return 126;
   if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
-  /* The job's streams end with the job. */
+  /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
   for (int stream = 0; stream < 3; stream++) close(stream);
   supervise(order, child);
   return 0;

@@ -1,9 +1,8 @@
-/* The walls of a sandboxed job: namespaces, a root of its own, and a filter of system calls.
+/* Isolates a job with namespaces, a private root file system and a seccomp filter.
 
-   The first process of the sandbox's PID namespace is a copy of the launcher. It makes the root out of what the order
-   lists, and nothing else is there; gives up the job's rights as well as the job does; and starts the job's main process,
-   which has these walls from its first instruction on. It can be neither signalled nor traced by the job, and when it
-   ends, or its launcher does, the kernel kills all that is left in the sandbox. */
+   The sandbox's init (PID 1) is a fork of the launcher. It builds the root from only the mounts in the order, drops
+   to the job's privileges, and forks the job's main process, which is thus confined from the start. The job can
+   neither kill nor trace init. When init or the launcher exits, the kernel kills everything in the sandbox. */
 
 #define _GNU_SOURCE
 #include "launcher.h"
@@ -44,12 +43,12 @@ static int write_text(const char *path, const char *text) {
   return count == (ssize_t)strlen(text) ? 0 : -1;
 }
 
-/* In a user namespace: has the node's own numbers in it, and no others (user_namespaces(7)). */
+/* Maps only the node's UID and GID into the user namespace (user_namespaces(7)). */
 static int map_identity(const struct order *order) {
   char user[64], group[64];
   snprintf(user, sizeof user, "%u %u 1", (unsigned)order->uid, (unsigned)order->uid);
   snprintf(group, sizeof group, "%u %u 1", (unsigned)order->gid, (unsigned)order->gid);
-  /* As in come_after_node. */
+  /* The files in /proc/self belong to root while the process is not dumpable. */
   prctl(PR_SET_DUMPABLE, 1);
   int result = write_text("/proc/self/setgroups", "deny");
   if (result == 0) result = write_text("/proc/self/uid_map", user);
@@ -58,7 +57,7 @@ static int map_identity(const struct order *order) {
   return result;
 }
 
-/* Makes a file system without a place. */
+/* Creates a file system and returns it as a detached mount. */
 static int make_file_system(const char *type, uint64_t memory, unsigned attributes) {
   int context = fsopen(type, FSOPEN_CLOEXEC), mount = -1, failed = 0;
   if (context < 0) return -1;
@@ -77,7 +76,7 @@ static int make_file_system(const char *type, uint64_t memory, unsigned attribut
   return mount;
 }
 
-/* Takes what a mount shows, as it is outside, with attributes of its own for it and all that is mounted below. */
+/* Returns a detached recursive bind mount of `source`, with `attributes` set throughout. */
 static int take(const char *source, unsigned attributes) {
   struct mount_attr change = {.attr_set = attributes, .propagation = MS_PRIVATE};
   int tree = open_tree(AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
@@ -88,7 +87,7 @@ static int take(const char *source, unsigned attributes) {
   return -1;
 }
 
-/* Makes what a mount is put on, with the directories above it. */
+/* Creates a mount point and its parent directories. */
 static int make_place(int root, const char *place, mode_t type, mode_t mode) {
   char path[PATH_MAX];
   if (snprintf(path, sizeof path, "%s", place) >= (int)sizeof path) {
@@ -104,16 +103,16 @@ static int make_place(int root, const char *place, mode_t type, mode_t mode) {
   return result == 0 || errno == EEXIST ? 0 : -1;
 }
 
-/* Puts one mount at its place, relative to the root. `tree` is what was taken for it outside. */
+/* Attaches a mount at `place`, relative to `root`. For a bind mount, `tree` is the result of `take`. */
 static int put(int root, int kind, const char *place, int tree) {
   struct stat status = {.st_mode = S_IFDIR};
   if (kind != MOUNT_PROCESSES && kind != MOUNT_EMPTY && fstat(tree, &status) != 0) return -1;
   if (make_place(root, place, status.st_mode, kind == MOUNT_EMPTY ? 01777 : 0755) != 0) return -1;
   if (kind == MOUNT_PROCESSES) {
-    /* Of the namespace that this process is the first of. Nobody writes to it: settings of the kernel are in there. */
+    /* The procfs of the new PID namespace. It is read-only because it exposes kernel settings. */
     tree = make_file_system("proc", 0, MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC);
   } else if (kind == MOUNT_EMPTY) {
-    /* The root itself will be closed to changes, but not this part of it. */
+    /* A separate bind mount stays writable when the root becomes read-only. */
     tree = open_tree(root, place, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
   }
   if (tree < 0) return -1;
@@ -124,7 +123,7 @@ static int put(int root, int kind, const char *place, int tree) {
   return result;
 }
 
-/* Without it, not even this process's own sockets could reach each other by 127.0.0.1. */
+/* Brings up the loopback interface, which is down in a new network namespace. */
 static int start_loopback(void) {
   struct ifreq request = {.ifr_name = "lo", .ifr_flags = IFF_UP};
   int file = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -141,7 +140,7 @@ static int build(const struct work *work) {
   uint64_t count = work->order->mounts;
   int *trees = calloc(count + 1, sizeof(int));
   if (!trees || mount(0, "/", 0, MS_REC | MS_PRIVATE, 0) != 0) return -1;
-  /* All that comes from outside first: then the new root is in its way. */
+  /* Clone the host's paths first, because the new root is staged on /usr and hides it. */
   for (uint64_t i = 0; i < count; i++) {
     const char *mount = work->mounts[i], *place = mount + 1;
     trees[i] = *mount == MOUNT_SYSTEM   ? take(place, closed)
@@ -154,7 +153,7 @@ static int build(const struct work *work) {
   if (root < 0 || move_mount(root, "", AT_FDCWD, "/usr", MOVE_MOUNT_F_EMPTY_PATH) != 0) return -1;
   const char *directory = "/";
   for (uint64_t i = 0; i < count; i++) {
-    /* A place is an absolute path. */
+    /* Skip the kind letter and the leading slash to get a path relative to the root. */
     if (trees[i] != -1 && put(root, *work->mounts[i], work->mounts[i] + 2, trees[i]) != 0) return -1;
     if (*work->mounts[i] == MOUNT_OWN) directory = work->mounts[i] + 1;
   }
@@ -168,7 +167,7 @@ static int build(const struct work *work) {
   struct mount_attr change = {.attr_set = closed};
   if (mount_setattr(root, "", AT_EMPTY_PATH, &change, sizeof change) != 0 || fchdir(root) != 0) return -1;
   close(root);
-  /* pivot_root(2): the old root comes to lie on the new one, and goes. */
+  /* pivot_root(2) stacks the old root on the new one; the unmount then detaches it. */
   if (syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0) return -1;
   return chdir(directory);
 }
@@ -193,7 +192,7 @@ void keep_sandbox(struct order *order, pid_t job) {
   sigemptyset(&awaited);
   sigaddset(&awaited, SIGCHLD);
   sigaddset(&awaited, SIGTERM);
-  /* The job's streams end with the job; all else that is open is none of the sandbox's. */
+  /* Close everything: init must neither keep the job's streams open nor hold host descriptors in the sandbox. */
   close_range(0, ~0U, 0);
   for (;;) {
     int status;

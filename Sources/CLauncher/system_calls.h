@@ -1,4 +1,4 @@
-/* System calls of Linux 5.2 to 5.12 that musl has no functions for; each is described by its manual page of section 2. */
+/* Wrappers for the system calls of Linux 5.2 to 5.12 that musl lacks. See their manual pages in section 2. */
 #ifndef HERO_SYSTEM_CALLS_H
 #define HERO_SYSTEM_CALLS_H
 

@@ -18,7 +18,7 @@ static inline int hero_ssl_set_groups(SSL_CTX *context, const char *names) {
 static inline void hero_ssl_harden(SSL_CTX *context) {
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 }
-/* A connection that rests gives its buffers back, some 33 KiB. */
+/* Makes idle connections free their buffers, about 33 KiB each. */
 static inline void hero_ssl_release_buffers(SSL_CTX *context) { SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS); }
 /* Sessions are kept in tickets, which the client holds, and not here. */
 static inline void hero_ssl_keep_no_sessions(SSL_CTX *context) {
@@ -37,7 +37,7 @@ static inline int hero_print_name(BIO *output, const X509_NAME *name) {
 static inline EVP_PKEY *hero_new_p256_key(void) { return EVP_EC_gen("P-256"); }
 static inline STACK_OF(X509) *hero_new_chain(void) { return sk_X509_new_null(); }
 static inline int hero_chain_append(STACK_OF(X509) *chain, X509 *certificate) { return sk_X509_push(chain, certificate); }
-/* What the peer of a connection has shown, to be freed; a client's own certificate is not part of it at a server. */
+/* Returns the peer's certificate chain, which the caller frees. On a server it excludes the client's leaf. */
 static inline STACK_OF(X509) *hero_peer_chain(SSL *connection) {
   STACK_OF(X509) *chain = SSL_get_peer_cert_chain(connection);
   return chain ? X509_chain_up_ref(chain) : sk_X509_new_null();

@@ -1,4 +1,4 @@
-// JSON text to a list of values, by simdjson. It is C++, which the rest of the program does not speak.
+// A C interface to simdjson that parses JSON into a flat list of values.
 
 #include "read_json.h"
 
@@ -94,7 +94,7 @@ private:
     return count <= few || !has_equal_keys(members, count);
   }
 
-  // Up to this many keys are compared with each other; more are sorted, so that they cost no more than their size.
+  // Up to this many keys are checked pairwise for duplicates; more are sorted to avoid quadratic time.
   static constexpr uint32_t few = 16;
 
   static bool has_equal_keys(simdjson::dom::object members, uint32_t count) {
@@ -107,7 +107,7 @@ private:
 };
 
 thread_local std::unique_ptr<reader> current;
-// What a text of this size has taken is kept for the next one of the thread; of a longer one nothing is.
+// The thread reuses its parser's buffers after an input of up to this many bytes, and frees them after a larger one.
 constexpr size_t kept_size = 16 << 10;
 thread_local bool is_kept;
 

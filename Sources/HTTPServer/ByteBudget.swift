@@ -4,7 +4,7 @@
 /// with `.none` releases it and always succeeds.
 ///
 /// ```swift
-/// var budget = ByteBudget(limit: 256 << 20, strangerLimit: 16 << 20)
+/// var budget = ByteBudget(limit: 256 << 20, unauthenticatedLimit: 16 << 20)
 /// var held = ByteBudget.Holding.none
 /// let wanted = ByteBudget.Holding(bytes: 100_000, isKnown: false)
 /// if budget.replace(held, by: wanted) { held = wanted }

@@ -276,7 +276,7 @@ final class RequestReader {
       return requestShare.hold(0)
     }
     hasReservation = true
-    // A handler may have found a key that the server does not know of.
+    // The handler may have authenticated the client by a key in the body, which the header check does not see.
     return requestShare.hold(held, isKnown: isAuthenticated() || writer.isHandling && writer.share.isKnown)
   }
 

@@ -81,7 +81,7 @@ enum Schema {
     CREATE INDEX jobs_by_caller ON jobs (caller_id, status, created_at);
     CREATE INDEX jobs_by_context ON jobs (context_id, status, created_at);
     """,
-    // Jobs on their way from one node's store to another's (`Supervisor/Node/JobTransfer.swift`).
+    // Jobs on their way from one node's store to another's (`JobTransfer.swift`).
     """
     CREATE TABLE incoming (
       seq INTEGER PRIMARY KEY,
@@ -114,8 +114,8 @@ enum Schema {
       receiver TEXT NOT NULL
     ) WITHOUT ROWID;
     """,
-    // When a job ended by the time that the store counts (`StoreClock`), for the retention. Jobs that ended before this
-    // migration count as if they had ended with it.
+    // A job's end time on the `StoreClock`, for retention. Jobs that had already ended count as ending at this
+    // migration.
     """
     ALTER TABLE jobs ADD COLUMN ended INTEGER NOT NULL DEFAULT 0;
     CREATE INDEX jobs_by_end ON jobs (ended, completed_at) WHERE status >= 3;

@@ -1,4 +1,4 @@
-/* Calls about directories that Swift cannot make by itself: glibc hides them, or their constants, without _GNU_SOURCE. */
+/* Directory system calls that Swift cannot make directly, because they or their constants need _GNU_SOURCE. */
 #ifndef HERO_DIRECTORIES_H
 #define HERO_DIRECTORIES_H
 

@@ -12,5 +12,5 @@ struct hero_embedded_file {
 /* openrpc.json. */
 const struct hero_embedded_file *hero_openrpc_document(void);
 
-/* All of Sources/Dashboard/Page; the last one is followed by one without a name. */
+/* The files of Sources/Dashboard/Page, terminated by an entry whose name is NULL. */
 const struct hero_embedded_file *hero_dashboard_files(void);

@@ -19,8 +19,8 @@ enum hero_json_kind {
   HERO_JSON_OBJECT,
 };
 
-/// A value of a JSON text. What it contains follows it: the elements of an array; the members of an object, each a string and
-/// its value.
+/// One value of a JSON document flattened in pre-order. An array is followed by its elements, and an object by
+/// alternating keys and values.
 struct hero_json_value {
   enum hero_json_kind kind;
   /// Bytes of a string, elements of an array, members of an object.
@@ -33,10 +33,11 @@ struct hero_json_value {
   };
 };
 
-/// Reads one JSON value, strictly (RFC 8259), without keys that occur twice or hold a zero byte, and without integers beyond 64 bits.
-/// - Parameter depth: how deep arrays and objects may be nested.
-/// - Returns: the values in the order of the text, valid until `hero_json_end` on the same thread, which must follow; NULL if
-///   the text is refused.
+/// Parses strict JSON (RFC 8259). Rejects duplicate keys, keys with a NUL byte, and integers outside `int64_t`.
+/// - Parameter depth: the maximum nesting depth.
+/// - Returns: the values in document order, or NULL for invalid input.
+///
+/// The values stay valid until `hero_json_end`, which the caller must then call on the same thread.
 const struct hero_json_value *hero_json_read(const char *text, size_t size, size_t depth);
 
 void hero_json_end(void);

@@ -1,4 +1,4 @@
-// What the user can have done. Each action says how it went, and is offered no more once the node has refused its key.
+// User actions. Each reports its outcome, and is hidden once the node has rejected it as unauthorized.
 
 import {connection} from "./connection.js";
 import {ask, notify} from "./dialog.js";
@@ -9,8 +9,8 @@ import {session} from "./session.js";
 const UNAUTHORIZED = -32001;
 
 /**
- * Calls a method and tells the user the outcome. Answers whether it was done.
- * @param done the outcome in words, or a function that makes them of the result.
+ * Calls a method and shows the outcome. Returns whether it succeeded.
+ * @param done the success message, or a function that builds it from the result.
  */
 export async function perform(method, params, done) {
   try {

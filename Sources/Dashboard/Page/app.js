@@ -1,8 +1,8 @@
-// The page's frame: navigation, who one is, whether the node answers; and the view that the address names.
+// The application shell: navigation, the current user, the connection status, and the view that the URL selects.
 //
-// A view is a module with `show(main, route, signal, report)`: it fills `main`, keeps it up to date until `signal` aborts,
-// and tells `report` what goes wrong. Views call the node by `connection`, look by `keepFresh` (refresh.js), listen by `follow`
-// (feed.js), make elements by `h` and `showList` (dom.js), and offer what `session` allows.
+// A view is a module with `show(main, route, signal, report)`: it fills `main`, keeps it current until `signal` aborts,
+// and passes errors to `report`. Views call the node through `connection`, poll with `keepFresh` (refresh.js),
+// subscribe with `follow` (feed.js), render with `h` and `showList` (dom.js), and offer what `session` allows.
 
 import {connection, ConnectionLost} from "./connection.js";
 import {dismissErrors, notify} from "./dialog.js";
@@ -28,7 +28,7 @@ const titles = {
 const needs = {
   runners: "get_all_runner_status", jobs: "jobs.query", schedules: "schedule.list", events: "jobs.query",
 };
-/** Under which title the other views are. */
+/** The navigation entry of each view that has none of its own. */
 const parents = {job: "jobs", new: "jobs", newschedule: "schedules"};
 
 const main = document.getElementById("main");
@@ -57,7 +57,7 @@ function showView({keepsFocus = false} = {}) {
     if (problem && error.textContent !== problem.message) error.textContent = problem.message;
   });
   if (keepsFocus) return;
-  // A filter that was changed keeps the focus; in another view one begins at its heading.
+  // A changed filter keeps the focus; a new view moves it to the heading.
   const heading = main.querySelector("h1");
   heading.tabIndex = -1;
   ((focused && main.querySelector(`[name="${focused}"]`)) || heading).focus();

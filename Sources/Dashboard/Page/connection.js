@@ -1,5 +1,5 @@
-// The WebSocket to the node: JSON-RPC calls, each beside the others, and subscriptions. It reconnects by itself, with a key also
-// to another member of the cluster.
+// The WebSocket to the node, for concurrent JSON-RPC calls and subscriptions. It reconnects automatically and, given a
+// key, fails over to other members.
 
 /** An error that the node answered. `code` is one of docs/protocol.md. */
 export class CallError extends Error {
@@ -20,9 +20,9 @@ const HOME = `${location.protocol === "https:" ? "wss" : "ws"}://${location.host
 
 /** Sends "open" and "lost" as events. */
 class Connection extends EventTarget {
-  /** Bytes that have come, for those who keep them few. */
+  /** The total bytes received, by which `keepFresh` throttles polling. */
   received = 0;
-  /** Where else to go on, such as `ws://n2:8082`: the members that the page's policy allows. */
+  /** Failover URLs, such as `ws://n2:8082`, subject to the page's Content Security Policy. */
   others = [];
   #site = HOME;
   #key = "";
@@ -39,7 +39,7 @@ class Connection extends EventTarget {
     clearTimeout(this.#retry);
     const old = this.#socket;
     const protocols = key ? ["hero.jsonrpc", "hero.key." + base64URL(key)] : ["hero.jsonrpc"];
-    // Other members take a page that is not theirs only with a key.
+    // Other members accept a cross-origin connection only with a key.
     const sites = key ? [HOME, ...this.others] : [HOME];
     if (this.#failures >= OWN_TRIES) this.#site = sites[(sites.indexOf(this.#site) + 1) % sites.length];
     const socket = new WebSocket(`${this.#site}/ws`, protocols);
@@ -73,7 +73,7 @@ class Connection extends EventTarget {
   }
 
   /**
-   * Has `listener` called with each event, and with an Error when they cannot go on, until `signal` aborts. A subscription
+   * Calls `listener` with each event, or with an Error if the subscription fails, until `signal` aborts. A subscription
    * ends with its connection.
    */
   async subscribe(group, params, signal, listener) {

@@ -1,9 +1,9 @@
-// Questions to the user, and what became of them.
+// Modal dialogs and notifications.
 
 import {h} from "./dom.js";
 
 /**
- * Asks, and answers the fields of the form, or null if the user does not want to.
+ * Shows a dialog and returns its form's values, or null if the user cancels.
  * @param fields elements with a `name` inside, such as `field` makes.
  * @param other a further action, for which the fields do not matter; the answer is then "other".
  */
@@ -41,12 +41,12 @@ export function ask(title, {text, fields = [], action = "OK", danger = false, ot
 export const field = (label, control, hint) =>
   h("label", {class: "field"}, h("span", {}, label), control, hint && h("small", {}, hint));
 
-/** Takes back what went wrong. */
+/** Removes the error notifications. */
 export function dismissErrors() {
   for (const notice of document.querySelectorAll(".notice.error")) notice.remove();
 }
 
-/** Says for some seconds what was done; what went wrong stays until it is dismissed, or another view is shown. */
+/** Shows a notification for a few seconds. An error stays until it is dismissed or the view changes. */
 export function notify(text, isError = false) {
   const notice = h("p", {class: isError ? "notice error" : "notice"}, text,
     h("button", {"aria-label": "Dismiss", onclick: () => notice.remove()}, "×"));

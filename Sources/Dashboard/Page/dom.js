@@ -15,8 +15,8 @@ export function h(tag, attributes = {}, ...children) {
 const shown = new WeakMap();
 
 /**
- * Makes `parent` show `items`, an element each. One whose item has not changed stays as it is, with its focus, selection and
- * open menus; the focus goes from an element that is made anew to the same place in its successor.
+ * Renders one child of `parent` per item. Unchanged items keep their elements, with focus, selection and open menus; a
+ * replaced element passes the focus to the same position in its replacement.
  */
 export function showList(parent, items, keyOf, render) {
   const keys = new Set(items.map(keyOf));

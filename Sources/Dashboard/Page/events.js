@@ -1,4 +1,4 @@
-// Events as they come, and how one is told.
+// The live event view, and the rendering of one event.
 
 import {field} from "./dialog.js";
 import {h, showList} from "./dom.js";

@@ -4,14 +4,14 @@ import {CallError, connection} from "./connection.js";
 
 const TOO_OLD = -32003;
 const UNAUTHORIZED = -32001;
-/** What comes together is shown together. */
+/** Events that arrive within this window are rendered as one batch. */
 const GATHERING_MS = 250;
 
 /**
- * Gives `take` the last events that match, and then those that come, in their order and each once, until `signal` aborts.
- * After a lost connection, or a time in which nobody looked, it goes on behind the last one.
- * @param filter as `events.subscribe` has it.
- * @param limit how many of the last.
+ * Passes recent and then live matching events to `take`, in order and once each, until `signal` aborts. Resumes after
+ * the last event when the connection returns or the tab becomes visible again.
+ * @param filter the filter for `events.subscribe`.
+ * @param limit the number of recent events to start with.
  */
 export async function follow(filter, limit, signal, take) {
   let after;
@@ -30,12 +30,12 @@ export async function follow(filter, limit, signal, take) {
   }
 }
 
-/** Takes events until their subscription ends, or nobody looks; answers the cursor behind the last one taken. */
+/** Delivers events until the subscription ends or the tab is hidden. Returns the cursor to resume from. */
 function listen(filter, signal, take) {
   return new Promise(resolve => {
     const ending = new AbortController();
     let {after} = filter;
-    // The last of those that the node read at once has a cursor; only then can the next subscription begin behind them.
+    // Only the last event of a batch has a cursor to resume from, so hold the others back until it arrives.
     let incomplete = [];
     let complete = [];
     let timer;

@@ -2,7 +2,7 @@
 
 import {h} from "./dom.js";
 
-/** A field whose Enter goes to the next place, and with Shift to the one before. */
+/** A search field: Enter goes to the next match, Shift+Enter to the previous one. */
 export class Finder {
   #text;
   #words = h("input", {type: "search", "aria-label": "Find in the output", placeholder: "Find", size: 12});
@@ -29,7 +29,7 @@ export class Finder {
     }
     this.#last = (Math.max(this.#last, step > 0 ? -1 : 0) + step + places.length) % places.length;
     const range = places[this.#last]();
-    // A selection would take the focus from the field. Browsers before 2025 may not mark the place, and go there all the same.
+    // Highlight, because a selection would steal the focus. Browsers before 2025 may only scroll to the match.
     CSS.highlights?.set("found", new Highlight(range));
     const place = range.getBoundingClientRect();
     const box = this.#text.getBoundingClientRect();
@@ -38,13 +38,13 @@ export class Finder {
   }
 }
 
-/** Of each place where an element has the words, what makes a range of it. */
+/** Returns, for each match in `element`, a function that creates its Range. */
 function placesIn(element, words) {
   // A new line of output is a text node of its own; words may reach over several.
   element.normalize();
   const node = element.firstChild;
   const data = node?.data ?? "";
-  // A few letters become two, behind which all places would be wrong.
+  // Lowercasing lengthens a few letters, which would shift the offsets of later matches.
   const text = data.toLowerCase().length === data.length ? data.toLowerCase() : data;
   const places = [];
   for (let start = text.indexOf(words); start >= 0; start = text.indexOf(words, start + words.length)) {

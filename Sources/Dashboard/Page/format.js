@@ -2,13 +2,13 @@
 
 import {h} from "./dom.js";
 
-/** How long ago something was; `tick` keeps it right, and the exact time is its title. */
+/** A relative time that `tick` updates, with the exact time as its tooltip. */
 export function ago(at) {
   if (!at) return "";
   return h("time", {datetime: at, title: new Date(at).toLocaleString()}, sinceNow(at));
 }
 
-/** How long it is until then, kept right as well. */
+/** Like `ago`, for a time in the future. */
 export const until = at =>
   h("time", {datetime: at, title: new Date(at).toLocaleString(), class: "until"}, fromNow(at));
 

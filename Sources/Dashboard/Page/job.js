@@ -14,7 +14,7 @@ import {session} from "./session.js";
 const ENDED = ["completed", "failed", "timeout"];
 
 export function show(main, {name: id}, signal, report) {
-  // Readers of the screen are told when the state changes, and not each time that has passed.
+  // Screen readers announce state changes, but not every update of the elapsed time.
   const status = h("span", {role: "status"});
   const summary = h("span", {}, "Asking the node …");
   const reason = h("pre", {class: "reason", hidden: true});
@@ -37,7 +37,7 @@ export function show(main, {name: id}, signal, report) {
     const text = JSON.stringify([job, history]);
     if (text === shown) return pace;
     shown = text;
-    // Until when it waits is in the summary, by the clock of whoever reads it.
+    // The summary already shows the start time, in the user's local time.
     const isTold = isTimed(job) && job.waiting?.endsWith(job.not_before);
     const words = job.result?.error ?? (isTold ? "" : job.waiting ?? "");
     reason.textContent = words;

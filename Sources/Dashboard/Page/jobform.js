@@ -25,7 +25,7 @@ const jobForm = (job, runners) => onSubmit(h("form", {class: "job"},
   jobFields(job, runners, timeFields(job)),
   h("p", {class: "buttons"}, h("button", {class: "primary"}, "Run"))), data => submit(data, job.backoff));
 
-/** @param backoff the pauses of the job that is run again: it keeps them. */
+/** @param backoff the retry backoff inherited from the job being copied. */
 async function submit(data, backoff) {
   const id = data.get("id");
   const job = {...readJob(data), id, ...(backoff && {backoff}), created_at: "", updated_at: ""};
@@ -40,7 +40,7 @@ async function submit(data, backoff) {
   }
 }
 
-/** Another id that tells where it comes from. */
+/** Returns a new ID derived from the original's. */
 function newID(id = "job") {
   const random = crypto.getRandomValues(new Uint8Array(3));
   const mark = Array.from(random, byte => byte.toString(16).padStart(2, "0")).join("");

@@ -51,7 +51,7 @@ export function show(main, {query}, signal, report) {
   }, signal, report);
 }
 
-/** Ids are exact: an id is answered by any node at once, a part of one by none. */
+/** The search by job ID. It needs the full ID, because nodes cannot search by a part of one. */
 function search() {
   const id = h("input", {type: "search", name: "id", required: true, autocomplete: "off"});
   return h("form", {

@@ -1,4 +1,4 @@
-// Who one is, and for administrators the names and scopes of all keys.
+// The current user's key and, for administrators, the names and scopes of all keys.
 
 import {connection} from "./connection.js";
 import {field, notify} from "./dialog.js";

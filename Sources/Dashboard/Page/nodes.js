@@ -13,10 +13,7 @@ export class Nodes {
   #pages = h("nav", {class: "pages", "aria-label": "Pages"});
   element = h("section", {"aria-label": "Nodes", hidden: true}, h("h2", {}, "Nodes"), this.#table, this.#pages);
 
-  /**
-   * Shows members as `cluster.members` answers them, those that are away first, with the jobs of their runners; `refresh` is
-   * called after a change.
-   */
+  /** Shows the result of `cluster.members`, absent members first, with job counts. Calls `refresh` after a change. */
   show(members, runners, query, refresh) {
     this.element.hidden = false;
     const sorted = members.toSorted((a, b) =>
@@ -28,7 +25,7 @@ export class Nodes {
   }
 }
 
-/** Runners of one queue all count its jobs. */
+/** Sums job counts. Runners that share a queue each report its backlog, which must count only once. */
 const load = runners => ({
   running: runners.reduce((sum, runner) => sum + runner.running, 0),
   queued: [...new Map(runners.map(runner => [runner.queue, runner.queued])).values()].reduce((sum, size) => sum + size, 0),
@@ -41,7 +38,7 @@ const row = (member, refresh) => h("tr", {},
   cell("zone", member.zone), cell("labels", labels(member)), cell("version", member.version), cell("API", nodeLink(member.api)),
   h("td", {class: "actions"}, actions(member, refresh)));
 
-/** Without those that every node has. */
+/** A member's labels, except the built-in `node` and `zone`. */
 const labels = member => (member.labels ?? []).filter(label => !/^(node|zone)(=|$)/.test(label)).join(", ");
 
 function actions({name, state, draining}, refresh) {

@@ -1,17 +1,17 @@
-// When, how soon and how often a job runs: the fields for it in forms, and how it is told.
+// The form fields and the display of a job's scheduling and retry options.
 
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
 import {jobLink, until} from "./format.js";
 
 const CONDITION = String.raw`(failed|timeout|signal|\d{1,3})`;
-/** Said where no end is followed by another attempt; an empty field says nothing. */
+/** The keyword for an empty `retry_on` list. An empty field leaves the option unset instead. */
 const NEVER = "never";
 
 /** How a list of conditions is written in a field. */
 export const conditionsText = conditions => conditions && (conditions.join(", ") || NEVER);
 
-/** What `conditionsText` wrote, or people did. */
+/** Parses the format of `conditionsText`. */
 export const readConditions = text => text.trim() === NEVER ? []
   : text.split(/[\s,]+/).filter(Boolean).map(word => /^\d+$/.test(word) ? Number(word) : word);
 
@@ -33,7 +33,7 @@ export const priorityField = priority => field("Priority",
   h("input", {name: "priority", type: "number", min: -100, max: 100, value: priority ?? 0}),
   "-100 to 100. The highest goes first.");
 
-/** When a job may start. What is over already is not offered again. */
+/** The fields for a job's start window. Times in the past are not prefilled. */
 export const timeFields = ({run_at: from, start_before: end}) => [
   field("Not before", h("input", {name: "run_at", type: "datetime-local", value: localTime(from)}),
     "By the clock of this browser. Empty: at once."),
@@ -58,7 +58,7 @@ function localTime(at) {
   return new Date(time - time.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
 }
 
-/** What a job says of all this, as names and values. */
+/** A job's options as names and values for display. */
 export const describeOptions = job => [
   ["After", job.after?.map(id => [jobLink(id), " "])],
   ["Needed by", job.dependents?.map(id => [jobLink(id), " "])],

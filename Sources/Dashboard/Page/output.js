@@ -14,13 +14,13 @@ export class Output {
   #state = h("span", {class: "none"});
   #jobID;
   #signal;
-  /** Of each stream how much has come, its decoder, and all its bytes for the download. */
+  /** Per stream: the offset reached, its decoder, and all its bytes for the download. */
   #streams;
   #attempt;
   #isFollowing = false;
   #hasEnded = false;
   #dropped = 0;
-  /** Of a job that had several. */
+  /** The attempt selector, shown if the job has had several. */
   #attempts = h("select", {onchange: () => this.#choose(Number(this.#attempts.value))});
   #attemptChoice = h("label", {hidden: true}, "Attempt ", this.#attempts);
   /** The last attempt that there is, and whether an earlier one is shown. */
@@ -124,7 +124,7 @@ export class Output {
     stream.offset = end;
     stream.bytes.push(bytes);
     const text = stream.rest + stream.decoder.decode(bytes, {stream: true});
-    // A sequence that the piece cuts is looked at with the next one.
+    // Carry an incomplete escape sequence over to the next chunk.
     stream.rest = /\x1b(?:\[[0-?]{0,99})?$/.exec(text)?.[0] ?? "";
     this.#append(name, withoutEscapes(text.slice(0, text.length - stream.rest.length)));
   }
@@ -169,7 +169,7 @@ const withoutEscapes = text =>
 const plain = async bytes => withoutEscapes(await bytes.text())
   .replaceAll(/\r\n/g, "\n").replaceAll(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, "");
 
-/** What a part of an output has. */
+/** Decodes an output chunk to bytes. */
 function bytesOf({data, encoding}) {
   return encoding === "base64"
     ? Uint8Array.from(atob(data), character => character.charCodeAt(0)) : new TextEncoder().encode(data);

@@ -14,7 +14,7 @@ import {session} from "./session.js";
 import {Webhooks} from "./webhooks.js";
 
 const FAILURES = ["job.failed", "job.timeout"];
-/** What else happens to jobs and is out of the ordinary. */
+/** The noteworthy job events other than failures. */
 const TURNS = ["job.requeued", "job.unstarted", "job.moved", "job.deleted"];
 const SHOWN = 10;
 
@@ -37,8 +37,8 @@ export function show(main, {query}, signal, report) {
 
   jobs.before(showPlots(signal, report));
 
-  // Apart from the nodes: where there are many runners, they are asked for more rarely, and nodes that do not answer hold up
-  // the webhooks.
+  // Polled separately from the nodes: a long runner list is fetched less often, and unresponsive nodes delay the
+  // webhook list.
   let [runners, webhooks] = [[], []];
   keepFresh(async () => {
     webhooks = await connection.call("webhook.list");
@@ -63,7 +63,7 @@ export function show(main, {query}, signal, report) {
   }, signal, report);
 
   watchCluster(signal, change => {
-    // What has become of nodes is told by `cluster.members`, with its time.
+    // Node changes come from `cluster.members` instead, which includes their times.
     if (change.runner) news.add([change]);
     refresh();
     refreshRunners();
@@ -116,7 +116,7 @@ class News {
 
   add(events) {
     for (const event of events) {
-      // Of a node its present state only, and since when, which each look tells a little differently.
+      // Keep one entry per node, because the time of its state change varies slightly between polls.
       const key = event.job || event.runner ? JSON.stringify(event) : event.node;
       this.#latest.set(key, event);
     }

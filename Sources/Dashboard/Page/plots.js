@@ -8,7 +8,7 @@ import {keepFresh} from "./refresh.js";
 const MINUTES = 60;
 const HEIGHT = 100;
 const PAUSE_MS = 15000;
-/** Where lines may be drawn behind spans of time, in seconds: each is a unit that people know. */
+/** Candidate gridlines for the duration plots, in seconds. */
 const SPANS = [0.001, 0.01, 0.1, 1, 10, 60, 600, 3600, 36000, 86400, 864000, 8640000, 31536000];
 
 /** Shows the plots as long as there was a job in the last hour. */

@@ -46,7 +46,7 @@ function problemsOfRunners(runners, members) {
   if (paused.length) {
     found.push({text: `${count(paused.length, "paused runner")} with jobs that wait`, detail: someOf(paused)});
   }
-  // That runners have moved some day is no news; that they have while a node is away explains where they are.
+  // Moved runners are worth reporting only while a node is absent.
   const moved = runners.filter(runner => runner.epoch > 1 && runner.state !== "unavailable");
   if (moved.length && members.some(member => member.state !== "alive" || member.draining)) {
     const places = moved.map(({name, node}) => `${name} is on ${node}`);

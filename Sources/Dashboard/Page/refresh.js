@@ -3,14 +3,14 @@
 import {connection, ConnectionLost} from "./connection.js";
 
 const SHORTEST_MS = 5000;
-/** A second's share of what comes by itself. */
+/** The bandwidth budget for background polling. */
 const BYTES_PER_SECOND = 1000;
 
 /**
- * Calls `load` now, every few seconds, more rarely when its answers are large, never while nobody looks, and soon after the
- * function that it returns is called. `signal` ends it. What `load` answers "final" is looked at again only then.
- * @param report is told what went wrong, and null when all is well again.
- * @param shortest milliseconds between two calls at least.
+ * Calls `load` now and every few seconds until `signal` aborts: less often for large responses, and never while the tab
+ * is hidden. Returns a function that requests a refresh. Once `load` returns "final", only that function reloads.
+ * @param report receives each error, and null after recovery.
+ * @param shortest the minimum interval between calls, in milliseconds.
  */
 export function keepFresh(load, signal, report, shortest = SHORTEST_MS) {
   let timer;

@@ -1,4 +1,4 @@
-// Where in the page one is: `#/view/name?filter=value`. Filters are in the address, so that it can be sent to a colleague.
+// Routing by URL fragment: `#/view/name?filter=value`. Filters are in the URL so that links can be shared.
 
 import {h, showList} from "./dom.js";
 
@@ -17,7 +17,7 @@ export function address(view, filters = {}) {
 
 const PAGE = 50;
 
-/** The part of a long list that the address asks for, and what `showLinks` shows of the others. */
+/** Returns the page of `items` that the URL selects, and the pagination links for `showLinks`. */
 export function pageOf(items, view, query) {
   const last = Math.max(0, Math.ceil(items.length / PAGE) - 1);
   const page = Math.min(last, Number(query.get("page")) || 0);

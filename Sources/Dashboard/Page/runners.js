@@ -55,12 +55,12 @@ class Pace {
     while (this.#looks.length > 2 && now - this.#looks[1].now > 60000) this.#looks.shift();
   }
 
-  /** Nothing until there are two looks to compare. */
+  /** The runner's jobs per minute; unknown until there are two samples. */
   of(runner) {
     const [first, last] = [this.#looks[0], this.#looks.at(-1)];
     const before = first.ended.get(runner.name);
     if (first === last || before === undefined) return "";
-    // Fewer when old jobs are forgotten.
+    // The count can fall when retention deletes old jobs.
     return Math.round(Math.max(0, countEnded(runner) - before) * 60000 / (last.now - first.now));
   }
 }

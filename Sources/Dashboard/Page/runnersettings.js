@@ -1,4 +1,4 @@
-// How a runner works: what was said at run time, and else its configuration.
+// The dialog for a runner's settings, which override its configuration at run time.
 
 import {perform} from "./actions.js";
 import {connection} from "./connection.js";
@@ -57,7 +57,7 @@ export async function changeSettings(name) {
   return perform("runner.update", {name, ...changes}, `${name} has its new settings.`);
 }
 
-/** Only what was changed is said: all else stays with the configuration. */
+/** Returns only the changed settings, so that the others keep following the configuration. */
 function changesOf(answer, settings) {
   const changes = {};
   for (const [name, text] of Object.entries(answer)) {

@@ -2,7 +2,10 @@
 
 import {connection} from "./connection.js";
 
-/** Of each action the scopes that may do it beside admin, and whether it needs a key at all (docs/protocol.md, "Methods"). */
+/**
+ * The scopes besides admin that may call each method (docs/protocol.md, "Methods"). `open` methods are offered without
+ * a key; `wholeCluster` methods need a key that is not limited to some runners.
+ */
 const actions = {
   "register_runner": {scopes: ["register"]},
   "start_runner": {scopes: ["register"], open: true},
@@ -75,7 +78,7 @@ class Session {
     await this.learnPlace();
   }
 
-  /** Looks which node answers, and where others are. */
+  /** Fetches the names of the cluster and the connected node, and the members to fail over to. */
   async learnPlace() {
     if (!this.may("cluster.members")) return;
     const [{cluster, node}, members] = await Promise.all([

@@ -136,7 +136,7 @@ public actor WebSocketConnection {
     switch event {
     case .message(let bytes, let isText):
       transport.counters.requests &+= 1
-      // The next message has a time of its own, also when it begins within the same read.
+      // The next message gets a fresh timeout, even if it begins within the same read.
       transport.clearReadTimeout()
       messages.append((bytes, isText))
       receivers.resumeAll()

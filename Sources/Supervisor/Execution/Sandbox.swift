@@ -66,6 +66,7 @@ struct Sandbox: Sendable {
   /// Returns the launcher's instructions for one job's sandbox.
   /// - Parameter payloadFile: mounted separately, because it is outside the job's directory.
   func order(payloadFile: String?) -> LaunchOrder.Sandbox {
+    // The first letter is the kind of mount (`MOUNT_*` in launcher.h): tmpfs, read-only, device or procfs.
     let mounts =
       ["t/tmp", "t/dev/shm"] + readablePaths.map { "r\($0)" } + Self.devices.map { "d\($0)" } + ["p/proc"]
       + (payloadFile.map { ["r\($0)"] } ?? [])

@@ -12,8 +12,7 @@ public indirect enum Rare<Value: Hashable & Sendable>: Hashable, Sendable {
   public var value: Value? { if case .some(let value) = self { value } else { nil } }
 }
 
-/// The fields beyond the contract's that control when and how often a job runs. Unset fields fall back to the runner's
-/// settings.
+/// The optional fields that control when and how often a job runs. Unset fields fall back to the runner's settings.
 public struct JobOptions: Hashable, Sendable {
   /// The valid range of `priority`.
   public static let priorities = -100...100

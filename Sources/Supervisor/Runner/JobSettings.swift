@@ -65,6 +65,7 @@ public struct JobSettings: Sendable {
 
 /// The parts that a runner works with, put together once by the composition root.
 public final class RunnerContext: Sendable {
+  /// The event loop on which the runners execute.
   public let loop: EventLoop
   /// The job store, embedded or shared.
   public let store: any JobStore

@@ -44,6 +44,7 @@ public struct Schedule: Hashable, Sendable {
   /// From 1970 to the year 9999, in seconds. A record with another time is invalid: arithmetic with it could overflow.
   fileprivate static let dates: ClosedRange<Int64> = 0...253_402_300_799
 
+  /// The name that identifies the schedule in the cluster.
   public let name: ScheduleName
   /// When the schedule fires.
   public var timing: Timing
@@ -183,7 +184,7 @@ public struct Firing: Hashable, Sendable {
   public var isDone: Bool
   /// Earlier firings that other nodes announced but never confirmed. Each node creates its own jobs when it returns.
   public var owed: [Owed] = []
-  /// While this firing has no job (it was skipped, missed, refused, or is only announced): the time of the last that has.
+  /// The time of the last firing with a job, if this one has none (skipped, missed, refused or only announced).
   private var formerJobTime: Int64?
 
   /// The time of the schedule's latest job, in seconds since 1970; that of this firing if it never had one.
@@ -200,6 +201,7 @@ public struct Firing: Hashable, Sendable {
   /// The number of owed firings that fit in a record.
   private static let maximumOwed = 6
 
+  /// Creates a firing with no earlier firings owed. Times are in seconds since 1970.
   public init(time: Int64, isDone: Bool, formerJobTime: Int64? = nil) {
     self.formerJobTime = formerJobTime
     self.time = time

@@ -33,8 +33,8 @@ extension SupervisorError: WireError {
       begin(8)
       writer.add(nodes)
       writer.add(reason)
-    // Encoded as `ownerUnreachable`, the only form that older members know. The lost call was this node's own, not the
-    // caller's.
+    // Encoded as `ownerUnreachable`, the only form that older members know. Also, `callLost` would wrongly tell the
+    // receiver that its own call to this node was lost.
     case .callLost(let node, let reason):
       begin(8)
       writer.add([node])
