@@ -1,4 +1,4 @@
-// The budget as a value, and the shares of those who hold it.
+// The budget as a value.
 
 import TestKit
 import Testing
@@ -66,34 +66,6 @@ struct ByteBudgetTests {
     }
     for holding in holdings { #expect(budget.replace(holding, by: .none)) }
     #expect(budget.known == 0 && budget.unauthenticated == 0)
-  }
-
-  @Test("what one holder has of two budgets is moved together")
-  func companions() {
-    let (requests, answers) = (
-      SharedBudget(limit: 100, unauthenticatedLimit: 30), SharedBudget(limit: 100, unauthenticatedLimit: 30)
-    )
-    let request = BudgetShare(of: requests)
-    let answer = BudgetShare(of: answers, with: request)
-    #expect(request.take(20) && answer.take(10))
-    answer.showKey()
-    #expect(requests.now.known == 20 && answers.now.known == 10 && answer.isKnown)
-    #expect(requests.now.unauthenticated == 0 && answers.now.unauthenticated == 0)
-  }
-
-  @Test("a share goes back with its last reference")
-  func lifetime() {
-    let budget = SharedBudget(limit: 100, unauthenticatedLimit: 30)
-    do {
-      let share = BudgetShare(of: budget)
-      #expect(share.take(20) && !share.take(20))
-      #expect(share.bytes == 20 && budget.now.unauthenticated == 20)
-      share.showKey()
-      #expect(share.take(50))
-      share.giveBack(10)
-      #expect(budget.now.known == 60 && budget.now.unauthenticated == 0)
-    }
-    #expect(budget.now.known == 0)
   }
 }
 

@@ -4,7 +4,7 @@ import Testing
 
 /// Whose word is taken on where a request comes from.
 @Suite(.timeLimit(.minutes(5)))
-struct TrustedProxyTests {
+struct TrustedProxiesTests {
   /// The client that a server sees of a request from 127.0.0.1 with these fields.
   private func client(_ fields: String..., trusting ranges: [String]) async throws -> String {
     var configuration = HTTPServerConfiguration()

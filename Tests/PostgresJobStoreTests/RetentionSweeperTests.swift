@@ -10,7 +10,7 @@ import Testing
 // What is deleted: jobs that have ended, by age and by number, and nothing else.
 
 @Suite("Retention in the database", .timeLimit(.minutes(10)))
-struct RetentionTests {
+struct RetentionSweeperTests {
   private static func database(_ fixture: StoreFixture) -> String { String(fixture.url.split(separator: "/").last!) }
 
   private static let unfinished: [JobStatus] = [.created, .queued, .running]

@@ -3,7 +3,7 @@ import HTTPServer
 import Testing
 
 @Suite(.timeLimit(.minutes(5)))
-struct HeadersTests {
+struct HTTPHeadersTests {
   @Test("fields are found without case, the first of several first, and trimmed")
   func lookup() {
     let headers = HTTPHeaders([("X-One", "1"), ("x-two", " a "), ("X-TWO", "b"), ("Empty", "")])
