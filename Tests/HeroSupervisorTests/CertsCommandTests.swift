@@ -56,7 +56,7 @@ struct CertsCommandTests {
     // The next one of that name is another one.
     let again = try await certs("issue", "deployer", "--authority", authority)
     #expect(
-      again.status == 2 && again.error.contains("deployer.pem is there already") && again.error.contains("--replace"))
+      again.status == 2 && again.error.contains("deployer.pem already exists") && again.error.contains("--replace"))
     #expect(try await certs("issue", "deployer", "--authority", authority, "--replace").status == 0)
     #expect(try await verify("deployer", "sslclient").status == 0)
     let both = try await certs("revoke", "deployer", "--authority", authority, "--json")
