@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-static const long patience_ms = 10000;
+static const long timeout_ms = 10000;
 
 #define FUNCTIONS(DO) \
   DO(global_init) DO(easy_init) DO(easy_setopt) DO(easy_perform) DO(easy_getinfo) DO(easy_cleanup) DO(easy_strerror) \
@@ -115,7 +115,7 @@ long hero_post(
   curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
   curl.easy_setopt(handle, CURLOPT_POSTFIELDS, body);
   curl.easy_setopt(handle, CURLOPT_HTTPHEADER, lines);
-  curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, patience_ms);
+  curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, timeout_ms);
   curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
   /* Disable proxies: `open_socket` would check the proxy's address instead of the server's. */
   curl.easy_setopt(handle, CURLOPT_PROXY, "");

@@ -10,7 +10,7 @@ int hero_open_directory(int parent, const char *name) {
   return openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-int hero_find_directory(int parent, const char *name) {
+int hero_open_directory_path(int parent, const char *name) {
   return openat(parent, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 

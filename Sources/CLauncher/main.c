@@ -125,7 +125,7 @@ static void execute(const struct command *command) {
 
 /* Copies the command and environment to a new memfd on descriptor 3, for the inner launcher. A copy keeps the job
    from writing to the report that the node reads. */
-static int hand_over(const struct work *work) {
+static int write_inner_order(const struct work *work) {
   int file = memfd_create("order", 0);
   if (file < 0) return -1;
   const struct order *order = work->order;
@@ -144,7 +144,7 @@ static int hand_over(const struct work *work) {
 }
 
 /* Raises the nice value and the OOM score, so that the job yields CPU to the node and is OOM-killed before it. */
-static int come_after_node(const struct order *order) {
+static int lower_priority(const struct order *order) {
   int priority = node_priority + order->priority;
   if (setpriority(PRIO_PROCESS, 0, priority < 19 ? priority : 19) != 0) return -1;
   char text[16] = "";
@@ -162,7 +162,7 @@ static int come_after_node(const struct order *order) {
 }
 
 /* Requests SIGKILL when the parent dies. Fails if it has died already. */
-static int follow(pid_t parent) {
+static int die_with_parent(pid_t parent) {
   /* This must follow the last change of credentials, which clears the parent-death signal. */
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent ? 0 : -1;
 }
@@ -170,9 +170,9 @@ static int follow(pid_t parent) {
 /* Executes the command in the job's main process, after privileges are dropped. Returns only on failure, with the
    failed step and errno set. */
 static enum step become_job(const struct work *work, pid_t parent) {
-  if (setsid() < 0 || follow(parent) != 0) return STEP_SESSION;
+  if (setsid() < 0 || die_with_parent(parent) != 0) return STEP_SESSION;
   int has_wrapper = work->wrapper.words[0] != 0;
-  if (has_wrapper && hand_over(work) != 0) return STEP_EXECUTE;
+  if (has_wrapper && write_inner_order(work) != 0) return STEP_EXECUTE;
   unsigned first = has_wrapper ? ORDER_DESCRIPTOR + 1 : ORDER_DESCRIPTOR;
   if (work->order->flags & FLAG_BEGIN) {
     /* Closed by the execution of the command, or by the end of this process without one. */
@@ -200,7 +200,7 @@ static enum step become_sandbox(const struct work *work, int launcher) {
   if (failed) return failed;
   /* getppid(2) returns 0 in a new PID namespace, so poll the launcher's pidfd to check that it is alive. */
   struct pollfd end = {.fd = launcher, .events = POLLIN};
-  if (follow(0) != 0 || poll(&end, 1, 0) != 0) return STEP_SESSION;
+  if (die_with_parent(0) != 0 || poll(&end, 1, 0) != 0) return STEP_SESSION;
   failed = filter_system_calls(work);
   if (failed) return failed;
   pid_t job = fork();
@@ -221,7 +221,7 @@ static int join_group(void) {
 
 /* In the new process: becomes the job, or the first process of its sandbox. Returns only if that failed. */
 static enum step begin(const struct work *work, pid_t parent, int launcher) {
-  if (come_after_node(work->order) != 0) return STEP_SESSION;
+  if (lower_priority(work->order) != 0) return STEP_SESSION;
   if (work->order->flags & FLAG_SANDBOX) return become_sandbox(work, launcher);
   enum step failed = restrict_process(work->order);
   return failed ? failed : become_job(work, parent);

@@ -77,7 +77,7 @@ static int make_file_system(const char *type, uint64_t memory, unsigned attribut
 }
 
 /* Returns a detached recursive bind mount of `source`, with `attributes` set throughout. */
-static int take(const char *source, unsigned attributes) {
+static int clone_mount(const char *source, unsigned attributes) {
   struct mount_attr change = {.attr_set = attributes, .propagation = MS_PRIVATE};
   int tree = open_tree(AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
   if (tree < 0 || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &change, sizeof change) == 0) return tree;
@@ -143,9 +143,9 @@ static int build(const struct work *work) {
   /* Clone the host's paths first, because the new root is staged on /usr and hides it. */
   for (uint64_t i = 0; i < count; i++) {
     const char *mount = work->mounts[i], *place = mount + 1;
-    trees[i] = *mount == MOUNT_SYSTEM   ? take(place, closed)
-               : *mount == MOUNT_DEVICE ? take(place, device)
-               : *mount == MOUNT_OWN    ? take(".", own)
+    trees[i] = *mount == MOUNT_SYSTEM   ? clone_mount(place, closed)
+               : *mount == MOUNT_DEVICE ? clone_mount(place, device)
+               : *mount == MOUNT_OWN    ? clone_mount(".", own)
                                         : -2;
     if (trees[i] == -1 && (*mount != MOUNT_SYSTEM || (errno != ENOENT && errno != ENOTDIR))) return -1;
   }
@@ -178,7 +178,7 @@ enum step enter_sandbox(const struct work *work) {
   mode_t mask = umask(0);
   int result = build(work);
   umask(mask);
-  return result == 0 ? 0 : STEP_WALLS;
+  return result == 0 ? 0 : STEP_MOUNTS;
 }
 
 enum step filter_system_calls(const struct work *work) {

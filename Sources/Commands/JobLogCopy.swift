@@ -55,7 +55,8 @@ struct JobLogCopy: Sendable {
       if attempts.isNew(stream.attempt) { reportNewAttempt(stream) }
       if stream.gap > 0 {
         let start = printer.label.map { "\($0)  " } ?? "\n"
-        output.notice("\(start)(\(stream.gap) bytes of \(stream.name) were not kept here: jobs.max_output_bytes)\n")
+        output.notice(
+          "\(start)(\(stream.gap) bytes of \(stream.name) omitted: the output exceeds jobs.max_output_bytes)\n")
       }
       if !bytes.isEmpty { printer.print(bytes, at: isCatchingUp ? nil : .now) } else if !follows { break }
     }

@@ -44,7 +44,7 @@ struct LiveCopy {
   }
 
   private static func print(_ bytes: [UInt8], of log: JobLogStream) {
-    if log.gap > 0 { StandardStreams.error("\n(\(log.gap) bytes were not kept here: jobs.max_output_bytes)\n") }
+    if log.gap > 0 { StandardStreams.error("\n(\(log.gap) bytes omitted: the output exceeds jobs.max_output_bytes)\n") }
     StandardStreams.out(bytes)
   }
 }

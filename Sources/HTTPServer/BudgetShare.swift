@@ -21,7 +21,7 @@ final class SharedBudget: Sendable {
 /// One holder's reservation in a byte budget. Whatever is still reserved is released on deallocation.
 public final class BudgetShare: Sendable {
   private let budget: SharedBudget
-  /// The same holder's share of another budget; `showKey` applies to both.
+  /// The same holder's share of another budget; `markAuthenticated` applies to both.
   private let companion: BudgetShare?
   private let holding = Mutex(ByteBudget.Holding.none)
   /// Whether the share is empty and unauthenticated. This lets most requests skip the lock.
@@ -41,7 +41,7 @@ public final class BudgetShare: Sendable {
   public var bytes: Int { holding.withLock { $0.bytes } }
 
   /// Whether its holder has shown a valid key.
-  public var isKnown: Bool { holding.withLock { $0.isKnown } }
+  public var hasValidKey: Bool { holding.withLock { $0.hasValidKey } }
 
   /// Reserves `bytes` more bytes.
   /// - Returns: `false`, leaving the reservation unchanged, if they do not fit the budget.
@@ -51,17 +51,17 @@ public final class BudgetShare: Sendable {
   public func giveBack(_ bytes: Int) { _ = change { $0.bytes -= bytes } }
 
   /// Marks the holder as authenticated, which exempts its current and future bytes from the unauthenticated limit.
-  public func showKey() {
+  public func markAuthenticated() {
     // This cannot fail, because the total stays the same.
-    _ = change { $0.isKnown = true }
-    companion?.showKey()
+    _ = change { $0.hasValidKey = true }
+    companion?.markAuthenticated()
   }
 
   /// Sets both the size of the reservation and whether its holder is authenticated.
   /// - Returns: `false`, leaving the reservation unchanged, if it does not fit the budget.
-  func hold(_ bytes: Int, isKnown: Bool) -> Bool {
-    if bytes == 0, !isKnown, isUntouched.load(ordering: .acquiring) { return true }
-    return change { $0 = ByteBudget.Holding(bytes: bytes, isKnown: isKnown) }
+  func hold(_ bytes: Int, hasValidKey: Bool) -> Bool {
+    if bytes == 0, !hasValidKey, isUntouched.load(ordering: .acquiring) { return true }
+    return change { $0 = ByteBudget.Holding(bytes: bytes, hasValidKey: hasValidKey) }
   }
 
   /// Sets the size of the reservation and keeps its authentication state.

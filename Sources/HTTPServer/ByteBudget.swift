@@ -6,7 +6,7 @@
 /// ```swift
 /// var budget = ByteBudget(limit: 256 << 20, unauthenticatedLimit: 16 << 20)
 /// var held = ByteBudget.Holding.none
-/// let wanted = ByteBudget.Holding(bytes: 100_000, isKnown: false)
+/// let wanted = ByteBudget.Holding(bytes: 100_000, hasValidKey: false)
 /// if budget.replace(held, by: wanted) { held = wanted }
 /// ```
 public struct ByteBudget: Sendable {
@@ -15,12 +15,12 @@ public struct ByteBudget: Sendable {
     /// The size of the reservation.
     public var bytes = 0
     /// Whether the holder has shown a valid key.
-    public var isKnown = false
+    public var hasValidKey = false
 
     /// Describes a reservation; it takes effect only through `ByteBudget.replace`.
-    public init(bytes: Int = 0, isKnown: Bool = false) {
+    public init(bytes: Int = 0, hasValidKey: Bool = false) {
       self.bytes = bytes
-      self.isKnown = isKnown
+      self.hasValidKey = hasValidKey
     }
 
     /// The empty, unauthenticated reservation that every holder starts with.
@@ -53,12 +53,13 @@ public struct ByteBudget: Sendable {
   /// - Returns: whether `new` fits; if not, the holder keeps `old`.
   public mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(
-      new.bytes >= 0 && old.bytes <= (old.isKnown ? known : unauthenticated), "bytes that were never reserved")
+      new.bytes >= 0 && old.bytes <= (old.hasValidKey ? known : unauthenticated), "bytes that were never reserved")
     add(old, -1)
-    let capacity = min(limit - known - unauthenticated, new.isKnown ? limit : unauthenticatedLimit - unauthenticated)
+    let capacity = min(
+      limit - known - unauthenticated, new.hasValidKey ? limit : unauthenticatedLimit - unauthenticated)
     guard new.bytes <= capacity else {
       add(old, 1)
-      if new.isKnown { refusedKnown += 1 } else { refusedUnauthenticated += 1 }
+      if new.hasValidKey { refusedKnown += 1 } else { refusedUnauthenticated += 1 }
       return false
     }
     add(new, 1)
@@ -66,6 +67,6 @@ public struct ByteBudget: Sendable {
   }
 
   private mutating func add(_ holding: Holding, _ sign: Int) {
-    if holding.isKnown { known += sign * holding.bytes } else { unauthenticated += sign * holding.bytes }
+    if holding.hasValidKey { known += sign * holding.bytes } else { unauthenticated += sign * holding.bytes }
   }
 }

@@ -277,7 +277,7 @@ final class RequestReader {
     }
     hasReservation = true
     // The handler may have authenticated the client by a key in the body, which the header check does not see.
-    return requestShare.hold(held, isKnown: isAuthenticated() || writer.isHandling && writer.share.isKnown)
+    return requestShare.hold(held, hasValidKey: isAuthenticated() || writer.isHandling && writer.share.hasValidKey)
   }
 
   private var heldBytes: Int {

@@ -34,7 +34,7 @@ final class ResponseWriter {
   func beginHandling(requestBytes: Int, showsKey: Bool) {
     phase = .handling(requestBytes: requestBytes)
     // Reserving zero bytes cannot fail.
-    _ = share.hold(0, isKnown: showsKey || setup.trustsAllClients)
+    _ = share.hold(0, hasValidKey: showsKey || setup.trustsAllClients)
   }
 
   func beginStreaming() { phase = .streaming }
@@ -48,7 +48,7 @@ final class ResponseWriter {
     if share.hold(counted) { return true }
     // The request may carry a valid key even though its path requires none.
     guard setup.configuration.keyJudge?.showsKey(request.headers) == true else { return false }
-    return share.hold(counted, isKnown: true)
+    return share.hold(counted, hasValidKey: true)
   }
 
   /// Reserves the output that the peer has not read, since small pipelined responses add up when coalesced.

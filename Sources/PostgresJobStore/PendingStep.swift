@@ -27,7 +27,8 @@ struct PendingStep: QueuedStep {
   /// been marked as running must run.
   var isEssential: Bool {
     switch kind {
-    case .transition(.finish), .transition(.requeue), .transition(.again), .transition(.putBack), .transition(.spawned),
+    case .transition(.finish), .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack),
+      .transition(.spawned),
       .transition(.start):
       true
     default: false

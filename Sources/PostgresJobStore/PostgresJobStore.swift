@@ -185,7 +185,7 @@ public actor PostgresJobStore: SharedJobStore {
         arrivals.assigned(position, of: runner)
       }
       if case .create = step.kind, record.status.isFinal { ends.resolve(step.id, .success(record)) }
-    case .transition(.requeue), .transition(.again), .transition(.putBack):
+    case .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack):
       backlogs.reopen(runner, at: record.position)
       observer?(.queued([runner]))
       notifier.announce(queued: runner)

@@ -32,7 +32,7 @@ struct StepStatements {
       case .transition(.spawned(let process, let at)): spawns.append((step, process, at))
       case .transition(.requeue(let at, _)): requeues.append((step, at, 0, nil))
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
-      case .transition(.again(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
+      case .transition(.retryAfterBackoff(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
       case .transition(.hurry(let at)): hurries.append((step, at))
       case .transition(.finish(let status, let result, let output, let at)):
         finishes.append((step, status, result, output, at))

@@ -27,7 +27,8 @@ struct PendingStep: QueuedStep {
   /// Whether the step is retried until it is written: a job's end must not be lost.
   var isEssential: Bool {
     switch kind {
-    case .transition(.finish), .transition(.requeue), .transition(.again), .transition(.putBack), .transition(.spawned):
+    case .transition(.finish), .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack),
+      .transition(.spawned):
       true
     default: false
     }

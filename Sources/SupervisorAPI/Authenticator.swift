@@ -189,7 +189,7 @@ public struct Authenticator: Sendable {
       throw .unauthorized(keyState.message)
     }
     grant.label = label
-    call.capacity?.showKey()
+    call.capacity?.markAuthenticated()
     if isNew, let rates, !allowed.contains(.admin) { try rates.take(from: CollectionOfOne(label)) }
     guard !allowed.contains(.admin), allowed.isDisjoint(with: scopes) else { return grant }
     throw .unauthorized(

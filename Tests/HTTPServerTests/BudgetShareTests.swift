@@ -11,8 +11,8 @@ struct BudgetShareTests {
     let request = BudgetShare(of: requests)
     let answer = BudgetShare(of: answers, with: request)
     #expect(request.take(20) && answer.take(10))
-    answer.showKey()
-    #expect(requests.now.known == 20 && answers.now.known == 10 && answer.isKnown)
+    answer.markAuthenticated()
+    #expect(requests.now.known == 20 && answers.now.known == 10 && answer.hasValidKey)
     #expect(requests.now.unauthenticated == 0 && answers.now.unauthenticated == 0)
   }
 
@@ -23,7 +23,7 @@ struct BudgetShareTests {
       let share = BudgetShare(of: budget)
       #expect(share.take(20) && !share.take(20))
       #expect(share.bytes == 20 && budget.now.unauthenticated == 20)
-      share.showKey()
+      share.markAuthenticated()
       #expect(share.take(50))
       share.giveBack(10)
       #expect(budget.now.known == 60 && budget.now.unauthenticated == 0)

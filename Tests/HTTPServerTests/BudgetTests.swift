@@ -141,7 +141,7 @@ struct BudgetTests {
   func keyFoundByHandler() async throws {
     let gate = Gate()
     try await ServerFixture.run(Self.limits()) { request in
-      request.capacity?.showKey()
+      request.capacity?.markAuthenticated()
       await gate.wait()
       return .text("\(request.body.count)")
     } _: { fixture in

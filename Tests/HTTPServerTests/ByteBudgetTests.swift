@@ -7,8 +7,8 @@ import Testing
 
 @Suite("Byte budget")
 struct ByteBudgetTests {
-  private static func holding(_ bytes: Int, isKnown: Bool = false) -> ByteBudget.Holding {
-    ByteBudget.Holding(bytes: bytes, isKnown: isKnown)
+  private static func holding(_ bytes: Int, hasValidKey: Bool = false) -> ByteBudget.Holding {
+    ByteBudget.Holding(bytes: bytes, hasValidKey: hasValidKey)
   }
 
   @Test("unauthenticated clients share a part, all share the whole")
@@ -16,13 +16,13 @@ struct ByteBudgetTests {
     let budget = Box(ByteBudget(limit: 100, unauthenticatedLimit: 30))
     #expect(budget.replace(.none, by: Self.holding(30)))
     #expect(!budget.replace(.none, by: Self.holding(1)))
-    #expect(budget.replace(.none, by: Self.holding(70, isKnown: true)))
-    #expect(!budget.replace(.none, by: Self.holding(1, isKnown: true)))
+    #expect(budget.replace(.none, by: Self.holding(70, hasValidKey: true)))
+    #expect(!budget.replace(.none, by: Self.holding(1, hasValidKey: true)))
     #expect(budget.unauthenticated == 30 && budget.known == 70)
     #expect(budget.refusedUnauthenticated == 1 && budget.refusedKnown == 1)
     // The whole bounds unauthenticated clients too.
     #expect(budget.replace(Self.holding(30), by: .none))
-    #expect(budget.replace(.none, by: Self.holding(20, isKnown: true)))
+    #expect(budget.replace(.none, by: Self.holding(20, hasValidKey: true)))
     #expect(!budget.replace(.none, by: Self.holding(11)))
     #expect(budget.replace(.none, by: Self.holding(10)))
   }
@@ -33,7 +33,7 @@ struct ByteBudgetTests {
     #expect(budget.replace(.none, by: Self.holding(20)))
     #expect(!budget.replace(Self.holding(20), by: Self.holding(31)))
     #expect(budget.unauthenticated == 20 && budget.known == 0)
-    #expect(budget.replace(.none, by: Self.holding(80, isKnown: true)))
+    #expect(budget.replace(.none, by: Self.holding(80, hasValidKey: true)))
     for bytes in stride(from: 20, through: 0, by: -5) where bytes < 20 {
       #expect(budget.replace(Self.holding(bytes + 5), by: Self.holding(bytes)))
     }
@@ -44,9 +44,9 @@ struct ByteBudgetTests {
   func moving() {
     let budget = Box(ByteBudget(limit: 100, unauthenticatedLimit: 30))
     #expect(budget.replace(.none, by: Self.holding(30)))
-    #expect(budget.replace(Self.holding(30), by: Self.holding(30, isKnown: true)))
+    #expect(budget.replace(Self.holding(30), by: Self.holding(30, hasValidKey: true)))
     #expect(budget.unauthenticated == 0 && budget.known == 30)
-    #expect(budget.replace(Self.holding(30, isKnown: true), by: Self.holding(100, isKnown: true)))
+    #expect(budget.replace(Self.holding(30, hasValidKey: true), by: Self.holding(100, hasValidKey: true)))
   }
 
   @Test(
@@ -58,10 +58,10 @@ struct ByteBudgetTests {
     var holdings = Array(repeating: ByteBudget.Holding.none, count: 20)
     for _ in 0..<20_000 {
       let who = Int(random.next() % 20)
-      let wanted = Self.holding(Int(random.next() % 150), isKnown: random.next().isMultiple(of: 2))
+      let wanted = Self.holding(Int(random.next() % 150), hasValidKey: random.next().isMultiple(of: 2))
       if budget.replace(holdings[who], by: wanted) { holdings[who] = wanted }
-      #expect(budget.known == holdings.filter(\.isKnown).reduce(0) { $0 + $1.bytes })
-      #expect(budget.unauthenticated == holdings.filter { !$0.isKnown }.reduce(0) { $0 + $1.bytes })
+      #expect(budget.known == holdings.filter(\.hasValidKey).reduce(0) { $0 + $1.bytes })
+      #expect(budget.unauthenticated == holdings.filter { !$0.hasValidKey }.reduce(0) { $0 + $1.bytes })
       #expect(budget.known + budget.unauthenticated <= 1000 && budget.unauthenticated <= 200)
     }
     for holding in holdings { #expect(budget.replace(holding, by: .none)) }

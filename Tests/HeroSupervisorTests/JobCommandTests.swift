@@ -139,7 +139,7 @@ struct JobCommandTests {
     let outcome = try await CommandLineTool.run("job", "logs", "--follow", "--endpoint", node.endpoint, "j1")
     #expect(outcome.status == 0 && outcome.output == "one\ntwo\n")
     #expect(outcome.error.contains("oops\n"))
-    #expect(outcome.error.contains("\n(7 bytes of stdout were not kept here: jobs.max_output_bytes)\n"))
+    #expect(outcome.error.contains("\n(7 bytes of stdout omitted: the output exceeds jobs.max_output_bytes)\n"))
     await node.stop()
   }
 

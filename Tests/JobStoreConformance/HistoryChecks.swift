@@ -33,7 +33,7 @@ extension StoreCheck {
       let reason = String(repeating: "x", count: JobEvent.maximumReasonBytes)
       let turns = 5 * JobColumns.maximumHistory / (4 * reason.utf8.count)
       for turn in 1...turns {
-        _ = try await store.transition(id, .again(reason, notBefore: .at(0), at: .at(0)))
+        _ = try await store.transition(id, .retryAfterBackoff(reason, notBefore: .at(0), at: .at(0)))
         #expect(try await store.transition(id, .start(at: .at(0))).attempt == turn + 1)
       }
       let history = try await store.history(id)

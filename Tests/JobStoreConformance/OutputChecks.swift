@@ -42,7 +42,7 @@ extension StoreCheck {
       let (store, id) = (under.store, JobID(trusted: "job"))
       try await store.make(.sample("job"), .running)
       try await store.keep([OutputPiece(number: 0, output: JobOutput(stdout: [1]))], of: id, attempt: 1)
-      _ = try await store.transition(id, .again("exit status 1", notBefore: .at(3), at: .at(3)))
+      _ = try await store.transition(id, .retryAfterBackoff("exit status 1", notBefore: .at(3), at: .at(3)))
       // Of a job that waits for its next attempt the last one's is asked for.
       #expect(try await store.output(id) == JobOutput(stdout: [1]))
       _ = try await store.transition(id, .start(at: .at(4)))

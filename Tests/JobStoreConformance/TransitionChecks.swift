@@ -10,7 +10,7 @@ extension StoreCheck {
     ("spawned", .spawned(.sample, at: .at(10)), [.running]),
     ("requeue", .requeue(at: .at(10)), [.running]),
     ("put back", .putBack(at: .at(10)), [.running]),
-    ("again", .again("exit status 1", notBefore: .at(50), at: .at(10)), [.running]),
+    ("again", .retryAfterBackoff("exit status 1", notBefore: .at(50), at: .at(10)), [.running]),
     ("hurry", .hurry(at: .at(10)), [.queued]),
     ("complete", .completed(at: .at(10)), [.created, .queued, .running]),
     ("fail", .failed(at: .at(10)), [.created, .queued, .running]),
@@ -62,7 +62,7 @@ extension StoreCheck {
       _ = try await store.transition(job.id, .hurry(at: .at(1)))
       #expect(try await store.record(job.id).notBefore == nil)
       _ = try await store.transition(job.id, .start(at: .at(2)))
-      _ = try await store.transition(job.id, .again("exit status 3", notBefore: .at(80), at: .at(3)))
+      _ = try await store.transition(job.id, .retryAfterBackoff("exit status 3", notBefore: .at(80), at: .at(3)))
       #expect(try await store.history(job.id).last?.reason == "exit status 3")
       store = try await under.reopen()
       let again = try await store.record(job.id)

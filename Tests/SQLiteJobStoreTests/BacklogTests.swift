@@ -85,7 +85,7 @@ struct BacklogTests {
     let job = Job.sample("\(number)", runner: number.isMultiple(of: 2) ? "a" : "b")
     let transitions: [JobTransition] = [
       .enqueue(at: .at(1)), .start(at: .at(1)), .requeue(at: .at(1)), .putBack(at: .at(1)), .retry(at: .at(1)),
-      .again("it failed", notBefore: .at(2), at: .at(1)),
+      .retryAfterBackoff("it failed", notBefore: .at(2), at: .at(1)),
       .completed(), .hurry(at: .at(1)),
     ]
     switch Int.random(in: 0..<14, using: &random) {

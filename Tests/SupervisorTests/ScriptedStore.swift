@@ -67,7 +67,7 @@ actor ScriptedStore: JobStore {
       case .start: "start"
       case .spawned: "spawned"
       case .requeue: "requeue"
-      case .again: "again"
+      case .retryAfterBackoff: "again"
       case .hurry: "hurry"
       case .retry: "retry"
       case .putBack: "put back"

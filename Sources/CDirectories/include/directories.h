@@ -17,7 +17,7 @@ struct hero_file {
 /* Opens a directory for reading, and nothing else: O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC. */
 int hero_open_directory(int parent, const char *name);
 /* The same with O_PATH, which needs no permission on the directory. */
-int hero_find_directory(int parent, const char *name);
+int hero_open_directory_path(int parent, const char *name);
 int hero_describe(int descriptor, struct hero_file *file);
 /* getdents64(2). */
 ssize_t hero_read_entries(int descriptor, void *buffer, size_t size);

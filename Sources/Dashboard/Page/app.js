@@ -95,12 +95,12 @@ connection.addEventListener("open", async () => {
   lost.hidden = !substitute;
   if (substitute) {
     lost.replaceChildren(`${location.host} does not answer. The page goes on by `, nodeLink(substitute), ".");
-    await session.learnPlace().catch(() => {});
+    await session.loadClusterInfo().catch(() => {});
     document.getElementById("place").textContent = session.place;
   }
   if (isKnown) return;
   try {
-    await session.identifyStranger();
+    await session.identifyWithoutKey();
     isKnown = true;
     showView({keepsFocus: true});
   } catch (error) {

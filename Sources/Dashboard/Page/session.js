@@ -58,10 +58,10 @@ class Session {
   /** Connects anew without a key. */
   async logOut() {
     connection.open("");
-    await this.identifyStranger();
+    await this.identifyWithoutKey();
   }
 
-  async identifyStranger() {
+  async identifyWithoutKey() {
     try {
       await this.#identify();
     } catch (error) {
@@ -75,11 +75,11 @@ class Session {
     this.place = "";
     this.others = [];
     this.holder = await connection.call("key.current");
-    await this.learnPlace();
+    await this.loadClusterInfo();
   }
 
   /** Fetches the names of the cluster and the connected node, and the members to fail over to. */
-  async learnPlace() {
+  async loadClusterInfo() {
     if (!this.may("cluster.members")) return;
     const [{cluster, node}, members] = await Promise.all([
       connection.call("cluster.status"), connection.call("cluster.members"),

@@ -55,7 +55,7 @@ public actor WebSocketConnection {
     requestShare = BudgetShare(of: setup.requestBudget)
     unreadShare = BudgetShare(of: setup.answerBudget, with: requestShare)
     // Nothing is reserved yet, so this cannot exceed the budget.
-    if showsKey || setup.trustsAllClients { unreadShare.showKey() }
+    if showsKey || setup.trustsAllClients { unreadShare.markAuthenticated() }
     receivers = Waiters(on: setup.loop)
     senders = Waiters(on: setup.loop)
     heartbeat = Heartbeat(interval: setup.timeouts.ping, now: setup.loop.nowMilliseconds)
@@ -83,7 +83,7 @@ public actor WebSocketConnection {
     _ = updateReservation()
     resumeReading()
     let capacity = BudgetShare(of: setup.answerBudget, with: requestShare)
-    if requestShare.isKnown { capacity.showKey() }
+    if requestShare.hasValidKey { capacity.markAuthenticated() }
     return WebSocketMessage(bytes: bytes, isText: isText, capacity: capacity)
   }
 
@@ -97,7 +97,7 @@ public actor WebSocketConnection {
 
   /// Returns whether the message must carry a key, because it is large and the client is not yet authenticated.
   public func needsKey(_ message: WebSocketMessage) -> Bool {
-    message.bytes.count > setup.configuration.unauthenticatedRequestBytes && !requestShare.isKnown
+    message.bytes.count > setup.configuration.unauthenticatedRequestBytes && !requestShare.hasValidKey
   }
 
   private func onRead(_ event: ByteStream.ReadEvent) {
@@ -180,7 +180,7 @@ public actor WebSocketConnection {
   /// Applies the request body timeout to a partly received message.
   private func armReadDeadline() {
     guard let bytes = assembler.bytesOfMessage else { return transport.clearReadTimeout() }
-    transport.armBodyTimeout(received: bytes, isAuthenticated: requestShare.isKnown)
+    transport.armBodyTimeout(received: bytes, isAuthenticated: requestShare.hasValidKey)
   }
 
   // MARK: Budget
@@ -193,7 +193,9 @@ public actor WebSocketConnection {
 
   private var budgetFailure: WebSocketFailure {
     let limit = setup.configuration.maxUnauthenticatedBytes
-    if !requestShare.isKnown, assembler.bytesOfMessage ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes {
+    if !requestShare.hasValidKey,
+      assembler.bytesOfMessage ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes
+    {
       return WebSocketFailure(.messageTooBig, "a message of this size needs a key when the connection is opened")
     }
     return WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")

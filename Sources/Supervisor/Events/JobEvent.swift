@@ -121,7 +121,7 @@ extension JobEvent {
       let reason = lease.map { "by worker \($0.worker)" } ?? ""
       self.init(.started, at: at, node: node, attempt: attempt, reason: reason, who: who)
     case .spawned: return nil
-    case .again(let reason, _, let at):
+    case .retryAfterBackoff(let reason, _, let at):
       self.init(.retrying, at: at, node: node, attempt: attempt, reason: reason)
     case .hurry: return nil
     case .requeue(let at, let reason):

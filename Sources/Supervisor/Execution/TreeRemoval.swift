@@ -180,7 +180,7 @@ struct TreeRemoval: ~Copyable {
   /// path, which refers to the same directory even if its name has been reused.
   private func makeAccessible(_ name: UnsafePointer<CChar>, in parent: Int32) -> Bool {
     let code = errno
-    let descriptor = hero_find_directory(parent, name)
+    let descriptor = hero_open_directory_path(parent, name)
     defer { errno = code }
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }

@@ -11,7 +11,7 @@ public enum JobTransition: Hashable, Sendable {
   /// `running → queued`: nothing has run, so the start does not count as an attempt.
   case putBack(at: Timestamp)
   /// `running → queued`: the attempt ended with this reason, and another one follows, not before an instant.
-  case again(String, notBefore: Timestamp, at: Timestamp)
+  case retryAfterBackoff(String, notBefore: Timestamp, at: Timestamp)
   /// Still `queued`, with its delay cancelled.
   case hurry(at: Timestamp)
   /// A final state `→ queued`, at the end of the queue as by `enqueue`: somebody wants another attempt.
@@ -47,7 +47,7 @@ public enum JobTransition: Hashable, Sendable {
       next.process = nil
       next.lease = nil
       next.updatedAt = at
-    case .again(_, let notBefore, let at) where record.status == .running:
+    case .retryAfterBackoff(_, let notBefore, let at) where record.status == .running:
       next.status = .queued
       next.notBefore = notBefore
       next.startedAt = nil

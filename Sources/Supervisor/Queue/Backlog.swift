@@ -368,7 +368,7 @@ struct Backlog: Sendable {
     var late: [Ticket] = []
     while let moment = moments.take(at: now) {
       let ticket = moment.ticket
-      if moment.isEnd {
+      if moment.isStartDeadline {
         if delayed[ticket.id] == ticket || dependent[ticket.id]?.position == ticket.position
           || waiting[ticket.id] == ticket.position,
           withdraw(ticket.id)

@@ -7,7 +7,7 @@ struct JobMoments: Sendable {
     let at: Timestamp
     let ticket: Backlog.Ticket
     /// `true` for a start deadline, `false` for the end of a delay.
-    let isEnd: Bool
+    let isStartDeadline: Bool
 
     static func == (a: Moment, b: Moment) -> Bool { a.at == b.at }
     static func < (a: Moment, b: Moment) -> Bool { a.at < b.at }
@@ -20,8 +20,8 @@ struct JobMoments: Sendable {
 
   mutating func add(_ ticket: Backlog.Ticket) {
     guard let timing = ticket.timing.value else { return }
-    if let time = timing.notBefore { moments.insert(Moment(at: time, ticket: ticket, isEnd: false)) }
-    if let time = timing.startBefore { moments.insert(Moment(at: time, ticket: ticket, isEnd: true)) }
+    if let time = timing.notBefore { moments.insert(Moment(at: time, ticket: ticket, isStartDeadline: false)) }
+    if let time = timing.startBefore { moments.insert(Moment(at: time, ticket: ticket, isStartDeadline: true)) }
   }
 
   /// Removes and returns the earliest entry if it is due.

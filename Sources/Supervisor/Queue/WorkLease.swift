@@ -197,7 +197,7 @@ struct LeaseHold: Hashable, Sendable {
     case .finished(let outcome):
       guard case .error(let text) = outcome.result else { return .finish(.completed, outcome.result, nil, at: now) }
       if let next = settings.nextAttempt(of: record, after: outcome.condition, fraction: fraction, at: now) {
-        return .again(text, notBefore: next, at: now)
+        return .retryAfterBackoff(text, notBefore: next, at: now)
       }
       return .finish(outcome.cause == .timeout ? .timeout : .failed, outcome.result, nil, at: now)
     }

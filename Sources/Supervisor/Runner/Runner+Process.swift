@@ -145,7 +145,7 @@ extension Runner {
       let next = settings.nextAttempt(of: record, after: failure.condition, fraction: .random(in: 0..<1), at: now)
     else { return false }
     try? await process?.keepOutput(keeping(record))
-    let step = JobTransition.again(failure.reason + explanation, notBefore: next, at: now)
+    let step = JobTransition.retryAfterBackoff(failure.reason + explanation, notBefore: next, at: now)
     guard let queued = try? await context.store.transition(id, step, accepted: ending(id)) else { return true }
     enqueueWhenDropped(queued)
     context.logger.info(

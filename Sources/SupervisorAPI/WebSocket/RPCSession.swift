@@ -108,7 +108,7 @@ actor RPCSession {
     switch service.keys.judge(message.bytes, call) {
     case .needsNoKey: return true
     case .showsKey:
-      message.capacity.showKey()
+      message.capacity.markAuthenticated()
       return true
     case .refused(let response, let pause):
       if pause > .zero { try? await service.loop.sleep(for: pause) }
