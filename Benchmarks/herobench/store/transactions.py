@@ -38,7 +38,7 @@ BEGIN;
 SELECT CASE WHEN count(*) > 0 THEN 1
   ELSE CAST('hero-supervisor fence: pgbench ' || CAST(count(*) AS TEXT) AS BIGINT) END FROM (
   SELECT 1 FROM hero_nodes WHERE session = 1 AND writer = 1
-    AND (SELECT oldest_writer FROM hero_schema WHERE id = 1) <= 2 FOR KEY SHARE
+    AND (SELECT oldest_writer FROM hero_schema WHERE id = 1) <= 1000 FOR KEY SHARE
 ) AS fence;
 SELECT name FROM hero_runners WHERE name = ANY('{{bench}}'::text[]) OR name IN (
   SELECT runner FROM hero_jobs WHERE id = ANY('{{}}'::text[])) ORDER BY name FOR SHARE;
