@@ -24,8 +24,8 @@ struct RecordCache {
     // What a record takes in memory, roughly.
     youngBytes += 200 + record.approximateBytes + 64 * record.job.environment.count
     guard youngBytes > generationBytes else { return }
-    old = young
-    young = [:]
+    swap(&old, &young)
+    young.removeAll(keepingCapacity: true)
     youngBytes = 0
   }
 

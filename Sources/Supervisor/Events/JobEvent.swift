@@ -144,6 +144,8 @@ extension JobResult {
 
 extension Collection<JobEvent> {
   /// Serializes all events like `JobEvent.text`, into one buffer since each job has several.
+  @specialized(where Self == [JobEvent])
+  @specialized(where Self == ArraySlice<JobEvent>)
   public func text(at time: String? = nil, attempt: String? = nil) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(count * 80)

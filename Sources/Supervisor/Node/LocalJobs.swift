@@ -17,7 +17,7 @@ actor LocalJobs {
 
   func create(_ job: Job) async throws(SupervisorError) {
     try context.lifecycle.refuseIfStopping()
-    try await ownership.refuseIfMoving(job.id)
+    try ownership.refuseIfMoving(job.id)
     try await local.runner(job.runner).create(job)
   }
 
@@ -50,14 +50,14 @@ actor LocalJobs {
   private func submit(_ job: Job, starts: Bool) async throws(SupervisorError) {
     guard starts else { return try await create(job) }
     try context.lifecycle.refuseIfStopping()
-    try await ownership.refuseIfMoving(job.id)
+    try ownership.refuseIfMoving(job.id)
     try await local.runner(job.runner).submit(job)
   }
 
   /// Creates and starts a job, then waits for its result.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     try context.lifecycle.refuseIfStopping()
-    try await ownership.refuseIfMoving(job.id)
+    try ownership.refuseIfMoving(job.id)
     return try await local.runner(job.runner).run(job).outcome
   }
 
@@ -120,7 +120,7 @@ actor LocalJobs {
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
     do throws(JobStoreError) { record = try await context.store.finished(id) } catch {
-      if case .notFound = error { try await ownership.refuseIfMoving(id) }
+      if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
     // Another job may have the id by now.
@@ -183,7 +183,7 @@ actor LocalJobs {
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {
     do throws(JobStoreError) { return try await context.store.record(id) } catch {
-      if case .notFound = error { try await ownership.refuseIfMoving(id) }
+      if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
   }

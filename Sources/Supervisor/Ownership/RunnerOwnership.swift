@@ -45,7 +45,7 @@ protocol RunnerOwnership: Sendable {
   /// The owner of a released runner that still has jobs here.
   func newOwner(of name: RunnerName) async -> NodeName?
   /// Throws `moving` for a job that is in transit between two stores.
-  func refuseIfMoving(_ id: JobID) async throws(SupervisorError)
+  func refuseIfMoving(_ id: JobID) throws(SupervisorError)
   /// Requeues a finished job whose runner this node does not host.
   func retryForOwner(_ job: Job) async throws(SupervisorError)
   /// Makes sure that a wait for this job's end will not last forever because the job ran elsewhere.

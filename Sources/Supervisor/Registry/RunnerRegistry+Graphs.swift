@@ -7,8 +7,7 @@ extension RunnerRegistry {
 
   /// Refuses a job that would wait for ever.
   func refuseCycle(_ job: Job) async throws(SupervisorError) {
-    guard job.options?.after.isEmpty == false, await !waitingForEver([job]).isEmpty else { return }
-    throw Self.cycle
+    if await !waitingForEver([job]).isEmpty { throw Self.cycle }
   }
 
   static var cycle: SupervisorError {

@@ -6,14 +6,14 @@ extension RunnerRegistry {
   /// Stores a job without enqueuing it. Repeating the call with an identical job has no effect.
   public func create(_ job: Job) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    try await refuseCycle(job)
+    if job.options?.after.isEmpty == false { try await refuseCycle(job) }
     try await routing.create(job)
   }
 
   /// Creates and enqueues a job, then waits for its result.
-  public func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+  public nonisolated func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     try context.lifecycle.requireOpen()
-    try await refuseCycle(job)
+    if job.options?.after.isEmpty == false { try await refuseCycle(job) }
     return try await routing.run(job)
   }
 
@@ -48,7 +48,7 @@ extension RunnerRegistry {
   }
 
   /// Returns a job's status and timestamps, from whichever store holds it.
-  public func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
+  public nonisolated func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     try await routing.summary(id)
   }
 

@@ -30,6 +30,15 @@ actor EmbeddedRouting: JobRouting {
 
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     do throws(SupervisorError) {
+      // The commonest call skips the router. If the runner is just leaving, the router finds its next owner.
+      if try router.owner(of: job.runner) == node {
+        do throws(SupervisorError) {
+          locations[job.id] = nil
+          return try await jobs.run(job)
+        } catch {
+          guard Router.mayBeElsewhere(error, job.runner) else { throw error }
+        }
+      }
       let result = try await router.askOwner(of: job.runner, within: nil) { try await $0.run(job) }
       remember(job)
       return result
@@ -49,7 +58,7 @@ actor EmbeddedRouting: JobRouting {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     guard router.isClustered else { return try await jobs.summary(id) }
-    return try await askHolder(of: id) { try await $0.summary(id) }
+    return try await askHolder(of: id, within: .seconds(10), waits: false) { try await $0.summary(id) }
   }
 
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {

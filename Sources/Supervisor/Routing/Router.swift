@@ -80,7 +80,7 @@ actor Router {
   }
 
   /// Whether the call was certainly not carried out, and another node may do it soon.
-  private static func mayBeElsewhere(_ error: SupervisorError, _ name: RunnerName) -> Bool {
+  static func mayBeElsewhere(_ error: SupervisorError, _ name: RunnerName) -> Bool {
     switch error {
     case .runnerNotFound(name), .nodeNotReached, .draining, .joining: true
     default: false

@@ -121,9 +121,9 @@ final class GossipOwnership: RunnerOwnership {
 
   func newOwner(of name: RunnerName) async -> NodeName? { await giver.newOwner(of: name) }
 
-  func refuseIfMoving(_ id: JobID) async throws(SupervisorError) {
-    if await staged.contains(id) { throw .moving(id, to: context.node) }
-    if let receiver = await giver.receiver(of: id) { throw .moving(id, to: receiver) }
+  func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
+    if staged.assumeIsolated({ $0.contains(id) }) { throw .moving(id, to: context.node) }
+    if let receiver = giver.assumeIsolated({ $0.receiver(of: id) }) { throw .moving(id, to: receiver) }
   }
 
   func retryForOwner(_ job: Job) async throws(SupervisorError) { try await giver.retry(job) }
