@@ -116,7 +116,7 @@ struct CommandInputTests {
     let node = try await node()
     let outcome = try await CommandLineTool.run(
       "job", "run", "-r", "r", "--timeout", "5m", "true", "--endpoint", node.endpoint)
-    #expect(outcome.status == 0 && node.calls[0].params["job"]?["timeout"] == 300)
+    #expect(outcome.status == 0 && node.calls(of: "job.run")[0].params["job"]?["timeout"] == 300)
     let wrong = try await CommandLineTool.run(
       "job", "run", "-r", "r", "--timeout", "soon", "true", "--endpoint", node.endpoint)
     #expect(wrong.status == 2 && wrong.error.contains("--timeout: expected a number of seconds"), "\(wrong.error)")

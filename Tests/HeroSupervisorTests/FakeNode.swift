@@ -57,6 +57,9 @@ final class FakeNode: Sendable {
   /// What it was asked so far.
   var calls: [Call] { recorded.calls.withLock { $0 } }
 
+  /// The calls of one method. A command that waits for 300 ms, as it may on a busy machine, also asks for output.
+  func calls(of method: String) -> [Call] { calls.filter { $0.method == method } }
+
   /// Waits until a method was called.
   func called(_ method: String, within limit: Duration = .seconds(120)) async -> Bool {
     let clock = ContinuousClock()

@@ -23,8 +23,8 @@ struct JobCommandTests {
       "job", "run", "--endpoint", node.endpoint, "--runner", "r", "--env", "A=1", "--env", "B=x=y", "--timeout", "2.5",
       "echo hi")
     #expect(outcome.status == 0 && outcome.output == "two\nlines, no end\t" && outcome.error == "")
-    let job = node.calls[0].params["job"]
-    #expect(node.calls.map(\.method) == ["job.run"])
+    let job = node.calls(of: "job.run")[0].params["job"]
+    #expect(node.calls.map(\.method).filter { $0 != "job.logs" } == ["job.run"])
     #expect(
       job?.objectValue?.keys == [
         "id", "caller_id", "context_id", "payload", "runner", "executor", "timeout", "env_vars", "created_at",
@@ -43,12 +43,14 @@ struct JobCommandTests {
     let piped = try await CommandLineTool.run(
       "job", "run", "--endpoint", node.endpoint, "-r", "r", "--id", "mine", "-", input: "uname -a\n")
     #expect(piped.status == 0)
-    #expect(node.calls[0].params["job"]?["payload"] == "uname -a\n" && node.calls[0].params["job"]?["id"] == "mine")
+    #expect(
+      node.calls(of: "job.run")[0].params["job"]?["payload"] == "uname -a\n"
+        && node.calls(of: "job.run")[0].params["job"]?["id"] == "mine")
     let tool = try CommandLineTool(["job", "run", "--endpoint", node.endpoint, "-r", "r", "--file", "p.sh"])
     tool.write("from file", to: "p.sh")
     try tool.start()
     #expect(await tool.outcome().status == 0)
-    #expect(node.calls[1].params["job"]?["payload"] == "from file")
+    #expect(node.calls(of: "job.run")[1].params["job"]?["payload"] == "from file")
     await node.stop()
   }
 
@@ -90,7 +92,7 @@ struct JobCommandTests {
     try tool.start()
     #expect(await tool.outcome().status == 0)
     #expect(tool.outputBytes == [0x61, 0xE2, 0x62])
-    #expect(node.calls.map(\.method) == ["job.result", "job.logs"])
+    #expect(Set(node.calls.map(\.method)) == ["job.result", "job.logs"])
     await node.stop()
   }
 
