@@ -154,7 +154,7 @@ actor LinkConnector {
     switch await handshake.run(within: limits.handshakeTimeout) {
     case .failure(let refusal): return .failure(refusal)
     case .success(let outcome):
-      // The ring may have changed meanwhile.
+      // Check the credential again: the keyring may have changed during the handshake.
       if let refusal = security.refusal(of: outcome.credential, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
         handshake.stream.close()
         return .failure(refusal)

@@ -4,7 +4,7 @@ import EventLoop
 public struct WriteStatistics: Sendable {
   /// The number of group commits that succeeded.
   public var commits = 0
-  /// Steps of jobs that were stored.
+  /// The number of job changes committed: creations, state transitions and deletions.
   public var steps = 0
   /// The number of group commits that failed, including those that were retried.
   public var failedCommits = 0

@@ -36,7 +36,7 @@ const actions = {
 const UNAUTHORIZED = -32001;
 
 class Session {
-  /** As `key.current` answers it; null for someone who needs a key. */
+  /** The result of `key.current`: the key's name, scopes and runners. Null if the user must log in first. */
   holder = null;
   /** The names of the cluster and of the node that answers, as far as the key may know them. */
   place = "";

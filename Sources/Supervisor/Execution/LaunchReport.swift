@@ -16,7 +16,7 @@ enum LaunchReport: Hashable, Sendable {
     self.init(file.read(at: LaunchOrder.reportOffset, count: Self.size), command: command)
   }
 
-  /// - Parameter bytes: the end of the order's head, from `failed_step` on.
+  /// - Parameter bytes: the five 64-bit report fields of the launch order's header (launcher.h), from `failed_step` on.
   init(_ bytes: [UInt8], command: String) {
     guard bytes.count == Self.size else {
       self = .missing

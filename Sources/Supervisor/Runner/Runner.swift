@@ -32,7 +32,8 @@ public actor Runner: QueueConsumer {
     var isEnding = false
     /// Whether all of its processes have exited.
     var isGone = false
-    /// Requeue this job instead of failing it, regardless of `Runner.handsBack`: the lease expired before the spawn.
+    /// Requeue this job instead of failing it, regardless of `Runner.handsBack`. Set if the node's store lease expired
+    /// before the process was spawned.
     var handsBack = false
     /// The ticket for the next attempt, if there is one.
     var next: Backlog.Ticket?
