@@ -22,7 +22,7 @@ struct JobTiming: ParsableArguments {
   @Option(help: ArgumentHelp("Only after this job has ended; may be repeated.", valueName: "id"), completion: .jobID)
   var after: [String] = []
 
-  @Option(help: "If one of those does not complete: fail, run, wait. (default: fail)")
+  @Option(help: "If an --after job does not complete: fail, run, wait. (default: fail)")
   var onFailure: String?
 
   @Option(
@@ -46,7 +46,7 @@ struct JobTiming: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "Retry after these outcomes: failed, timeout, signal, exit statuses.", valueName: "end,…"))
+      "Retry after these outcomes: failed, timeout, signal, exit statuses.", valueName: "outcome,…"))
   var retryOn: String?
 
   @Option(

@@ -11,7 +11,7 @@ struct RunnerOptions: ParsableArguments {
   @Option(help: "The maximum number of attempts per job.") var maxAttempts: Int?
   @Option(
     help: ArgumentHelp(
-      "Retry a job after these outcomes: failed, timeout, signal, exit statuses.", valueName: "end,…"))
+      "Retry a job after these outcomes: failed, timeout, signal, exit statuses.", valueName: "outcome,…"))
   var retryOn: String?
   @Option(
     help: ArgumentHelp("The pause before a second attempt; it doubles each time, up to 5 minutes.", valueName: "time"))

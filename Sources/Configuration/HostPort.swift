@@ -45,7 +45,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Whether a node can listen on it without asking a name server.
-  var isLocalAddress: Bool { host == "localhost" || Self.isIPv4(host) || Self.isIPv6(host) }
+  var isNumericOrLocalhost: Bool { host == "localhost" || Self.isIPv4(host) || Self.isIPv6(host) }
 
   private static func isHostByte(_ byte: UInt8) -> Bool {
     switch byte {

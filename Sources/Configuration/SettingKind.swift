@@ -129,7 +129,7 @@ extension SettingKind<HostPort> {
   /// An address to listen on: numeric or `localhost`; port 0 is any free one.
   static let listenAddress = simple(
     "an address of this machine as IP:PORT, such as \"127.0.0.1:8082\" or \"[::]:8082\"", show: { .string("\($0)") },
-    parse: { node in node.asString.flatMap(HostPort.init).flatMap { $0.isLocalAddress ? $0 : nil } })
+    parse: { node in node.asString.flatMap(HostPort.init).flatMap { $0.isNumericOrLocalhost ? $0 : nil } })
 
   /// An address of another node, or how others reach this one.
   static let peerAddress = simple(

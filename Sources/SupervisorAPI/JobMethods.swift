@@ -44,10 +44,10 @@ extension SupervisorAPI {
         }
         return .null
       },
-      "job.stop": secretJobMethod { (id, scope) throws(SupervisorError) in
+      "job.stop": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
         try await registry.stop(id, of: scope)
       },
-      "job.delete": secretJobMethod { (id, scope) throws(SupervisorError) in
+      "job.delete": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
         try await registry.delete(id, of: scope)
       },
       "job.status": Method<APICall>(
@@ -108,7 +108,7 @@ extension SupervisorAPI {
   }
 
   /// A method about the job `params.job_id` that takes a secret and answers null.
-  private func secretJobMethod(
+  private func authenticatedJobMethod(
     _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

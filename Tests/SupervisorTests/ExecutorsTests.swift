@@ -16,7 +16,7 @@ struct ExecutorsTests {
     let own = try #require(getpwuid(getuid()).map { String(cString: $0.pointee.pw_name) })
     for configured in [[], [shell(as: nil, named: mine)], [shell(as: own, named: mine)]] {
       let executors = try Executors(configured)
-      #expect(executors.unnamed == nil && executors.withheld.isEmpty && executors.ofOtherUsers.isEmpty)
+      #expect(executors.allowedByDefault == nil && executors.withheld.isEmpty && executors.ofOtherUsers.isEmpty)
     }
   }
 
@@ -26,10 +26,10 @@ struct ExecutorsTests {
   func otherUsers() throws {
     let one = try Executors([shell(as: "nobody", named: mine)])
     #expect(one.ofOtherUsers == [mine] && one.withheld == [.shell, .python])
-    #expect(one.unnamed == [.echo, mine])
+    #expect(one.allowedByDefault == [.echo, mine])
     let replaced = try Executors([shell(as: "nobody", named: mine), shell(as: nil, named: .shell)])
-    #expect(replaced.withheld == [.python] && replaced.unnamed == [.echo, mine, .shell])
+    #expect(replaced.withheld == [.python] && replaced.allowedByDefault == [.echo, mine, .shell])
     let all = try Executors([shell(as: "nobody", named: .shell), shell(as: nil, named: .python)])
-    #expect(all.ofOtherUsers == [.shell] && all.unnamed == nil)
+    #expect(all.ofOtherUsers == [.shell] && all.allowedByDefault == nil)
   }
 }

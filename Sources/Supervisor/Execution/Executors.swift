@@ -145,7 +145,7 @@ public struct Executors: Sendable {
   /// these would defeat that isolation by running unconfined as the node's own user.
   public let withheld: [ExecutorName]
   /// The executors available to a runner that names none; `nil` for all.
-  let unnamed: Set<ExecutorName>?
+  let allowedByDefault: Set<ExecutorName>?
 
   /// Resolves the users, wrappers and sandboxes of the built-in and configured executors.
   /// - Parameters:
@@ -168,7 +168,7 @@ public struct Executors: Sendable {
     self.ofOtherUsers = ofOtherUsers
     self.separating = separating
     self.withheld = withheld
-    unnamed = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)
+    allowedByDefault = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)
   }
 
   /// Looks up an executor; `nil` if this node has none of that name.

@@ -26,16 +26,16 @@ public struct UniqueKey: Hashable, Sendable {
 
 extension JobStore {
   /// Throws `duplicate` if another job holds this job's unique key.
-  /// - Parameter isThere: whether the job already exists and is being retried. If so, the time window does not apply.
-  func refuseDuplicate(_ job: Job, isThere: Bool = false) async throws(SupervisorError) {
+  /// - Parameter isRetry: whether the job already exists and is being retried. If so, the time window does not apply.
+  func refuseDuplicate(_ job: Job, isRetry: Bool = false) async throws(SupervisorError) {
     guard var key = job.options?.unique else { return }
-    if isThere { key = UniqueKey(key: key.key, states: key.states) }
+    if isRetry { key = UniqueKey(key: key.key, states: key.states) }
     let wanted = key
     let holder = try await storing(await self.holder(of: wanted, runner: job.runner, besides: job.id))
     // An existing job is no duplicate: a client may repeat a call whose response was lost, even after the job has
     // ended.
     guard let holder else { return }
-    if !isThere, (try? await record(job.id)) != nil { return }
+    if !isRetry, (try? await record(job.id)) != nil { return }
     throw .duplicate(of: holder)
   }
 }

@@ -12,7 +12,9 @@ extension NodeSupervisor {
     _ call: @escaping @Sendable (NodeSupervisor, Argument) async throws -> Value
   ) -> FrequentFunctions.Function {
     { actor, arguments in
-      guard let node = actor as? NodeSupervisor else { throw MalformedWire("a function of another actor") }
+      guard let node = actor as? NodeSupervisor else {
+        throw MalformedWire("a call target that is not a NodeSupervisor")
+      }
       return try await call(node, try arguments.value())
     }
   }

@@ -57,7 +57,7 @@ extension Runner {
     defer { endWrite() }
     let generation = await queue.generation
     let job = try await owning(await context.store.record(id).job)
-    let record = try await unlessDuplicate(job, isThere: true) { () async throws(SupervisorError) in
+    let record = try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
     await context.dependencies.made(id)

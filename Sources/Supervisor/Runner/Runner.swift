@@ -79,7 +79,7 @@ public actor Runner: QueueConsumer {
   }
 
   /// The executors that this runner may use; `nil` allows all that the node knows.
-  nonisolated var allowedExecutors: Set<ExecutorName>? { settings.executors ?? context.executors.unnamed }
+  nonisolated var allowedExecutors: Set<ExecutorName>? { settings.executors ?? context.executors.allowedByDefault }
 
   /// The executors that its jobs may name.
   nonisolated var executors: [ExecutorName] { context.executors.names.filter(mayUse) }
@@ -97,7 +97,7 @@ public actor Runner: QueueConsumer {
   /// Runs `body` unless another job holds this job's unique key. Calls for the same key are serialized, so the second
   /// finds the first one's job in the store.
   func unlessDuplicate<Value>(
-    _ job: Job, isThere: Bool = false, _ body: () async throws(SupervisorError) -> Value
+    _ job: Job, isRetry: Bool = false, _ body: () async throws(SupervisorError) -> Value
   ) async throws(SupervisorError) -> Value {
     guard let key = job.options?.unique?.key else { return try await body() }
     // Each call waits only for its predecessor, so the total cost of concurrent calls stays linear.
@@ -108,7 +108,7 @@ public actor Runner: QueueConsumer {
       if turns[key] === end { turns[key] = nil }
       end.resolve(())
     }
-    try await context.store.refuseDuplicate(job, isThere: isThere)
+    try await context.store.refuseDuplicate(job, isRetry: isRetry)
     return try await body()
   }
 
