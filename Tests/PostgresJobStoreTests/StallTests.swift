@@ -54,7 +54,7 @@ struct StallTests {
       #expect(await eventually { await store.waits == 1 })
       let lock = Task.detached {
         try await PostgresServer.aside {
-          _ = try server.sql("BEGIN; LOCK TABLE hero_jobs; SELECT pg_sleep(8); COMMIT", database: database)
+          _ = try? server.sql("BEGIN; LOCK TABLE hero_jobs; SELECT pg_sleep(300); COMMIT", database: database)
         }
       }
       let locked = """
@@ -83,11 +83,16 @@ struct StallTests {
       #expect(await store.unavailability()?.contains("another session's lock") == true)
       // Longer than the lease, with its connections counted all the time.
       var most = 0
-      while try server.sql(locked, database: database) == "1" { most = max(most, try sessions(server, database)) }
+      let deadline = ContinuousClock.now + options.lease
+      repeat { most = max(most, try sessions(server, database)) } while ContinuousClock.now < deadline
       #expect(most == 4)
       #expect(losses.count == 0)
       #expect(await store.leaseLoss() == nil)
 
+      // The lock lasts until here, however slow the machine is.
+      try server.sql(
+        "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE datname = '\(database)' AND wait_event = 'PgSleep'",
+        database: database)
       try await lock.value
       #expect(try await end.value.status == .completed)
       #expect(try await wait.value.status == .completed)
