@@ -49,12 +49,14 @@ final class ConnectionPool {
   private let attempts: Waiters
   /// Readers that let the writer connect first.
   private let connecting: Waiters
+  private let readStarted: Waiters
 
   init(_ context: StoreContext, schema: Schema.State) {
     self.context = context
     self.schema = schema
     attempts = Waiters(on: context.loop)
     connecting = Waiters(on: context.loop)
+    readStarted = Waiters(on: context.loop)
     writerIdentity = Writer(
       session: context.session, node: context.options.node.rawValue, number: 0,
       createsForOwners: context.options.createsForOwners,
@@ -82,6 +84,7 @@ final class ConnectionPool {
   func start() async {
     for connector in followers { connector.start() }
     context.spawnBackground { await self.watchSilence() }
+    context.spawnBackground { await self.watchSlowReads() }
     await attempts.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
   }
 
@@ -120,10 +123,11 @@ final class ConnectionPool {
       guard let connector = await ready(readers, or: writer, until: deadline) else { break }
       connector.use += 1
       defer { connector.use -= 1 }
+      readStarted.resumeAll()
       let isLong = limit > SessionSettings.readingTime
       let time = Statement(sql: "SET LOCAL statement_timeout = \(limit.components.seconds * 1000)")
       let all = isLong ? [.begin, time] + statements + [.commit] : statements
-      switch await connector.connection!.run(all, within: ContinuousClock.now.duration(to: deadline)) {
+      switch await connector.connection!.run(all, within: ContinuousClock.now.duration(to: deadline), isRead: true) {
       case .success(let results): return isLong ? Array(results.dropFirst(2).dropLast()) : results
       case .failure(let error):
         if isClosed { throw .closed }
@@ -321,6 +325,20 @@ final class ConnectionPool {
     guard error.state == "25006" else { return }
     for connector in followers {
       if let other = connector.connection { connector.replace(other, because: error) }
+    }
+  }
+
+  /// Fails reads within five seconds when the whole server is unresponsive. A listing may take much longer on a healthy
+  /// server, so a ping on another connection tells the two cases apart.
+  private func watchSlowReads() async {
+    let slow = Duration.milliseconds(500)
+    while await readStarted.waitUnlessCancelled(while: { readers.allSatisfy { $0.use == 0 } }),
+      (try? await context.loop.sleep(for: slow)) != nil
+    {
+      guard readers.contains(where: { $0.use > 0 && !$0.isAnswering(within: slow) }) else { continue }
+      let other = control.connection ?? writer.connection
+      if case .success? = await other?.run([Statement(sql: "SELECT 1")], within: Self.timeout - slow) { continue }
+      for reader in readers { reader.connection?.failReads(.unanswered("the server does not answer")) }
     }
   }
 

@@ -16,10 +16,12 @@ final class PostgresConnection: @unchecked Sendable {
   /// Statements that are sent together, and the caller that waits for their results or a timeout.
   private final class Call {
     let statements: [Statement]
+    let isRead: Bool
     private var continuation: CheckedContinuation<Answer, Never>?
     private var timer: Timer?
 
-    init(_ statements: [Statement], _ continuation: CheckedContinuation<Answer, Never>) {
+    init(_ statements: [Statement], isRead: Bool, _ continuation: CheckedContinuation<Answer, Never>) {
+      self.isRead = isRead
       self.statements = statements
       self.continuation = continuation
     }
@@ -185,13 +187,15 @@ final class PostgresConnection: @unchecked Sendable {
   /// Runs statements in one round trip and returns the result of each.
   ///
   /// An error skips the remaining statements and rolls back any open transaction.
-  /// - Parameter limit: the timeout, including time queued behind other calls. After a timeout the server still
-  ///   executes what was sent and the connection stays busy: dropping it would orphan the session on the server.
-  func run(_ statements: [Statement], within limit: Duration? = .seconds(30)) async -> Answer {
+  /// - Parameters:
+  ///   - limit: the timeout, including time queued behind other calls. After a timeout the server still executes what
+  ///     was sent and the connection stays busy: dropping it would orphan the session on the server.
+  ///   - isRead: whether `failReads` applies to the call.
+  func run(_ statements: [Statement], within limit: Duration? = .seconds(30), isRead: Bool = false) async -> Answer {
     loop.preconditionCurrent()
     return await withCheckedContinuation { continuation in
       if let end { return continuation.resume(returning: .failure(.notConnected("\(end)"))) }
-      let call = Call(statements, continuation)
+      let call = Call(statements, isRead: isRead, continuation)
       if let limit { call.limit(limit, on: loop) { [weak self] in self?.expire(call, limit) } }
       waiting.append(call)
       sendNext()
@@ -201,6 +205,13 @@ final class PostgresConnection: @unchecked Sendable {
   private func expire(_ call: Call, _ limit: Duration) {
     waiting.removeAll { $0 === call }
     call.answer(.failure(.unanswered("the server did not answer within \(limit)")))
+  }
+
+  /// Fails the reads that are queued or in flight, as a timeout would. Other calls, such as a lease renewal, remain.
+  func failReads(_ error: PostgresError) {
+    if let call = flight?.call, call.isRead { call.answer(.failure(error)) }
+    for call in waiting where call.isRead { call.answer(.failure(error)) }
+    waiting.removeAll(where: \.isRead)
   }
 
   /// When the call in flight was sent; `nil` if the connection is idle.
@@ -342,6 +353,8 @@ final class PostgresConnection: @unchecked Sendable {
     self.flight = nil
     let answer: Answer = flight.error.map { .failure($0) } ?? .success(flight.results)
     flight.call.answer(answer)
+    // Queued reads would each wait out their own `lock_timeout`, one after another.
+    if let error = flight.error, error.isLockedOut, flight.call.isRead { failReads(error) }
     sendNext()
   }
 

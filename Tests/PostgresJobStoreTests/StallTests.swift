@@ -80,6 +80,11 @@ struct StallTests {
           }
         }
       }
+      // If each listing waited for the lock in turn, most would end by their timeout of 30 s instead.
+      let listings = try await concurrently(100) { _ in
+        await attempt { () async throws(JobStoreError) in try await store.query(JobQuery()) }
+      }
+      for listing in listings { #expect(["lock timeout", "does not answer"].contains(where: "\(listing)".contains)) }
       #expect(await store.unavailability()?.contains("another session's lock") == true)
       // Longer than the lease, with its connections counted all the time.
       var most = 0

@@ -1,0 +1,26 @@
+import JobStoreConformance
+import PostgresServer
+import Supervisor
+import TestKit
+import Testing
+
+@testable import PostgresJobStore
+
+@Suite("ConnectionPool", .timeLimit(.minutes(10)))
+struct ConnectionPoolTests {
+  @Test("a listing fails when the server stops answering, without waiting for its own timeout")
+  func silentServer() async throws {
+    let server = try PostgresServer.shared.get()
+    try await StoreFixture.with { fixture in
+      let proxy = try await CuttingProxy.open(to: server.port, on: fixture.loop)
+      var options = fixture.options()
+      options.url = fixture.url.replacing(":\(server.port)/", with: ":\(await proxy.port())/")
+      let store = try await fixture.open(options)
+      await proxy.freeze()
+      await expect(.unavailable("the database is not available: the server does not answer")) {
+        _ = try await store.query(JobQuery())
+      }
+      await proxy.close()
+    }
+  }
+}
