@@ -13,7 +13,7 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import beanstalk, bulk, growth, queues, scaling, servers, transactions, workers
+from . import beanstalk, bulk, growth, queues, refusals, scaling, servers, transactions, workers
 
 PARTS = {
     "transactions": transactions.measure,
@@ -21,6 +21,7 @@ PARTS = {
     "beanstalkd": beanstalk.measure,
     "workers": workers.measure,
     "bulk": bulk.measure,
+    "refusals": refusals.measure,
     **{f"scaling-{dimension.name}": dimension.measure for dimension in scaling.DIMENSIONS},
     "growth-sqlite": growth.measure_sqlite,
     "growth-postgres": growth.measure_postgres,
