@@ -17,14 +17,17 @@ struct KeptOutputTests {
       try await scene.register("r", at: "n1")
       let payload = "if [ -e $RUNS.gate ]; then echo second; else echo first; echo why >&2; sleep 600; fi"
       try await scene.start(job: "j", on: "r", payload, at: "n1")
+      // The two streams may be stored in separate pieces.
+      let query = "SELECT count(*) FROM pieces a, pieces b WHERE length(a.stdout) > 0 AND length(b.stderr) > 0"
       try await scene.eventually("its output is in the store") {
         if isShared {
           let database = url.split(separator: "/").last!.split(separator: "?").first!
-          return try PostgresServer.shared.get().sql("SELECT count(*) FROM hero_pieces", database: String(database))
+          return try PostgresServer.shared.get().sql(
+            query.replacing("pieces", with: "hero_pieces"), database: String(database))
             != "0"
         }
         let queue = try DatabaseQueue(path: "\(scene.dataDirectory("n1"))/jobs.db")
-        return try await queue.read { try Int.fetchOne($0, sql: "SELECT count(*) FROM pieces") } ?? 0 > 0
+        return try await queue.read { try Int.fetchOne($0, sql: query) } ?? 0 > 0
       }
       _ = scene.write("", to: "runs.gate")
       await scene.kill("n1")

@@ -65,7 +65,7 @@ struct NameServerTests {
         #expect(try await scene.run("job-\(number)", on: "r", "echo $HERO_NODE", at: "n1") == ["success": "n2\n"])
       }
       // The names that hang still do.
-      #expect(await server.queries(for: "s9.test") > 0)
+      try await scene.eventually("s9.test is asked for") { await server.queries(for: "s9.test") > 0 }
       #expect(await scene.terminate("n1") == 0)
     }
   }

@@ -16,11 +16,12 @@ struct WebhookTests {
             name, time = self.headers["webhook-id"], self.headers["webhook-timestamp"]
             digest = hmac.new(b"a secret of the tests", f"{name}.{time}.".encode() + body, hashlib.sha256).digest()
             signed = self.headers["webhook-signature"] == "v1," + base64.b64encode(digest).decode()
-            self.send_response(204 if name in seen else 503)
-            self.end_headers()
+            status = 204 if name in seen else 503
             with open(sys.argv[1], "a") as file:
                 file.write(json.dumps({"id": name, "signed": signed, "first": name not in seen, "body": json.loads(body)}) + "\\n")
             seen.add(name)
+            self.send_response(status)
+            self.end_headers()
         def log_message(self, *words): pass
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     print(server.server_port, flush=True)
@@ -90,6 +91,9 @@ struct WebhookTests {
       let jobs = Dictionary(uniqueKeysWithValues: taken.map { ($0?["data"]?["job"]?.stringValue ?? "", $0?["type"]) })
       #expect(jobs == ["good": "job.completed", "bad": "job.failed"])
       #expect(taken.contains { $0?["data"]?["reason"]?.stringValue?.hasPrefix("exit status 3") == true })
+      try await scene.eventually("the node has both answers") {
+        try await scene.call("n1", "webhook.list")[0]?["waiting"] == 0
+      }
       let later = try await scene.call("n1", "webhook.list")
       #expect(later[0]?["delivered"] == 2 && later[0]?["problem"] == .null, "\(later)")
       let metrics = try await scene.metrics("n1")

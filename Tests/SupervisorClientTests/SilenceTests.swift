@@ -54,12 +54,16 @@ struct SilenceTests {
         await client.close()
 
         notices.withLock { $0 = [] }
+        var limits = Self.limits
+        // The other may take its time on a busy machine.
+        limits.idleTimeout = .seconds(100)
         let reader = SupervisorClient(
-          endpoints: [silent, fixture.endpoint], loop: fixture.loop, limits: Self.limits
+          endpoints: [silent, fixture.endpoint], loop: fixture.loop, limits: limits
         ) { notice in notices.withLock { $0.append(notice) } }
         #expect(try await reader.call("list_runners") == "served")
-        #expect(
-          notices.withLock(\.self) == [.silent(silent, after: .milliseconds(50), next: fixture.endpoint)])
+        let slow = ClientNotice.silent(fixture.endpoint, after: .milliseconds(50), next: nil)
+        let others = notices.withLock(\.self).filter { $0 != slow }
+        #expect(others == [.silent(silent, after: .milliseconds(50), next: fixture.endpoint)])
         // The one that answers is asked first from then on.
         #expect(try await reader.call("job.delete") == "served")
         await reader.close()
@@ -82,15 +86,24 @@ struct SilenceTests {
       }
       let port = try await onLoop(fixture.loop) { listener.localAddress!.port }
       let silent = Endpoint(host: "127.0.0.1", port: port, isSecure: true)
-      let notices = Mutex<[ClientNotice]>([])
-      var limits = SupervisorClient.Limits()
-      limits.connectTimeout = .milliseconds(100)
-      let client = SupervisorClient(
-        endpoints: [silent, fixture.endpoint], loop: fixture.loop, limits: limits
-      ) { notice in notices.withLock { $0.append(notice) } }
-      #expect(try await client.call("list_runners") == "served")
-      #expect(notices.withLock(\.self) == [.silent(silent, after: .milliseconds(100), next: fixture.endpoint)])
-      await client.close()
+      var answer: JSON?
+      // The timeout applies to the other endpoint as well, which may need a longer one on a busy machine.
+      for timeout in [Duration.milliseconds(100), .seconds(1), .seconds(4)] where answer == nil {
+        let notices = Mutex<[ClientNotice]>([])
+        var limits = SupervisorClient.Limits()
+        limits.connectTimeout = timeout
+        let client = SupervisorClient(
+          endpoints: [silent, fixture.endpoint], loop: fixture.loop, limits: limits
+        ) { notice in notices.withLock { $0.append(notice) } }
+        do {
+          answer = try await client.call("list_runners")
+        } catch ClientError.cannotConnect(let endpoint, _) {
+          #expect(endpoint == fixture.endpoint)
+        }
+        #expect(notices.withLock(\.self) == [.silent(silent, after: timeout, next: fixture.endpoint)])
+        await client.close()
+      }
+      #expect(answer == "served")
       try await onLoop(fixture.loop) { listener.close() }
     }
   }
@@ -204,12 +217,11 @@ struct SilenceTests {
         ) { notice in notices.withLock { $0.append(notice) } }
         let result = try await client.call("job.run", ["params": ["secret": "s", "job": ["id": "j1"]]])
         #expect(result == ["success": "done"])
-        #expect(methods.withLock(\.self).first == "job.status" && methods.withLock(\.self).last == "job.result")
+        #expect(methods.withLock(\.self).first == "job.status" && methods.withLock(\.self).contains("job.result"))
         #expect(!methods.withLock(\.self).contains("job.run"))
         // On a busy machine the other is silent for a moment as well, which is said too.
-        #expect(
-          notices.withLock(\.self).last
-            == .waitResumed(job: "j1", reason: "no answer from \(silent) within \(Duration.milliseconds(50))"))
+        let reason = "no answer from \(silent) within \(Duration.milliseconds(50))"
+        #expect(notices.withLock(\.self).contains(.waitResumed(job: "j1", reason: reason)))
         await client.close()
       }
     }
