@@ -14,7 +14,7 @@ import Testing
 struct OutageTests {
   /// A store behind a proxy.
   private func withProxy(
-    lease: Duration = .seconds(15),
+    lease: Duration = .seconds(600),
     _ body: (StoreFixture, PostgresJobStore, CuttingProxy) async throws -> Void
   ) async throws {
     let server = try PostgresServer.shared.get()

@@ -18,8 +18,8 @@ struct OwnershipTests {
   @Test("a runner has one owner; another process gets it by consent, or when the lease is over, with a higher epoch")
   func claims() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       #expect(try await a.claim([runner("r")], consented: false) == [runner("r")])
       // Again is harmless, and changes nothing.
       #expect(try await a.claim([runner("r", epoch: 7)], consented: false) == [runner("r")])
@@ -41,7 +41,7 @@ struct OwnershipTests {
   func race() async throws {
     try await StoreFixture.with { fixture in
       var stores: [PostgresJobStore] = []
-      for number in 0..<5 { stores.append(try await fixture.open(fixture.options(node: "n\(number)"))) }
+      for number in 0..<5 { stores.append(try await fixture.openWithLongLease(node: "n\(number)")) }
       let all = stores
       for round in 0..<20 {
         let names = (0..<5).map { runner("r\(round)-\($0)", queue: "q\(round)") }
@@ -56,8 +56,8 @@ struct OwnershipTests {
   @Test("a process that lost a runner can neither create, queue, start nor end jobs of it, but finish what it runs")
   func fencing() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       _ = try await a.claim([runner("runner")], consented: false)
       for (id, status) in [("created", .created), ("queued", .queued), ("running", .running)] as [(String, JobStatus)] {
         try await a.make(.sample(id), status)
@@ -81,8 +81,8 @@ struct OwnershipTests {
   @Test("what ran on a process that is gone is queued again up to its attempts, in its old place, or fails")
   func recovery() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       let settings = [
         RunnerSettings(name: RunnerName(trusted: "again"), queue: QueueName(trusted: "q"), maxAttempts: 2),
         RunnerSettings(name: RunnerName(trusted: "once"), queue: QueueName(trusted: "q"), onNodeLoss: .fail),
@@ -112,7 +112,7 @@ struct OwnershipTests {
       }
       // The second attempt is the last one.
       #expect(try await b.transition(JobID(trusted: "first"), .start(at: .at(9))).attempt == 2)
-      let c = try await fixture.open(fixture.options(node: "c"))
+      let c = try await fixture.openWithLongLease(node: "c")
       try await c.end([NodeLease(session: b.session)])
       _ = try await c.claim(runners, consented: false)
       try await c.recoverRunning(settings, abandoned: [])
@@ -124,24 +124,22 @@ struct OwnershipTests {
   @Test("a lease that is given back while it is being renewed does not come back, and is no loss")
   func givenBackWhileRenewed() async throws {
     try await StoreFixture.with { fixture in
-      let store = try await fixture.open()
+      let store = try await fixture.openWithLongLease(node: "n1")
       let losses = Losses()
       await store.observe { losses.note($0) }
       let other = try await PostgresConnection.open({ fixture.url }, defaults: [], on: fixture.loop)
-      func run(_ statements: [Statement]) async throws {
-        _ = try await Task(executorPreference: fixture.loop) { await other.run(statements) }.value.get()
-      }
-      // Somebody forgets the row, and has not said so yet: the renewal waits.
-      try await run([.begin, Statement(sql: "DELETE FROM hero_nodes")])
-      let renewal = Task { await store.renew() }
       let control = try #require(await store.controlConnector.connection)
-      #expect(
-        await eventually { await Task(executorPreference: fixture.loop) { control.busySince != nil }.value })
-      let end = Task { await fixture.close(store) }
-      #expect(await eventually { await store.isClosed })
-      try await run([.commit])
-      await end.value
-      _ = await renewal.value
+      try await Task(executorPreference: fixture.loop) {
+        // Somebody forgets the row, and has not said so yet: the renewal waits.
+        _ = try await other.run([.begin, Statement(sql: "DELETE FROM hero_nodes")]).get()
+        let renewal = Task(executorPreference: fixture.loop) { await store.renew() }
+        #expect(await fixture.eventuallyOnLoop { control.busySince != nil })
+        let end = Task(executorPreference: fixture.loop) { await fixture.close(store) }
+        #expect(await fixture.eventuallyOnLoop { await store.isClosed })
+        _ = try await other.run([.commit]).get()
+        await end.value
+        _ = await renewal.value
+      }.value
       let rows = try PostgresServer.shared.get().sql(
         "SELECT count(*) FROM hero_nodes", database: String(fixture.url.split(separator: "/").last!))
       #expect(rows == "0")
@@ -153,10 +151,10 @@ struct OwnershipTests {
   @Test("a lease is ended only if it was not renewed since it was read, and only once")
   func conditionalEnd() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       let read = try #require(try await b.peerLeases().first)
-      #expect(read.session == a.session && read.node == NodeName(trusted: "a") && read.length == .seconds(15))
+      #expect(read.session == a.session && read.node == NodeName(trusted: "a") && read.length == .seconds(3600))
       await a.renew()
       #expect(try await b.end([NodeLease(read)]) == [])
       let present = try #require(try await b.peerLeases().first)
@@ -177,8 +175,8 @@ struct OwnershipTests {
   @Test("a lease is ended on the connection on which it was read, whichever server the writes go to by then")
   func endWhereRead() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       let database = String(fixture.url.split(separator: "/").last!)
       try PostgresServer.shared.get().sql(
         """
@@ -202,8 +200,8 @@ struct OwnershipTests {
   @Test("what runs is read with what waits, at one instant, and says whose it is")
   func backlog() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       let name = RunnerName(trusted: "runner")
       _ = try await a.claim([runner("runner")], consented: false)
       for number in 0..<3 { try await a.make(.sample("waits-\(number)"), .queued) }
@@ -232,7 +230,7 @@ struct OwnershipTests {
   @Test("a job of this process of which nobody knows any more is queued again, if it is the same start")
   func abandoned() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
+      let a = try await fixture.openWithLongLease(node: "a")
       let settings = RunnerSettings(name: RunnerName(trusted: "runner"), queue: QueueName(trusted: "q"))
       _ = try await a.claim([runner("runner")], consented: false)
       let id = JobID(trusted: "job")
@@ -256,8 +254,8 @@ struct OwnershipTests {
   @Test("steps that were asked for before a claim are written, or refused, before it")
   func claimAfterSteps() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       var epoch: UInt64 = 1
       for round in 0..<20 {
         _ = try await a.claim([runner("runner", epoch: epoch)], consented: true)
@@ -278,7 +276,7 @@ struct OwnershipTests {
   @Test("positions are in the order in which steps are asked for, also of many kinds in one transaction")
   func positions() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
+      let a = try await fixture.openWithLongLease(node: "a")
       for round in 0..<5 {
         let ids = (0..<200).map { JobID(trusted: "job-\(round)-\($0)") }
         for number in ids.indices where number.isMultiple(of: 3) {
@@ -294,7 +292,7 @@ struct OwnershipTests {
   @Test("a line is read in pages, in the order of queueing, whoever queued")
   func line() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
+      let a = try await fixture.openWithLongLease(node: "a")
       _ = try await concurrently(250) { try await a.create(.queued(.sample("job-\($0)", runner: "r\($0 % 3)"))) }
       _ = try await a.transition(JobID(trusted: "job-7"), .start(at: .at(1)))
       let names = (0..<3).map { RunnerName(trusted: "r\($0)") }
@@ -315,12 +313,12 @@ struct OwnershipTests {
   @Test("a node that starts again takes the place of its former life at once; a stranger with its name does not")
   func restart() async throws {
     try await StoreFixture.with { fixture in
-      let first = try await fixture.open(fixture.options(node: "a", instance: "i"))
+      let first = try await fixture.openWithLongLease(node: "a", instance: "i")
       _ = try await first.claim([runner("r")], consented: false)
-      let stranger = try await fixture.open(fixture.options(node: "a", instance: "other"))
+      let stranger = try await fixture.openWithLongLease(node: "a", instance: "other")
       #expect(try await stranger.claim([runner("r", epoch: 2)], consented: false) == [])
       // Its directory tells that the first one is gone.
-      let second = try await fixture.open(fixture.options(node: "a", instance: "i"))
+      let second = try await fixture.openWithLongLease(node: "a", instance: "i")
       #expect(try await second.claim([runner("r", epoch: 2)], consented: false) == [runner("r", epoch: 2)])
       await expect(.fenced(JobID(trusted: "job"))) {
         _ = try await stranger.create(.created(.sample("job", runner: "r")))
@@ -331,8 +329,8 @@ struct OwnershipTests {
   @Test("a lease can be ended only of a process whose port was open once")
   func certainDeath() async throws {
     try await StoreFixture.with { fixture in
-      let a = try await fixture.open(fixture.options(node: "a"))
-      let b = try await fixture.open(fixture.options(node: "b"))
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
       let name = NodeName(trusted: "a")
       #expect(try await b.leases(of: name, at: "127.0.0.1:1") == [])
       try await a.noteJoined(at: "127.0.0.1:1")
@@ -343,6 +341,15 @@ struct OwnershipTests {
       try await b.end([NodeLease(session: a.session)])
       #expect(try await b.leaseholders() == [NodeName(trusted: "b")])
     }
+  }
+}
+
+extension StoreFixture {
+  /// A store that renews only when the test says so: a periodic renewal would revive a lease that the test has ended.
+  fileprivate func openWithLongLease(node: String, instance: String? = nil) async throws -> PostgresJobStore {
+    var options = self.options(node: node, instance: instance)
+    options.lease = .seconds(3600)
+    return try await open(options)
   }
 }
 

@@ -212,7 +212,7 @@ struct StallTests {
     let database = Self.database(url)
     for setting in ["idle_session_timeout", "statement_timeout", "idle_in_transaction_session_timeout", "lock_timeout"]
     {
-      try server.sql("ALTER DATABASE \(database) SET \(setting) = '200ms'")
+      try server.sql("ALTER DATABASE \(database) SET \(setting) = '800ms'")
     }
     try await StoreFixture.with(url: url) { fixture in
       let store = try await fixture.open()
@@ -220,7 +220,7 @@ struct StallTests {
       let ours = "WHERE datname = '\(database)' AND application_name LIKE 'hero-supervisor%'"
       let before = try server.sql(processes + ours)
       #expect(before.split(separator: ",").count == 4)
-      // Five times the limit, idle.
+      // Idle for longer than the limit.
       try await fixture.loop.sleep(for: .seconds(1))
       #expect(try server.sql(processes + ours) == before)
       for round in 0..<5 {
@@ -254,12 +254,15 @@ struct StallTests {
       }
       #expect(await eventually { await onLoop { slow.load > 0 } })
       // One read is asked there.
-      await onLoop { other.use += 1000 }
-      let unlucky = Task {
-        await attempt { () async throws(JobStoreError) in try await store.record(JobID(trusted: "job-0")) }
+      let unlucky = await onLoop {
+        other.use += 1000
+        defer { other.use -= 1000 }
+        let read = Task(executorPreference: fixture.loop) {
+          await attempt { () async throws(JobStoreError) in try await store.record(JobID(trusted: "job-0")) }
+        }
+        #expect(await fixture.eventuallyOnLoop { slow.use == 1 })
+        return read
       }
-      #expect(await eventually { await onLoop { slow.use == 1 } })
-      await onLoop { other.use -= 1000 }
       #expect(await eventually { await onLoop { slow.load > 10 } })
       // The other one takes its time as well, so that reads gather until the unlucky one has failed.
       let isOver = Flag()
@@ -306,23 +309,30 @@ struct StallTests {
         CREATE TRIGGER check_job BEFORE INSERT ON hero_jobs FOR EACH ROW EXECUTE FUNCTION check_job();
         """, database: Self.database(fixture.url))
       let writer = try #require(await store.writerConnector.connection)
-      let hold = Task(executorPreference: fixture.loop) {
-        await writer.run([Statement(sql: "SELECT pg_sleep(0.5)")])
-      }
-      #expect(await eventually { await Task(executorPreference: fixture.loop) { writer.busySince != nil }.value })
-      var creations: [Task<Result<JobCreation, JobStoreError>, Never>] = []
-      func create(_ id: String) {
-        creations.append(
-          Task { await attempt { () async throws(JobStoreError) in try await store.create(.created(.sample(id))) } })
-      }
-      // The first one has a transaction of its own; the others gather behind it.
-      create("first")
-      #expect(await eventually { await store.steps.inFlight.count == 1 })
-      create("bad")
-      #expect(await eventually { await store.steps.waiting.count == 1 })
-      create("late")
-      #expect(await eventually { await store.steps.waiting.count == 2 })
-      _ = await hold.value
+      let other = try await PostgresConnection.open({ fixture.url }, defaults: [], on: fixture.loop)
+      let creations = try await Task(executorPreference: fixture.loop) {
+        // The writer waits until the other session ends.
+        defer { other.close() }
+        let lock = Statement(sql: "SELECT pg_advisory_xact_lock(1)")
+        _ = try await other.run([.begin, lock]).get()
+        Task(executorPreference: fixture.loop) {
+          _ = await writer.run([.begin, Statement(sql: "SET LOCAL lock_timeout = 0"), lock, .commit])
+        }
+        #expect(await fixture.eventuallyOnLoop { writer.busySince != nil })
+        func create(_ id: String) -> Task<Result<JobCreation, JobStoreError>, Never> {
+          Task(executorPreference: fixture.loop) {
+            await attempt { () async throws(JobStoreError) in try await store.create(.created(.sample(id))) }
+          }
+        }
+        // The first one has a transaction of its own; the others gather behind it.
+        let first = create("first")
+        #expect(await fixture.eventuallyOnLoop { await store.steps.inFlight.count == 1 })
+        let bad = create("bad")
+        #expect(await fixture.eventuallyOnLoop { await store.steps.waiting.count == 1 })
+        let late = create("late")
+        #expect(await fixture.eventuallyOnLoop { await store.steps.waiting.count == 2 })
+        return [first, bad, late]
+      }.value
       guard case .success = await creations[0].value, case .success = await creations[2].value else {
         Issue.record("\(await creations[0].value), \(await creations[2].value)")
         return

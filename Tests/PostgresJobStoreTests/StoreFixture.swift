@@ -52,6 +52,17 @@ final class StoreFixture: Sendable {
   }
 
   func close(_ store: PostgresJobStore) async { await stores.close(store) }
+
+  /// Like `eventually`, for a task on the loop that races a timeout of the store. It needs no thread of the shared
+  /// pool, which other tests block for seconds.
+  func eventuallyOnLoop(_ condition: () async -> Bool) async -> Bool {
+    let deadline = ContinuousClock.now + .seconds(120)
+    while await !condition() {
+      if ContinuousClock.now > deadline { return false }
+      try? await loop.sleep(for: .milliseconds(2))
+    }
+    return true
+  }
 }
 
 // The parts of a store can be reached only on its actor.
