@@ -199,19 +199,21 @@ struct SimulationTests {
   }
 
   @Test("an update reaches ten times as many members in a few rounds more")
-  func logarithmic() throws {
-    func rounds(_ count: Int) throws -> Double {
+  func logarithmic() {
+    /// The median of three updates. Gossip occasionally misses a member, which then catches up by anti-entropy.
+    func rounds(_ count: Int) -> Double {
       var simulator = Simulator(count: count, seed: seed.value, isAcquainted: true)
       simulator.run(for: .seconds(1))
-      simulator.changeProfile(of: 0)
-      let incarnation = simulator[0].me.incarnation
-      let time = try #require(
-        simulator.run(atMost: .seconds(10)) { simulator in
-          (0..<count).allSatisfy { simulator[$0][Simulator.name(0)]?.incarnation == incarnation }
-        })
-      return time / GossipSettings.lan.gossipInterval
+      let times = (0..<3).map { origin -> Duration in
+        simulator.changeProfile(of: origin)
+        let incarnation = simulator[origin].me.incarnation
+        return simulator.run(atMost: .seconds(3)) { simulator in
+          (0..<count).allSatisfy { simulator[$0][Simulator.name(origin)]?.incarnation == incarnation }
+        } ?? .seconds(3)
+      }
+      return times.sorted()[1] / GossipSettings.lan.gossipInterval
     }
-    let (small, large) = (try rounds(40), try rounds(400))
+    let (small, large) = (rounds(40), rounds(400))
     #expect(small < 6 && large < small + 5, "\(small) \(large), \(seed)")
   }
 
