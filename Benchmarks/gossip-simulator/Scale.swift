@@ -1,10 +1,10 @@
 import Gossip
 import GossipSimulator
 
-/// One line a size of cluster: what an idle member sends, how long one piece of news takes to reach everybody, and how long it
+/// One line a size of cluster: what an idle member sends, how long an update takes to reach everybody, and how long it
 /// takes until a member that fell silent has failed, for the first and for the last of the others.
 func scale(sizes: [Int], seeds: Int) {
-  report("members", "packets/s", "bytes/s", "news s", "rounds", "join s", "failed first s", "failed all s")
+  report("members", "packets/s", "bytes/s", "update s", "rounds", "join s", "failed first s", "failed all s")
   for size in sizes {
     var (packets, bytes) = (0.0, 0.0)
     var update: [Double] = []

@@ -14,7 +14,7 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import detection, dns, failover, forwarding, idle, many_runners, watching
+from . import detection, dns, failover, forwarding, idle, many_runners, members, watching
 from .hosts import Hosts
 
 PARTS = {
@@ -26,6 +26,7 @@ PARTS = {
     "watching": watching.measure,
     "silence": detection.measure_silence,
     "dns": dns.measure,
+    "members": members.measure,
 }
 
 
