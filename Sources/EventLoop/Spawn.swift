@@ -60,7 +60,11 @@ enum Spawn {
     let path = environment.last { $0.hasPrefix("PATH=") }?.dropFirst(5) ?? "/usr/bin:/bin"
     for directory in path.split(separator: ":", omittingEmptySubsequences: false) {
       let candidate = directory.isEmpty ? executable : "\(directory)/\(executable)"
-      if access(candidate, X_OK) == 0 { return candidate }
+      // A searchable directory passes the `X_OK` check too.
+      var status = stat()
+      if access(candidate, X_OK) == 0, stat(candidate, &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+        return candidate
+      }
     }
     return nil
   }

@@ -21,6 +21,14 @@ struct ChildRefusalTests {
     }
   }
 
+  @Test func `a directory in the PATH is not taken for a program`() async throws {
+    try await withLoop { loop in
+      let options = ChildProcess.Options(executable: "bin", environment: ["PATH=/usr"])
+      let error = #expect(throws: UVError.self) { try ChildProcess.spawn(options, on: loop) }
+      #expect(error?.code == UVError.noEntry)
+    }
+  }
+
   @Test("a file that may not be executed is an error that names it, and leaves no handle")
   func notExecutable() async throws {
     try await withLoop { loop in

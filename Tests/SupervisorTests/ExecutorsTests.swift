@@ -32,4 +32,9 @@ struct ExecutorsTests {
     let all = try Executors([shell(as: "nobody", named: .shell), shell(as: nil, named: .python)])
     #expect(all.ofOtherUsers == [.shell] && all.allowedByDefault == nil)
   }
+
+  @Test func `a directory is not accepted as a wrapper`() {
+    let configuration = ExecutorConfiguration(name: mine, command: ["true"], wrapper: ["bin"])
+    #expect(throws: InvalidExecutor.self) { try Executors([configuration], searchPath: "/usr") }
+  }
 }

@@ -70,11 +70,16 @@ public struct ProcessExecutor: Sendable {
     guard let name = wrapper.first else { return [] }
     let candidates =
       name.utf8.contains(UInt8(ascii: "/")) ? [name] : searchPath.split(separator: ":").map { "\($0)/\(name)" }
-    guard let path = candidates.first(where: { $0.hasPrefix("/") && access($0, X_OK) == 0 }) else {
+    guard let path = candidates.first(where: { $0.hasPrefix("/") && isProgram($0) }) else {
       throw InvalidExecutor(
         executor: executor, reason: "wrapper: there is no program \"\(name)\" in the node's PATH (\(searchPath))")
     }
     return [path] + wrapper.dropFirst()
+  }
+
+  private static func isProgram(_ path: String) -> Bool {
+    var status = stat()
+    return access(path, X_OK) == 0 && stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
   }
 
   var runsAsOtherUser: Bool { account.map { $0.uid != getuid() } ?? false }
