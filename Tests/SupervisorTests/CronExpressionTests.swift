@@ -25,7 +25,7 @@ struct CronExpressionTests {
       ("* * 0 * *", "day of the month"),
       ("* * * foo *", "or jan to dec"), ("5-1 * * * *", "ends before it begins"), ("*/0 * * * *", "step"),
       ("0 0 30 2 *", "never comes"), ("@often", "@daily"), ("* * * * * * *", "five fields"),
-      (String(repeating: "1,", count: 200), "256"),
+      (String(repeating: "1,", count: 200), "256"), ("1-2-3 * * * *", "minute with more than one"),
     ]
     for (text, reason) in wrong {
       do {

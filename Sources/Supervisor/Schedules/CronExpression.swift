@@ -76,14 +76,13 @@ public struct CronExpression: Hashable, Sendable {
       }
       let ends = halves[0].utf8.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
         .map { String(Substring($0)) }
+      guard ends.count <= 2 else { throw Invalid(reason: "has a range in its \(what) with more than one \"-\"") }
       var (low, high) = (range.lowerBound, range.upperBound)
       if !isAny(halves[0]) {
         low = try number(ends[0])
         high = ends.count == 2 ? try number(ends[1]) : halves.count == 2 ? high : low
       }
-      guard ends.count <= 2, low <= high else {
-        throw Invalid(reason: "has a range in its \(what) that ends before it begins")
-      }
+      guard low <= high else { throw Invalid(reason: "has a range in its \(what) that ends before it begins") }
       values.formUnion(stride(from: low, through: high, by: step))
     }
     return values
