@@ -34,4 +34,9 @@ struct CronExpressionTests {
       } catch { #expect(error.reason.contains(reason), "\(text): \(error.reason)") }
     }
   }
+
+  @Test func `a day field with a step is a restriction, so either day field suffices`() throws {
+    // From Thursday 1970-01-01 to Friday the 2nd. Vixie cron would wait for an odd Friday, the 9th.
+    #expect(try CronExpression("0 0 */2 * fri").next(after: 0) == 86_400)
+  }
 }

@@ -7,6 +7,7 @@ public struct CronExpression: Hashable, Sendable {
   public let text: String
   private let seconds, minutes, hours, days, months, weekdays: Set<Int>
   /// Whether both day of month and day of week are restricted. As in traditional cron, matching either then suffices.
+  /// `*/2` counts as a restriction, as in croniter and unlike in Vixie cron.
   private let eitherDay: Bool
   /// Whether it matches every hour, and so must keep firing in the hour that repeats when the clock is set back.
   let isHourly: Bool
