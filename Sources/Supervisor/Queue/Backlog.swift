@@ -1,5 +1,3 @@
-import ExactText
-
 /// The waiting jobs of one queue, ordered by priority and store position, and the slots of the queue's runners. A value
 /// without clock, task or store: the caller feeds it events, and `next(at:)` says which job starts on which runner.
 ///
@@ -13,107 +11,17 @@ import ExactText
 ///
 /// Only the front of a long backlog is in memory (`BacklogWindow`).
 struct Backlog: Sendable {
-  /// A job that waits.
-  struct Ticket: Hashable, Sendable {
-    let id: JobID
-    /// The runner that the job names; another runner of the queue may execute it.
-    let runner: RunnerName
-    let executor: ExecutorName
-    /// Assigned by the store when the job was first enqueued; a requeued job keeps it.
-    let position: Int64
-    var timing: Rare<JobTiming> = .none
-    /// The job's caller; the backlog keeps it only if there is a per-caller limit.
-    var caller: ExactText?
-
-    var priority: Int { timing.value?.priority ?? 0 }
-  }
-
-  /// A job that leaves the backlog for a runner.
-  struct Start: Hashable, Sendable {
-    let ticket: Ticket
-    let runner: RunnerName
-    /// The remote worker that executes it; `nil` for the node.
-    var fetcher: UInt64?
-  }
-
-  /// A remote worker that waits for jobs of a runner.
-  struct Fetcher: Hashable, Sendable {
-    let number: UInt64
-    let runner: RunnerName
-    /// The executors that the worker supports; `nil` for any.
-    let executors: Set<ExecutorName>?
-    /// How many more jobs it takes.
-    var capacity: Int
-  }
-
-  /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
-  struct Transfer: Hashable, Sendable {
-    let runner: RunnerName
-    let giver: NodeName
-  }
-
-  private struct Slots {
-    var concurrency: Int
-    /// The executors that the runner may use locally; `nil` for all.
-    var executors: Set<ExecutorName>?
-    var isOpen: Bool
-    var isPaused = false
-    var workers = RunnerWorkers.local
-    /// The executors that its remote workers may use; `nil` for all.
-    var leasedExecutors: Set<ExecutorName>?
-    /// Whether it takes jobs.
-    var takesJobs: Bool { isOpen && !isPaused }
-    /// Whether the runner's backlog has been loaded from the store.
-    var isRead: Bool
-    var executing = 0
-    /// Its jobs that run elsewhere.
-    var elsewhere: Set<JobID> = []
-    /// The number of the latest store read that set `elsewhere`.
-    var lastReading = 0
-    var rate: StartRate?
-    var latest = LatestStarts()
-
-    var free: Int { concurrency - executing - elsewhere.count }
-    /// Returns when the rate limit allows the next start; `nil` if it does now.
-    func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-      rate.flatMap { latest.opening(by: $0, at: now) }
-    }
-    func mayUse(_ executor: ExecutorName) -> Bool { executors?.contains(executor) ?? true }
-    func mayLease(_ executor: ExecutorName) -> Bool { leasedExecutors?.contains(executor) ?? true }
-  }
-
   /// A started job whose result is not committed yet.
   private struct Held {
     let runner: RunnerName
     var hasSlot = true
   }
 
-  /// The key of a sub-queue: tickets with the same executor and priority share a line.
-  struct Lane: Hashable, Sendable {
-    let executor: ExecutorName
-    let priority: Int
-
-    init(_ ticket: Ticket) { (executor, priority) = (ticket.executor, ticket.priority) }
-  }
-
-  /// Tickets by position, in one line per priority and executor, since a runner may be restricted to some executors.
-  private var lanes: [Lane: TicketLane] = [:]
-  /// The jobs that wait only for their turn, with the position of each one's valid ticket.
-  private var waiting: [JobID: Int64] = [:]
-  /// Delayed jobs that are not due yet.
-  private var delayed: [JobID: Ticket] = [:]
+  private var ready: ReadyJobs
+  private var deferred = DeferredJobs()
   private var moments = JobMoments()
-  /// Jobs that wait for dependencies, and those among them that `takeDependent` has not returned yet.
-  private var dependent: [JobID: Ticket] = [:]
-  private var newlyDependent: [Ticket] = []
-  private var limits: KeyedLimits
-  /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
-  private let aging: Int
-  private var startsOfUrgent = 0
-  private var slots: [RunnerName: Slots] = [:]
+  private var slots: [RunnerName: RunnerSlots] = [:]
   private var window: BacklogWindow
-  /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
-  private var isStarved = false
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
@@ -135,21 +43,17 @@ struct Backlog: Sendable {
   ///   - window: how many jobs of a runner are read from the store at a time; `.max` where all are in memory.
   ///   - perCaller: how many jobs of one caller may run at a time; `nil` for no limit.
   init(aging: Int = 0, window: Int = .max, perCaller: Int? = nil) {
-    self.aging = aging
-    limits = KeyedLimits(perCaller: perCaller)
+    ready = ReadyJobs(aging: aging, perCaller: perCaller)
     self.window = BacklogWindow(size: window)
   }
 
   // MARK: Queries
 
   /// The number of waiting jobs in memory; unless `isWhole`, the store may have more.
-  var count: Int { waiting.count + delayed.count + dependent.count }
+  var count: Int { ready.count + deferred.count }
   var isEmpty: Bool { count == 0 }
-  /// The waiting job with the lowest position.
-  var first: JobID? {
-    lanes.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
-      .id
-  }
+  /// The ready job with the lowest position.
+  var first: JobID? { ready.first }
   /// Whether the whole backlog is in memory.
   var isWhole: Bool { window.isComplete }
   var runners: [RunnerName] { slots.keys.sorted() }
@@ -158,32 +62,21 @@ struct Backlog: Sendable {
   /// Jobs that run elsewhere, by runner.
   var elsewhere: [RunnerName: Set<JobID>] { slots.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
-  /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
-  /// not wait here.
-  func count(before id: JobID) -> Int? {
-    guard let position = waiting[id] else { return nil }
-    let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
-    let before = lanes.reduce(0) { count, lane in
-      if lane.key.priority < priority { return count }
-      return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
-    }
-    return min(before, waiting.count - 1)
-  }
+  /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready.
+  func count(before id: JobID) -> Int? { ready.count(before: id) }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
-  func aside(_ id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
+  func aside(_ id: JobID) -> KeyedLimits.Key? { ready.aside(id) }
 
   /// Returns the earliest start time of a delayed job; `nil` for any other job.
-  func time(of id: JobID) -> Timestamp? { delayed[id]?.timing.value?.notBefore }
+  func time(of id: JobID) -> Timestamp? { deferred.delayed[id]?.timing.value?.notBefore }
 
   /// Whether a job waits, or is held by a runner of this queue.
-  func knows(_ id: JobID) -> Bool {
-    waiting[id] != nil || held[id] != nil || delayed[id] != nil || dependent[id] != nil
-  }
+  func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
 
   /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
-    guard waiting.isEmpty, isWhole, readings.isEmpty, arrived.isEmpty, starts == .all, mayStart,
+    guard ready.isEmpty, isWhole, readings.isEmpty, arrived.isEmpty, starts == .all, mayStart,
       let slots = slots[runner]
     else {
       return false
@@ -209,7 +102,7 @@ struct Backlog: Sendable {
   // MARK: Runners
 
   mutating func add(_ runner: RunnerName, concurrency: Int, executors: Set<ExecutorName>?, isOpen: Bool, isRead: Bool) {
-    var new = Slots(concurrency: concurrency, executors: executors, isOpen: isOpen, isRead: isRead)
+    var new = RunnerSlots(concurrency: concurrency, executors: executors, isOpen: isOpen, isRead: isRead)
     // Jobs that a re-added runner is still executing keep their slots.
     new.executing = held.values.count { $0.runner == runner && $0.hasSlot }
     slots[runner] = new
@@ -225,7 +118,7 @@ struct Backlog: Sendable {
   /// Sets whether a runner takes jobs.
   mutating func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
     slots[runner]?.isOpen = isOpen
-    isStarved = false
+    ready.resetStarvation()
   }
 
   /// Applies a runner's changed settings.
@@ -240,7 +133,7 @@ struct Backlog: Sendable {
     slots[runner]?.concurrency = concurrency
     slots[runner]?.executors = executors
     slots[runner]?.isPaused = isPaused
-    isStarved = false
+    ready.resetStarvation()
   }
 
   mutating func setRead(_ runner: RunnerName) { slots[runner]?.isRead = true }
@@ -260,7 +153,7 @@ struct Backlog: Sendable {
     slots[runner]?.elsewhere.remove(id)
     slots[runner]?.executing += 1
     held[id] = Held(runner: runner)
-    limits.begin(prepared(ticket), at: now)
+    ready.countRunning(ticket, at: now)
     for reading in readings.keys { readings[reading]!.insert(id) }
   }
 
@@ -269,28 +162,17 @@ struct Backlog: Sendable {
   /// Inserts a job by priority and position, unless it already waits or is held. A delayed job becomes eligible through
   /// `elapsed`.
   mutating func insert(_ ticket: Ticket) {
-    let ticket = prepared(ticket)
+    let ticket = ready.prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
     moments.add(ticket)
-    if setAside(ticket) { return }
-    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
-    waiting[ticket.id] = ticket.position
+    if deferred.setAside(ticket) { return }
+    ready.insert(ticket)
     if ticket.timing.value == nil { truncateIfLong() }
-  }
-
-  /// Returns the ticket without its caller, unless there is a per-caller limit.
-  private func prepared(_ ticket: Ticket) -> Ticket {
-    guard limits.perCaller == nil else { return ticket }
-    var ticket = ticket
-    ticket.caller = nil
-    return ticket
   }
 
   /// Leaves jobs beyond two pages in the store, unless a runner is starved of jobs that it may start.
   private mutating func truncateIfLong() {
-    guard waiting.count / 2 > window.size, !isStarved, let last = lanes.values.compactMap(\.last?.position).max() else {
-      return
-    }
+    guard ready.count / 2 > window.size, !ready.isStarved, let last = ready.lastPosition else { return }
     window.truncate(slots.keys, at: last)
   }
 
@@ -305,47 +187,22 @@ struct Backlog: Sendable {
     insert(ticket)
   }
 
-  /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
-  private mutating func setAside(_ ticket: Ticket) -> Bool {
-    guard let timing = ticket.timing.value else { return false }
-    if !timing.after.isEmpty {
-      dependent[ticket.id] = ticket
-      newlyDependent.append(ticket)
-    } else if timing.notBefore != nil {
-      delayed[ticket.id] = ticket
-    } else {
-      return false
-    }
-    return true
-  }
-
   /// Returns the jobs with dependencies inserted since the last call. Call `admit` for each once they are met.
-  mutating func takeDependent() -> [Ticket] {
-    defer { newlyDependent = [] }
-    return newlyDependent
-  }
+  mutating func takeDependent() -> [Ticket] { deferred.takeDependent() }
 
   /// Reinserts a job whose dependencies are met.
-  mutating func admit(_ id: JobID) {
-    guard var ticket = dependent.removeValue(forKey: id), var timing = ticket.timing.value else { return }
-    timing.after = []
-    ticket.timing = Rare(timing)
-    insert(ticket)
-  }
+  mutating func admit(_ id: JobID) { if let ticket = deferred.admit(id) { insert(ticket) } }
 
   /// Inserts many jobs by merging, so the cost grows with the sum of new and waiting jobs, not with their product.
   mutating func insert(_ tickets: [Ticket]) {
     var new: [Ticket] = []
-    for ticket in tickets.lazy.map(prepared) where !knows(ticket.id) && window.admit(ticket) {
+    for ticket in tickets {
+      let ticket = ready.prepared(ticket)
+      guard !knows(ticket.id), window.admit(ticket) else { continue }
       moments.add(ticket)
-      if !setAside(ticket) { new.append(ticket) }
+      if !deferred.setAside(ticket) { new.append(ticket) }
     }
-    new.sort { $0.position < $1.position }
-    for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
-      lanes[lane, default: TicketLane()].merge(tickets)
-    }
-    waiting.reserveCapacity(waiting.count + new.count)
-    for ticket in new { waiting[ticket.id] = ticket.position }
+    ready.merge(new)
   }
 
   /// Removes a waiting job and returns whether it was present.
@@ -353,8 +210,8 @@ struct Backlog: Sendable {
   mutating func withdraw(_ id: JobID) -> Bool {
     window.noteRemoved(id)
     let wasReturning = returning.removeValue(forKey: id) != nil
-    let wasSetAside = delayed.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil
-    return waiting.removeValue(forKey: id) != nil || wasSetAside || wasReturning
+    let wasSetAside = deferred.remove(id)
+    return ready.remove(id) || wasSetAside || wasReturning
   }
 
   // MARK: Time
@@ -368,14 +225,12 @@ struct Backlog: Sendable {
     var late: [Ticket] = []
     while let moment = moments.take(at: now) {
       let ticket = moment.ticket
+      let isDelayed = deferred.delayed[ticket.id] == ticket
       if moment.isStartDeadline {
-        if delayed[ticket.id] == ticket || dependent[ticket.id]?.position == ticket.position
-          || waiting[ticket.id] == ticket.position,
-          withdraw(ticket.id)
-        {
-          late.append(ticket)
-        }
-      } else if delayed[ticket.id] == ticket {
+        let isDependent = deferred.dependent[ticket.id]?.position == ticket.position
+        let isReady = ready.position(of: ticket.id) == ticket.position
+        if isDelayed || isDependent || isReady, withdraw(ticket.id) { late.append(ticket) }
+      } else if isDelayed {
         enter(ticket.id)
       }
     }
@@ -383,27 +238,15 @@ struct Backlog: Sendable {
   }
 
   /// Ends a job's delay.
-  mutating func enter(_ id: JobID) {
-    guard var ticket = delayed.removeValue(forKey: id) ?? dependent[id] else { return }
-    var timing = ticket.timing.value
-    timing?.notBefore = nil
-    ticket.timing = Rare(timing)
-    // The job may still have unmet dependencies.
-    guard dependent[id] == nil else {
-      dependent[id] = ticket
-      return
-    }
-    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
-    waiting[id] = ticket.position
-  }
+  mutating func enter(_ id: JobID) { if let ticket = deferred.enter(id) { ready.insert(ticket) } }
 
   // MARK: Starts and ends
 
   /// Dequeues the first job that a runner with a free slot may execute; that runner holds it from now on.
   mutating func next(at now: ContinuousClock.Instant) -> Start? {
-    if waiting.isEmpty { isStarved = false }
-    guard !waiting.isEmpty, mayStart else { return nil }
-    while let key = limits.takeOpening(at: now) { readmit(key) }
+    if ready.isEmpty { ready.resetStarvation() }
+    guard !ready.isEmpty, mayStart else { return nil }
+    ready.readmitDue(at: now)
     let limit = arrived.values.min() ?? .max
     for (runner, slots) in slots where slots.takesJobs && slots.free > 0 && slots.opening(at: now) == nil {
       guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
@@ -420,19 +263,19 @@ struct Backlog: Sendable {
 
   /// Returns when a rate limit next allows a start; `nil` if no job waits or something else blocks the queue.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-    guard !waiting.isEmpty, mayStart else { return nil }
+    guard !ready.isEmpty, mayStart else { return nil }
     let ofRunners = slots.values.compactMap { $0.opening(at: now) }.min()
-    guard let ofKeys = limits.nextOpening else { return ofRunners }
+    guard let ofKeys = ready.nextOpening else { return ofRunners }
     return min(ofKeys, ofRunners ?? ofKeys)
   }
 
   /// Dequeues the first job that a runner may execute, preferring a waiting remote worker to local execution.
   private mutating func takeFirst(
-    for runner: RunnerName, _ slots: Slots, upTo limit: Int64, at now: ContinuousClock.Instant
+    for runner: RunnerName, _ slots: RunnerSlots, upTo limit: Int64, at now: ContinuousClock.Instant
   ) -> (Ticket, fetcher: UInt64?)? {
     if slots.workers.includesRemote {
       for (place, fetcher) in fetchers.enumerated() where fetcher.runner == runner && fetcher.capacity > 0 {
-        let ticket = takeFirst(upTo: limit, at: now) {
+        let ticket = ready.takeFirst(upTo: limit, in: window, at: now) {
           slots.mayLease($0) && fetcher.executors?.contains($0) ?? true
         }
         guard let ticket else { continue }
@@ -440,66 +283,8 @@ struct Backlog: Sendable {
         return (ticket, fetcher.number)
       }
     }
-    guard slots.workers.includesLocal, let ticket = takeFirst(upTo: limit, at: now, where: slots.mayUse) else {
-      return nil
-    }
-    return (ticket, nil)
-  }
-
-  private mutating func takeFirst(
-    upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool
-  ) -> Ticket? {
-    clearHeads(at: now, where: isAllowed)
-    var (first, oldest): (Ticket?, Ticket?)
-    for (lane, tickets) in lanes where isAllowed(lane.executor) {
-      guard let head = tickets.first else { continue }
-      guard head.position <= limit else { continue }
-      let hasAllBefore = head.position <= window.horizon
-      if hasAllBefore, head.position < oldest?.position ?? .max { oldest = head }
-      // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
-      guard lane.priority > 0 || hasAllBefore && (lane.priority == 0 || window.isComplete) else { continue }
-      if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
-    }
-    isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
-    guard let first else { return nil }
-    // The oldest job may be only in the store, and then has priority 0.
-    let lowest = oldest?.priority ?? (window.isComplete ? first.priority : 0)
-    startsOfUrgent = first.priority > lowest ? startsOfUrgent + 1 : 0
-    var taken = first
-    if let oldest, aging > 0, startsOfUrgent >= aging { (taken, startsOfUrgent) = (oldest, 0) }
-    lanes[Lane(taken)]!.removeFirst()
-    waiting[taken.id] = nil
-    limits.begin(taken, at: now)
-    return taken
-  }
-
-  /// Removes tickets that cannot start now from the head of each line.
-  private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
-    var isDone = false
-    while !isDone {
-      isDone = true
-      for lane in Array(lanes.keys) where isAllowed(lane.executor) {
-        while let head = lanes[lane]!.first {
-          // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
-          let isWithdrawn = waiting[head.id] != head.position
-          // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
-          guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
-          lanes[lane]!.removeFirst()
-          // Its turn passes to other jobs with the same keys, possibly in a line that this loop has already visited.
-          for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
-        }
-        if lanes[lane]!.first == nil { lanes[lane] = nil }
-      }
-    }
-  }
-
-  /// Reinserts the first job of every line that was set aside for a key, since it is unknown which of them can start.
-  /// - Returns: whether any job was reinserted.
-  @discardableResult
-  private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
-    let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
-    for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
-    return !tickets.isEmpty
+    guard slots.workers.includesLocal else { return nil }
+    return ready.takeFirst(upTo: limit, in: window, at: now, where: slots.mayUse).map { ($0, nil) }
   }
 
   /// Frees a job's slot. Call it once the write of the job's result is ordered before all later store requests.
@@ -513,7 +298,7 @@ struct Backlog: Sendable {
   mutating func drop(_ id: JobID) {
     release(id)
     held[id] = nil
-    for key in limits.end(id) { readmit(key) }
+    ready.releaseLimits(of: id)
     if let ticket = returning.removeValue(forKey: id) { insert(ticket) }
   }
 
@@ -521,7 +306,7 @@ struct Backlog: Sendable {
   mutating func putBack(_ ticket: Ticket) {
     // The start does not count against rate limits either.
     if let runner = held[ticket.id]?.runner { slots[runner]?.latest.takeBack() }
-    limits.takeBack(ticket)
+    ready.takeBack(ticket)
     drop(ticket.id)
     insert(ticket)
   }
@@ -567,7 +352,7 @@ struct Backlog: Sendable {
   /// Whether to read another page: the store has more jobs and those in memory are running low.
   var wantsMore: Bool {
     !window.isComplete && !window.isReading
-      && (waiting.count < window.size / 2 || isStarved || slots.keys.contains(where: window.awaitsFirstPage))
+      && (ready.count < window.size / 2 || ready.isStarved || slots.keys.contains(where: window.awaitsFirstPage))
   }
 
   /// Restarts paging at the beginning of a runner's backlog.
@@ -584,18 +369,11 @@ struct Backlog: Sendable {
 
   mutating func takePages(_ pages: [RunnerName: BacklogPage]) {
     // The next search sets the flag again if it still finds nothing.
-    isStarved = false
+    ready.resetStarvation()
     insert(window.endReading(pages))
   }
 
   // MARK: Reading the store
-
-  /// What a store knows of the unfinished jobs of runners, at one instant.
-  struct Snapshot: Sendable {
-    var waiting: [Ticket] = []
-    /// Jobs that run, with the runner that each is for.
-    var running: [(id: JobID, runner: RunnerName)] = []
-  }
 
   /// Marks the start of a snapshot read.
   /// - Returns: the token to pass to `apply` or `cancelReading`.
@@ -620,29 +398,5 @@ struct Backlog: Sendable {
       slots[runner]!.lastReading = reading
       slots[runner]!.isRead = true
     }
-  }
-}
-
-extension Backlog.Ticket {
-  /// Creates the ticket of a queued job; `nil` for any other job.
-  init?(_ record: JobRecord) {
-    guard record.status == .queued, let position = record.position else { return nil }
-    self.init(
-      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: position,
-      timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore)),
-      caller: ExactText(record.job.callerID))
-  }
-
-  /// Creates the ticket with which a running job would be requeued.
-  init(started record: JobRecord) {
-    self.init(
-      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,
-      timing: Rare(JobTiming(record.job.options, notBefore: nil)), caller: ExactText(record.job.callerID))
-  }
-
-  init(_ job: WaitingJob) {
-    self.init(
-      id: job.id, runner: job.runner, executor: job.executor, position: job.position, timing: job.timing,
-      caller: ExactText(job.callerID))
   }
 }

@@ -1,0 +1,83 @@
+import ExactText
+
+// The values that a backlog takes and returns.
+
+extension Backlog {
+  /// A job that waits.
+  struct Ticket: Hashable, Sendable {
+    let id: JobID
+    /// The runner that the job names; another runner of the queue may execute it.
+    let runner: RunnerName
+    let executor: ExecutorName
+    /// Assigned by the store when the job was first enqueued; a requeued job keeps it.
+    let position: Int64
+    var timing: Rare<JobTiming> = .none
+    /// The job's caller; the backlog keeps it only if there is a per-caller limit.
+    var caller: ExactText?
+
+    var priority: Int { timing.value?.priority ?? 0 }
+  }
+
+  /// A job that leaves the backlog for a runner.
+  struct Start: Hashable, Sendable {
+    let ticket: Ticket
+    let runner: RunnerName
+    /// The remote worker that executes it; `nil` for the node.
+    var fetcher: UInt64?
+  }
+
+  /// A remote worker that waits for jobs of a runner.
+  struct Fetcher: Hashable, Sendable {
+    let number: UInt64
+    let runner: RunnerName
+    /// The executors that the worker supports; `nil` for any.
+    let executors: Set<ExecutorName>?
+    /// How many more jobs it takes.
+    var capacity: Int
+  }
+
+  /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
+  struct Transfer: Hashable, Sendable {
+    let runner: RunnerName
+    let giver: NodeName
+  }
+
+  /// The key of a sub-queue: tickets with the same executor and priority share a line.
+  struct Lane: Hashable, Sendable {
+    let executor: ExecutorName
+    let priority: Int
+
+    init(_ ticket: Ticket) { (executor, priority) = (ticket.executor, ticket.priority) }
+  }
+
+  /// What a store knows of the unfinished jobs of runners, at one instant.
+  struct Snapshot: Sendable {
+    var waiting: [Ticket] = []
+    /// Jobs that run, with the runner that each is for.
+    var running: [(id: JobID, runner: RunnerName)] = []
+  }
+}
+
+extension Backlog.Ticket {
+  /// Creates the ticket of a queued job; `nil` for any other job.
+  init?(_ record: JobRecord) {
+    guard record.status == .queued, let position = record.position else { return nil }
+    self.init(
+      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: position,
+      timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore)),
+      caller: ExactText(record.job.callerID))
+  }
+
+  /// Creates the ticket with which a running job would be requeued.
+  init(started record: JobRecord) {
+    self.init(
+      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,
+      timing: Rare(JobTiming(record.job.options, notBefore: nil)), caller: ExactText(record.job.callerID))
+  }
+
+  init(_ job: WaitingJob) {
+    self.init(
+      id: job.id, runner: job.runner, executor: job.executor, position: job.position, timing: job.timing,
+      caller: ExactText(job.callerID))
+  }
+}

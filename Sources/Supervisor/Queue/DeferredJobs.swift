@@ -1,0 +1,58 @@
+/// The jobs of a backlog that wait for a start time or for other jobs.
+struct DeferredJobs: Sendable {
+  typealias Ticket = Backlog.Ticket
+
+  /// Delayed jobs that are not due yet.
+  private(set) var delayed: [JobID: Ticket] = [:]
+  /// Jobs that wait for dependencies, and those among them that `takeDependent` has not returned yet.
+  private(set) var dependent: [JobID: Ticket] = [:]
+  private var newlyDependent: [Ticket] = []
+
+  var count: Int { delayed.count + dependent.count }
+
+  func contains(_ id: JobID) -> Bool { delayed[id] != nil || dependent[id] != nil }
+
+  /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
+  mutating func setAside(_ ticket: Ticket) -> Bool {
+    guard let timing = ticket.timing.value else { return false }
+    if !timing.after.isEmpty {
+      dependent[ticket.id] = ticket
+      newlyDependent.append(ticket)
+    } else if timing.notBefore != nil {
+      delayed[ticket.id] = ticket
+    } else {
+      return false
+    }
+    return true
+  }
+
+  /// Returns the jobs with dependencies that were set aside since the last call.
+  mutating func takeDependent() -> [Ticket] {
+    defer { newlyDependent = [] }
+    return newlyDependent
+  }
+
+  /// Removes a job whose dependencies are met, and returns its ticket without them.
+  mutating func admit(_ id: JobID) -> Ticket? {
+    guard var ticket = dependent.removeValue(forKey: id), var timing = ticket.timing.value else { return nil }
+    timing.after = []
+    ticket.timing = Rare(timing)
+    return ticket
+  }
+
+  /// Ends a job's delay. Removes and returns the job, unless it still has unmet dependencies.
+  mutating func enter(_ id: JobID) -> Ticket? {
+    guard var ticket = delayed.removeValue(forKey: id) ?? dependent[id] else { return nil }
+    var timing = ticket.timing.value
+    timing?.notBefore = nil
+    ticket.timing = Rare(timing)
+    if dependent[id] == nil { return ticket }
+    dependent[id] = ticket
+    return nil
+  }
+
+  /// Removes a job and returns whether it was present.
+  mutating func remove(_ id: JobID) -> Bool {
+    delayed.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil
+  }
+}

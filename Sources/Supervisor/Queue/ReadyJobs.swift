@@ -1,0 +1,152 @@
+/// The jobs of a backlog that wait only for their turn. Picks the next one by priority, position, aging and per-key
+/// limits.
+struct ReadyJobs: Sendable {
+  typealias Ticket = Backlog.Ticket
+  private typealias Lane = Backlog.Lane
+
+  /// Tickets by position, in one line per priority and executor, since a runner may be restricted to some executors.
+  private var lanes: [Lane: TicketLane] = [:]
+  /// The jobs that wait only for their turn, with the position of each one's valid ticket.
+  private var waiting: [JobID: Int64] = [:]
+  private var limits: KeyedLimits
+  /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
+  private let aging: Int
+  private var startsOfUrgent = 0
+  /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
+  private(set) var isStarved = false
+
+  init(aging: Int, perCaller: Int?) {
+    self.aging = aging
+    limits = KeyedLimits(perCaller: perCaller)
+  }
+
+  var count: Int { waiting.count }
+  var isEmpty: Bool { waiting.isEmpty }
+  var lastPosition: Int64? { lanes.values.compactMap(\.last?.position).max() }
+  /// When a key's rate limit next allows a start; `nil` if none holds a job back.
+  var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
+  /// The waiting job with the lowest position.
+  var first: JobID? {
+    lanes.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
+      .id
+  }
+
+  /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
+  /// not wait here.
+  func count(before id: JobID) -> Int? {
+    guard let position = waiting[id] else { return nil }
+    let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
+    let before = lanes.reduce(0) { count, lane in
+      if lane.key.priority < priority { return count }
+      return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
+    }
+    return min(before, waiting.count - 1)
+  }
+
+  /// Returns the key whose concurrency or rate limit holds a job back, if any.
+  func aside(_ id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
+
+  /// Returns the ticket without its caller, unless there is a per-caller limit.
+  func prepared(_ ticket: Ticket) -> Ticket {
+    guard limits.perCaller == nil else { return ticket }
+    var ticket = ticket
+    ticket.caller = nil
+    return ticket
+  }
+
+  func position(of id: JobID) -> Int64? { waiting[id] }
+
+  mutating func insert(_ ticket: Ticket) {
+    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
+    waiting[ticket.id] = ticket.position
+  }
+
+  mutating func merge(_ tickets: [Ticket]) {
+    let new = tickets.sorted { $0.position < $1.position }
+    for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
+      lanes[lane, default: TicketLane()].merge(tickets)
+    }
+    waiting.reserveCapacity(waiting.count + new.count)
+    for ticket in new { waiting[ticket.id] = ticket.position }
+  }
+
+  /// Removes a job and returns whether it was present.
+  mutating func remove(_ id: JobID) -> Bool { waiting.removeValue(forKey: id) != nil }
+
+  mutating func resetStarvation() { isStarved = false }
+
+  // MARK: Starts
+
+  /// Counts a job that is already running against the limits of its keys.
+  mutating func countRunning(_ ticket: Ticket, at now: ContinuousClock.Instant) {
+    limits.begin(prepared(ticket), at: now)
+  }
+
+  /// Refunds the rate limits of a job that could not start.
+  mutating func takeBack(_ ticket: Ticket) { limits.takeBack(ticket) }
+
+  /// Passes the per-key capacity of a job that no longer runs to the jobs that were held back.
+  mutating func releaseLimits(of id: JobID) { for key in limits.end(id) { readmit(key) } }
+
+  /// Reinserts the jobs whose key's rate limit allows a start again.
+  mutating func readmitDue(at now: ContinuousClock.Instant) {
+    while let key = limits.takeOpening(at: now) { readmit(key) }
+  }
+
+  /// Dequeues the next job that has an allowed executor and a position up to `limit`.
+  mutating func takeFirst(
+    upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
+    where isAllowed: (ExecutorName) -> Bool
+  ) -> Ticket? {
+    clearHeads(at: now, where: isAllowed)
+    var (first, oldest): (Ticket?, Ticket?)
+    for (lane, tickets) in lanes where isAllowed(lane.executor) {
+      guard let head = tickets.first, head.position <= limit else { continue }
+      let hasAllBefore = head.position <= window.horizon
+      if hasAllBefore, head.position < oldest?.position ?? .max { oldest = head }
+      // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
+      guard lane.priority > 0 || hasAllBefore && (lane.priority == 0 || window.isComplete) else { continue }
+      if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
+    }
+    isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
+    guard let first else { return nil }
+    // The oldest job may be only in the store, and then has priority 0.
+    let lowest = oldest?.priority ?? (window.isComplete ? first.priority : 0)
+    startsOfUrgent = first.priority > lowest ? startsOfUrgent + 1 : 0
+    var taken = first
+    if let oldest, aging > 0, startsOfUrgent >= aging { (taken, startsOfUrgent) = (oldest, 0) }
+    lanes[Lane(taken)]!.removeFirst()
+    waiting[taken.id] = nil
+    limits.begin(taken, at: now)
+    return taken
+  }
+
+  /// Removes tickets that cannot start now from the head of each line.
+  private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
+    var isDone = false
+    while !isDone {
+      isDone = true
+      for lane in Array(lanes.keys) where isAllowed(lane.executor) {
+        while let head = lanes[lane]!.first {
+          // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
+          let isWithdrawn = waiting[head.id] != head.position
+          // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
+          guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
+          lanes[lane]!.removeFirst()
+          // Its turn passes to other jobs with the same keys, possibly in a line that this loop has already visited.
+          for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
+        }
+        if lanes[lane]!.first == nil { lanes[lane] = nil }
+      }
+    }
+  }
+
+  /// Reinserts the first job of every line that was set aside for a key, since it is unknown which of them can start.
+  /// - Returns: whether any job was reinserted.
+  @discardableResult
+  private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
+    let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
+    for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
+    return !tickets.isEmpty
+  }
+}
