@@ -72,11 +72,13 @@ struct TestNode {
     storage.node = NodeName(trusted: "n1")
     let store = try await SQLiteJobStore.open(
       path: options.database ?? "\(directory.path)/jobs.db", loop: loop, options: storage, logger: .silent)
-    let settings = JobSettings(
-      node: NodeName(trusted: "n1"), instance: store.instance, maxOutputBytes: options.maxOutputBytes,
-      killGrace: options.killGrace, maxWaitingPerCaller: options.maxWaitingPerCaller,
-      maxWaitingBytesPerCaller: options.maxWaitingBytesPerCaller, maxRunningPerCaller: options.maxRunningPerCaller,
-      baseEnvironment: ["PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": directory.path])
+    var settings = JobSettings(node: NodeName(trusted: "n1"), instance: store.instance)
+    settings.maxOutputBytes = options.maxOutputBytes
+    settings.killGrace = options.killGrace
+    settings.maxWaitingPerCaller = options.maxWaitingPerCaller
+    settings.maxWaitingBytesPerCaller = options.maxWaitingBytesPerCaller
+    settings.maxRunningPerCaller = options.maxRunningPerCaller
+    settings.baseEnvironment["HOME"] = directory.path
     let registry = RunnerRegistry(
       context: RunnerContext(
         loop: loop, store: store, executors: try Executors(options.executors), settings: settings,

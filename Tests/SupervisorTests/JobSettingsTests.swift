@@ -4,8 +4,8 @@ import Testing
 
 struct JobSettingsTests {
   @Test func `a job overrides inherited variables, but not those that identify it`() throws {
-    let settings = JobSettings(
-      node: NodeName(trusted: "n"), instance: "i", baseEnvironment: ["A": "base", "B": "base"])
+    var settings = JobSettings(node: NodeName(trusted: "n"), instance: "i")
+    settings.baseEnvironment = ["A": "base", "B": "base"]
     let executor = try ProcessExecutor(
       ExecutorConfiguration(name: .shell, command: ["/bin/sh"], environment: ["B": "executor", "C": "executor"]),
       searchPath: "/bin")

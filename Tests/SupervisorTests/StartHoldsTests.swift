@@ -77,7 +77,7 @@ struct StartHoldsTests {
     #expect(Set(holds.elapsed(at: at(250))) == [.tryOne(queue(1)), .tryOne(queue(2))])
     // One now waits for what the other waits for, and is behind it.
     #expect(holds.failed(queue(1), other, reason: "full", at: at(260)) == [])
-    #expect(holds.holds[queue(1)]?.cause == other && holds.holds[queue(1)]?.since == start)
+    #expect(holds.holds[queue(1)]?.cause == other)
     #expect(holds.started(queue(2)) == [.open(queue(2)), .tryOne(queue(1))])
   }
 

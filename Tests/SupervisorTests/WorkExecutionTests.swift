@@ -37,7 +37,7 @@ struct WorkExecutionTests {
       let execution = WorkExecution(
         loop: loop, executors: try Executors([]),
         settings: JobSettings(node: NodeName(trusted: "w"), instance: "test"), processes: processes,
-        launcher: try Launcher(), groups: nil, workspaces: workspaces, logger: logger)
+        launcher: try Launcher(), groups: nil, workspaces: workspaces)
       try await body(Scene(execution: execution, processes: processes))
       await workspaces.close()
     }.result

@@ -1,5 +1,4 @@
 import Cluster
-import Synchronization
 
 /// The job statistics of one minute.
 public struct JobMinute: Hashable, Sendable {

@@ -38,13 +38,13 @@ struct Sandbox: Sendable {
       guard let real = Self.realPath(path) else {
         throw refusal("cannot let jobs read \(path): \(String(cString: strerror(errno)))")
       }
-      for place in Self.ownPlaces where [path, real].contains(where: { Self.path($0, isIn: place, orIs: true) }) {
+      for place in Self.ownPlaces where [path, real].contains(where: { Self.path($0, isIn: place) }) {
         throw refusal("cannot let jobs read \(path): a sandbox has its own \(place)")
       }
     }
     // Paths under a system path need no second mount.
     let further = settings.readablePaths.filter { path in
-      !Self.systemPaths.contains { Self.path(path, isIn: $0, orIs: true) }
+      !Self.systemPaths.contains { Self.path(path, isIn: $0) }
     }
     readablePaths = Self.systemPaths.filter { access($0, F_OK) == 0 } + further
     // A file that is not there yet has no real path, so both forms count.
@@ -53,7 +53,7 @@ struct Sandbox: Sendable {
       let forms = Set([secret, Self.realPath(secret) ?? secret])
       for (path, places) in visible {
         let isSeen = forms.contains { form in
-          places.contains { Self.path(form, isIn: $0, orIs: true) || Self.path($0, isIn: form, orIs: true) }
+          places.contains { Self.path(form, isIn: $0) || Self.path($0, isIn: form) }
         }
         guard isSeen else { continue }
         throw refusal("jobs would see \(secret), which is private to the node, since they may read \(path)")
@@ -75,9 +75,8 @@ struct Sandbox: Sendable {
       memoryBytes: settings.memoryBytes)
   }
 
-  private static func path(_ path: String, isIn directory: String, orIs isEqual: Bool) -> Bool {
-    if path == directory { return isEqual }
-    return directory != "/" && path.utf8.starts(with: "\(directory)/".utf8)
+  private static func path(_ path: String, isIn directory: String) -> Bool {
+    path == directory || directory != "/" && path.utf8.starts(with: "\(directory)/".utf8)
   }
 
   private static func realPath(_ path: String) -> String? {

@@ -8,13 +8,8 @@ public struct SandboxSettings: Hashable, Sendable {
   /// The combined size limit of a job's `/tmp` and `/dev/shm`, in bytes.
   public var memoryBytes: Int
 
-  /// The default for `memoryBytes`: 256 MiB.
-  public static let defaultMemoryBytes = 256 << 20
-
   /// Creates settings; by default, jobs have no network and can read only the system paths of the host.
-  public init(
-    hasNetwork: Bool = false, readablePaths: [String] = [], memoryBytes: Int = SandboxSettings.defaultMemoryBytes
-  ) {
+  public init(hasNetwork: Bool = false, readablePaths: [String] = [], memoryBytes: Int = 256 << 20) {
     self.hasNetwork = hasNetwork
     self.readablePaths = readablePaths
     self.memoryBytes = memoryBytes

@@ -1,5 +1,4 @@
 import EventLoop
-import Logging
 
 /// The execution engine of a remote worker. It runs jobs with the same executors, launcher, workspaces and limits as a
 /// node's runners, but without a queue or a store. Jobs are identified by their lease.
@@ -12,7 +11,6 @@ public actor WorkExecution {
   private let launcher: Launcher
   private let groups: ControlGroups?
   private let workspaces: Workspaces
-  private let logger: Logger
   private var running: [WorkLease: Work] = [:]
 
   private struct Work {
@@ -35,7 +33,7 @@ public actor WorkExecution {
   /// Creates an engine with no running jobs. Pass `nil` for `groups` to run jobs without control groups.
   public init(
     loop: EventLoop, executors: Executors, settings: JobSettings, processes: ProcessGuard, launcher: Launcher,
-    groups: ControlGroups?, workspaces: Workspaces, logger: Logger
+    groups: ControlGroups?, workspaces: Workspaces
   ) {
     self.loop = loop
     self.executors = executors
@@ -44,7 +42,6 @@ public actor WorkExecution {
     self.launcher = launcher
     self.groups = groups
     self.workspaces = workspaces
-    self.logger = logger
   }
 
   /// Runs a job, and returns after cleaning up its processes and workspace.

@@ -12,7 +12,9 @@ public struct JobSummary: Hashable, Sendable {
   public let startedAt: Timestamp?
   /// When the job reached its final status, successful or not.
   public let completedAt: Timestamp?
+}
 
+extension JobSummary {
   /// Extracts the summary from a full record.
   public init(_ record: JobRecord) {
     id = record.job.id
@@ -21,17 +23,5 @@ public struct JobSummary: Hashable, Sendable {
     createdAt = record.createdAt
     startedAt = record.startedAt
     completedAt = record.completedAt
-  }
-
-  init(
-    id: JobID, runner: RunnerName, status: JobStatus, createdAt: Timestamp, startedAt: Timestamp?,
-    completedAt: Timestamp?
-  ) {
-    self.id = id
-    self.runner = runner
-    self.status = status
-    self.createdAt = createdAt
-    self.startedAt = startedAt
-    self.completedAt = completedAt
   }
 }

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#endif
+import Glibc
 
 /// An instant in UTC with millisecond resolution, written as RFC 3339: `2026-11-24T02:02:19.123Z`.
 public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible {

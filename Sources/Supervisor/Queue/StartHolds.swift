@@ -27,7 +27,6 @@ struct StartHolds: Sendable {
     let cause: Cause
     /// A description of the latest failure.
     var reason: String
-    let since: ContinuousClock.Instant
   }
 
   private struct Lane {
@@ -74,7 +73,7 @@ struct StartHolds: Sendable {
     let hold = holds[queue]
     // A job that was started concurrently has already put this queue on hold.
     if hold != nil && !isTrying(queue) { return [] }
-    holds[queue] = Hold(cause: cause, reason: reason, since: hold?.since ?? now)
+    holds[queue] = Hold(cause: cause, reason: reason)
     guard let hold, hold.cause == cause else {
       let first = pause ?? Self.firstPause
       lanes[

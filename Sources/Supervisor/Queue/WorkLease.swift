@@ -221,20 +221,14 @@ public struct WorkRequest: Hashable, Sendable {
   /// The executors that the worker supports; `nil` for any.
   public var executors: Set<ExecutorName>?
   /// The maximum number of jobs to lease, at least 1.
-  public var limit: Int
+  public var limit = 1
   /// How long to wait for the first job, in milliseconds.
-  public var waitMilliseconds: Int
+  public var waitMilliseconds = 0
 
-  /// Creates a request; by default, for one job of any executor, without waiting.
-  public init(
-    runner: RunnerName, worker: WorkerName, executors: Set<ExecutorName>? = nil, limit: Int = 1,
-    waitMilliseconds: Int = 0
-  ) {
+  /// Creates a request for one job of any executor, without waiting.
+  public init(runner: RunnerName, worker: WorkerName) {
     self.runner = runner
     self.worker = worker
-    self.executors = executors
-    self.limit = limit
-    self.waitMilliseconds = waitMilliseconds
   }
 }
 

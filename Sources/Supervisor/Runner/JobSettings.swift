@@ -8,9 +8,9 @@ public struct JobSettings: Sendable {
   /// Identity of the data directory; every child carries it (`Orphans`).
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
-  public var maxOutputBytes: Int
+  public var maxOutputBytes = 1 << 20
   /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
-  public var priorityAging: Int
+  public var priorityAging = 20
   /// How many jobs of one caller may wait; `nil` for no bound.
   public var maxWaitingPerCaller: Int?
   /// The maximum total payload size of one caller's waiting jobs; `nil` for no bound.
@@ -18,26 +18,14 @@ public struct JobSettings: Sendable {
   /// How many jobs of one caller may run at a time in a queue; `nil` for no bound.
   public var maxRunningPerCaller: Int?
   /// The grace period between SIGTERM and SIGKILL.
-  public var killGrace: Duration
+  public var killGrace = Duration.seconds(5)
   /// What children inherit of the node's environment: `PATH`, `HOME`, `LANG`, `TZ`.
-  public var baseEnvironment: [VariableName: String]
+  public var baseEnvironment: [VariableName: String] = ["PATH": "/usr/local/bin:/usr/bin:/bin"]
 
   /// Creates settings, by default without per-caller limits.
-  public init(
-    node: NodeName, instance: String, maxOutputBytes: Int = 1 << 20, killGrace: Duration = .seconds(5),
-    priorityAging: Int = 20, maxWaitingPerCaller: Int? = nil, maxWaitingBytesPerCaller: Int? = nil,
-    maxRunningPerCaller: Int? = nil,
-    baseEnvironment: [VariableName: String] = ["PATH": "/usr/local/bin:/usr/bin:/bin"]
-  ) {
+  public init(node: NodeName, instance: String) {
     self.node = node
     self.instance = instance
-    self.maxOutputBytes = maxOutputBytes
-    self.killGrace = killGrace
-    self.priorityAging = priorityAging
-    self.maxWaitingPerCaller = maxWaitingPerCaller
-    self.maxWaitingBytesPerCaller = maxWaitingBytesPerCaller
-    self.maxRunningPerCaller = maxRunningPerCaller
-    self.baseEnvironment = baseEnvironment
   }
 
   /// Returns the variables common to all jobs of an executor.

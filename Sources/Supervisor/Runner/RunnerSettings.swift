@@ -23,13 +23,13 @@ public struct RunnerSettings: Hashable, Sendable {
   /// The failures that trigger a retry; `nil` for none.
   public var retryOn: Set<RetryCondition>?
   /// The pauses before further attempts.
-  public var backoff: Backoff
+  public var backoff = Backoff()
   /// The timeout for jobs whose own `timeout` is 0; 0 here means no limit.
   public var defaultTimeoutSeconds: Double
   /// Who executes its jobs.
-  public var workers: RunnerWorkers
+  public var workers = RunnerWorkers.local
   /// How long a remote worker's lease lasts without renewal, within `JobLease.lengths`.
-  public var leaseSeconds: Int
+  public var leaseSeconds = 60
   /// How often it may start a job; `nil` for no limit.
   public var rate: StartRate?
   /// The placement constraints on node labels.
@@ -41,8 +41,7 @@ public struct RunnerSettings: Hashable, Sendable {
   public init(
     name: RunnerName, queue: QueueName, concurrency: Int = 1, executors: Set<ExecutorName>? = nil,
     onNodeLoss: NodeLossPolicy = .requeue, maxAttempts: Int = 3, retryOn: Set<RetryCondition>? = nil,
-    backoff: Backoff = Backoff(), defaultTimeoutSeconds: Double = 300, workers: RunnerWorkers = .local,
-    leaseSeconds: Int = 60, rate: StartRate? = nil
+    defaultTimeoutSeconds: Double = 300
   ) {
     self.name = name
     self.queue = queue
@@ -51,11 +50,7 @@ public struct RunnerSettings: Hashable, Sendable {
     self.onNodeLoss = onNodeLoss
     self.maxAttempts = maxAttempts
     self.retryOn = retryOn
-    self.backoff = backoff
     self.defaultTimeoutSeconds = defaultTimeoutSeconds
-    self.workers = workers
-    self.leaseSeconds = leaseSeconds
-    self.rate = rate
   }
 
   /// Returns a job's effective retry policy: its own, completed by the runner's.
