@@ -207,33 +207,27 @@ extension JobOptions {
 
   /// Parses the format of `text`, ignoring options that only a newer version knows.
   public init(text: String) {
-    for word in text.utf8.split(separator: UInt8(ascii: " ")) {
-      let parts = word.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-        .map { String(Substring($0)) }
-      guard parts.count == 2 else { continue }
-      let time = Int64(parts[1]).map(Timestamp.init(milliseconds:))
-      switch ExactText(parts[0]) {
-      case "priority": priority = Int(parts[1]) ?? 0
+    for (name, value) in text.assignments(separatedBy: " ") {
+      let time = Int64(value).map(Timestamp.init(milliseconds:))
+      switch ExactText(name) {
+      case "priority": priority = Int(value) ?? 0
       case "run_at": runAt = time
       case "start_before": startBefore = time
-      case "after":
-        after = parts[1].utf8.split(separator: UInt8(ascii: ",")).map { JobID(trusted: Self.decoded($0)) }
-      case "on_failure": onFailure = DependencyPolicy(exactly: parts[1]) ?? .fail
+      case "after": after = value.fields(separatedBy: ",").map { JobID(trusted: Self.decoded($0.utf8)) }
+      case "on_failure": onFailure = DependencyPolicy(exactly: value) ?? .fail
       case "limit":
-        let words = parts[1].utf8.split(separator: UInt8(ascii: ","), maxSplits: 1, omittingEmptySubsequences: false)
+        let words = value.utf8.split(separator: UInt8(ascii: ","), maxSplits: 1, omittingEmptySubsequences: false)
         guard words.count == 2, let number = Int(String(Substring(words[0]))) else { break }
         limit = ConcurrencyLimit(key: ExactText(Self.decoded(words[1])), concurrency: number)
-      case "limit_rate": limit?.rate = StartRate(text: parts[1])
-      case "trace": trace = TraceContext(parts[1])
-      case "unique": unique = UniqueKey(key: ExactText(Self.decoded(parts[1].utf8)))
+      case "limit_rate": limit?.rate = StartRate(text: value)
+      case "trace": trace = TraceContext(value)
+      case "unique": unique = UniqueKey(key: ExactText(Self.decoded(value.utf8)))
       case "unique_while":
-        let states = parts[1].utf8.split(separator: UInt8(ascii: ",")).compactMap {
-          JobStatus(exactly: String(Substring($0)))
-        }
+        let states = value.fields(separatedBy: ",").compactMap(JobStatus.init(exactly:))
         unique = unique.map { UniqueKey(key: $0.key, states: Set(states), seconds: $0.seconds) }
       case "unique_for":
-        unique = unique.map { UniqueKey(key: $0.key, states: $0.states, seconds: Double(parts[1]) ?? 0) }
-      default: retry.read(parts[0], parts[1])
+        unique = unique.map { UniqueKey(key: $0.key, states: $0.states, seconds: Double(value) ?? 0) }
+      default: retry.read(name, value)
       }
     }
   }
@@ -252,7 +246,7 @@ extension RetryPolicy {
   }
 
   mutating func read(_ name: String, _ value: String) {
-    let parts = value.utf8.split(separator: UInt8(ascii: ",")).map { String(Substring($0)) }
+    let parts = value.fields(separatedBy: ",")
     switch ExactText(name) {
     case "max_attempts": maxAttempts = Int(value)
     case "retry_on": conditions = Set(parts.compactMap(RetryCondition.init(text:)))

@@ -27,7 +27,7 @@ extension StartRate {
 
   /// Parses `text`; returns `nil` if it is malformed or out of range.
   init?(text: String) {
-    let parts = text.utf8.split(separator: UInt8(ascii: ",")).map { String(Substring($0)) }
+    let parts = text.fields(separatedBy: ",")
     guard parts.count == 2, let starts = Int(parts[0]), let seconds = Double(parts[1]), Self.starts.contains(starts),
       Self.spans.contains(seconds)
     else { return nil }

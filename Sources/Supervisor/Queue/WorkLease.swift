@@ -48,7 +48,7 @@ public struct JobLease: Hashable, Sendable {
 
   /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
-    let parts = text.utf8.split(separator: UInt8(ascii: " "), maxSplits: 2).map { String(Substring($0)) }
+    let parts = text.fields(separatedBy: " ", maxSplits: 2)
     guard parts.count == 3, let number = UInt64(parts[0], radix: 16), let seconds = Int(parts[1]) else { return nil }
     self.init(number: number, seconds: seconds, worker: WorkerName(trusted: parts[2]))
   }

@@ -87,32 +87,21 @@ extension RunnerOverrides {
     return (lines + retry.words).joined(separator: "\n")
   }
 
-  private static func terms(_ text: String) -> [NodeTerm] {
-    text.utf8.split(separator: UInt8(ascii: "\t")).compactMap { NodeTerm(String(Substring($0))) }
-  }
-
   /// Parses `text`, ignoring keys that only newer nodes know.
   public init(text: String) {
-    for line in text.utf8.split(separator: UInt8(ascii: "\n")) {
-      let parts = line.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-        .map { String(Substring($0)) }
-      guard parts.count == 2 else { continue }
-      switch ExactText(parts[0]) {
-      case "concurrency": concurrency = Int(parts[1]).map { max($0, 1) }
-      case "executors":
-        let names = parts[1].utf8.split(separator: UInt8(ascii: "\t")).map {
-          ExecutorName(trusted: String(Substring($0)))
-        }
-        executors = Set(names)
-      case "on_node_loss": onNodeLoss = NodeLossPolicy(exactly: parts[1])
-      case "default_timeout_seconds": defaultTimeoutSeconds = Double(parts[1])
-      case "workers": workers = RunnerWorkers(exactly: parts[1])
-      case "lease_seconds": leaseSeconds = Int(parts[1]).flatMap { JobLease.lengths.contains($0) ? $0 : nil }
-      case "require": required = Self.terms(parts[1])
-      case "prefer": preferred = Self.terms(parts[1])
-      case "rate": rate = StartRate(text: parts[1])
+    for (name, value) in text.assignments(separatedBy: "\n") {
+      switch ExactText(name) {
+      case "concurrency": concurrency = Int(value).map { max($0, 1) }
+      case "executors": executors = Set(value.fields(separatedBy: "\t").map(ExecutorName.init(trusted:)))
+      case "on_node_loss": onNodeLoss = NodeLossPolicy(exactly: value)
+      case "default_timeout_seconds": defaultTimeoutSeconds = Double(value)
+      case "workers": workers = RunnerWorkers(exactly: value)
+      case "lease_seconds": leaseSeconds = Int(value).flatMap { JobLease.lengths.contains($0) ? $0 : nil }
+      case "require": required = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
+      case "prefer": preferred = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
+      case "rate": rate = StartRate(text: value)
       case "paused": isPaused = true
-      default: retry.read(parts[0], parts[1])
+      default: retry.read(name, value)
       }
     }
   }

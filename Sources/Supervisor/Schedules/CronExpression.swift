@@ -68,15 +68,13 @@ public struct CronExpression: Hashable, Sendable {
       return number
     }
     var values: Set<Int> = []
-    for part in field.utf8.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false) {
-      let halves = part.split(separator: UInt8(ascii: "/"), maxSplits: 1, omittingEmptySubsequences: false)
-        .map { String(Substring($0)) }
+    for part in field.fields(separatedBy: ",", keepingEmpty: true) {
+      let halves = part.fields(separatedBy: "/", maxSplits: 1, keepingEmpty: true)
       let step = halves.count == 2 ? Int(halves[1]) ?? 0 : 1
       guard step > 0, step <= range.upperBound + 1 else {
         throw Invalid(reason: "has a step in its \(what) that is not a number from 1 to \(range.upperBound + 1)")
       }
-      let ends = halves[0].utf8.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
-        .map { String(Substring($0)) }
+      let ends = halves[0].fields(separatedBy: "-", keepingEmpty: true)
       guard ends.count <= 2 else { throw Invalid(reason: "has a range in its \(what) with more than one \"-\"") }
       var (low, high) = (range.lowerBound, range.upperBound)
       if !isAny(halves[0]) {

@@ -52,8 +52,7 @@ public struct ExportPosition: Hashable, Sendable, CustomStringConvertible {
 
   /// Reads what `description` wrote.
   public init?(_ text: String) {
-    let words = text.utf8.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
-      .map { String(Substring($0)) }
+    let words = text.fields(separatedBy: ":", keepingEmpty: true)
     let numbers = words.dropFirst().compactMap { Int64($0) }
     guard let part = ExportPart(exactly: words[0]), numbers.count == words.count - 1 else { return nil }
     self.init(part, place: numbers)
