@@ -81,22 +81,15 @@ struct ClusterSnapshot: Hashable, Sendable {
       changes.append(ClusterChange(kind: kind, node: name))
     }
     for name in Set(runners.keys).union(before.runners.keys).sorted() {
-      let (now, then) = (runners[name], before.runners[name])
-      guard now != then else { continue }
-      guard let now else {
-        changes.append(ClusterChange(kind: .runnerRemoved, node: nil, runner: name, former: then?.owner))
-        continue
+      func add(_ kind: ClusterChange.Kind, former: NodeName? = nil) {
+        changes.append(ClusterChange(kind: kind, node: runners[name]?.owner, runner: name, former: former))
       }
-      guard let then else {
-        changes.append(ClusterChange(kind: .runnerRegistered, node: now.owner, runner: name))
-        continue
-      }
-      if now.owner != then.owner {
-        changes.append(ClusterChange(kind: .runnerMoved, node: now.owner, runner: name, former: then.owner))
-      }
-      if now.isStopped != then.isStopped {
-        changes.append(
-          ClusterChange(kind: now.isStopped ? .runnerStopped : .runnerStarted, node: now.owner, runner: name))
+      switch (before.runners[name], runners[name]) {
+      case (nil, _): add(.runnerRegistered)
+      case (let then?, nil): add(.runnerRemoved, former: then.owner)
+      case (let then?, let now?):
+        if now.owner != then.owner { add(.runnerMoved, former: then.owner) }
+        if now.isStopped != then.isStopped { add(now.isStopped ? .runnerStopped : .runnerStarted) }
       }
     }
     return changes + settingChanges(since: before) + scheduleChanges(since: before)

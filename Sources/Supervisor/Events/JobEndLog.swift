@@ -11,14 +11,10 @@ extension RunnerContext {
   func logEnd(of record: JobRecord, exitStatus: Int64? = nil, reason: String? = nil) {
     measurements.ended(record)
     let isRoutine = record.status == .completed && exitStatus == nil
-    logger.log(
-      level: isRoutine ? .debug : .info, "job ended",
-      metadata: Self.fields(of: record, exitStatus: exitStatus, reason: reason, node: settings.node))
+    logger.log(level: isRoutine ? .debug : .info, "job ended", metadata: fields(of: record, exitStatus, reason))
   }
 
-  private static func fields(
-    of record: JobRecord, exitStatus: Int64?, reason: String?, node: NodeName
-  ) -> Logger.Metadata {
+  private func fields(of record: JobRecord, _ exitStatus: Int64?, _ reason: String?) -> Logger.Metadata {
     var fields: Logger.Metadata = [
       "job": "\(record.job.id)", "runner": "\(record.job.runner)", "outcome": "\(record.status.rawValue)",
       "attempt": .stringConvertible(record.attempt), "node": "\(node)",

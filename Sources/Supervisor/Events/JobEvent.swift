@@ -120,10 +120,9 @@ extension JobEvent {
     case .start(let at, let lease):
       let reason = lease.map { "by worker \($0.worker)" } ?? ""
       self.init(.started, at: at, node: node, attempt: attempt, reason: reason, who: who)
-    case .spawned: return nil
+    case .spawned, .hurry: return nil
     case .retryAfterBackoff(let reason, _, let at):
       self.init(.retrying, at: at, node: node, attempt: attempt, reason: reason)
-    case .hurry: return nil
     case .requeue(let at, let reason):
       self.init(.requeued, at: at, node: node, attempt: attempt, reason: reason)
     case .putBack(let at): self.init(.unstarted, at: at, node: node, attempt: attempt)
@@ -215,7 +214,7 @@ extension [JobEvent] {
       switch event.kind {
       case .started:
         attempts.append(JobAttempt(number: event.attempt, node: event.node, startedAt: event.at))
-      case .unstarted: if attempts.last?.end == nil { attempts.removeLast(attempts.isEmpty ? 0 : 1) }
+      case .unstarted: if attempts.last?.end == nil { _ = attempts.popLast() }
       case .requeued, .retrying, .completed, .failed, .timeout:
         if let last = attempts.indices.last, attempts[last].end == nil { attempts[last].end = event }
       case .created, .queued, .moved, .deleted: break

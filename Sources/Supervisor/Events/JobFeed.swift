@@ -34,9 +34,7 @@ public actor JobFeed {
     cursor = try await registry.events(after: nil, filter, limit: 1, waiting: .zero).cursor
     let details = try await registry.details(id, of: scope)
     guard let last = details.history.last(where: { $0.kind.status != nil }) else { return }
-    let event = LoggedEvent(
-      position: 0, job: id, runner: details.record.job.runner, callerID: details.record.job.callerID, event: last,
-      trace: details.record.job.options?.trace)
+    let event = entry(last, of: details.record.job)
     if details.record.status.isFinal { end = event } else { updates = [.event(event)] }
   }
 
@@ -105,12 +103,14 @@ public actor JobFeed {
   private func learnEnd() async throws(SupervisorError) {
     let details = try await registry.details(id, of: scope)
     guard details.record.status.isFinal, let last = details.history.last(where: { $0.kind.status?.isFinal == true })
-    else {
-      return
-    }
-    end = LoggedEvent(
-      position: 0, job: id, runner: details.record.job.runner, callerID: details.record.job.callerID, event: last,
-      trace: details.record.job.options?.trace)
+    else { return }
+    end = entry(last, of: details.record.job)
+  }
+
+  /// Presents an event of the job's history as a log entry, which has no position.
+  private func entry(_ event: JobEvent, of job: Job) -> LoggedEvent {
+    LoggedEvent(
+      position: 0, job: id, runner: job.runner, callerID: job.callerID, event: event, trace: job.options?.trace)
   }
 
   /// Requests the next output without advancing the offsets; `take` advances them.

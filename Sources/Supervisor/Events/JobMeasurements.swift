@@ -47,7 +47,7 @@ public final class JobMeasurements: Sendable {
     guard record.attempt <= 1 else {
       return retries.store(retries.load(ordering: .relaxed) + 1, ordering: .relaxed)
     }
-    waiting.add(record.startedAt.map { Self.time(from: record.createdAt, to: $0) } ?? .zero)
+    waiting.add(record.startedAt.map { record.createdAt.duration(to: $0) } ?? .zero)
     guard let start = record.startedAt else { return }
     // A scheduled delay (`runAt`) does not count as waiting time.
     let ready = max(record.createdAt, record.job.options?.runAt ?? record.createdAt)
@@ -61,17 +61,13 @@ public final class JobMeasurements: Sendable {
       exhaustions.store(exhaustions.load(ordering: .relaxed) + 1, ordering: .relaxed)
       lastExhaustion.store(end.milliseconds, ordering: .relaxed)
     }
-    if let start = record.startedAt { running.add(Self.time(from: start, to: end)) }
+    if let start = record.startedAt { running.add(start.duration(to: end)) }
     let ran = record.startedAt.map { end.milliseconds - $0.milliseconds }
     history.withLock { $0.ended(at: end, isCompleted: record.status == .completed, ran: ran) }
   }
 
   /// The minutes of the last hour in which something happened.
   var lastHour: [JobMinute] { history.withLock { $0.lastHour(.now) } }
-
-  private static func time(from start: Timestamp, to end: Timestamp) -> Duration {
-    .milliseconds(end.milliseconds - start.milliseconds)
-  }
 }
 
 extension RunnerRegistry {

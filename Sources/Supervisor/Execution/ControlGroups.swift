@@ -43,9 +43,7 @@ public final class ControlGroups: Sendable {
     fileprivate var settings: [(file: String, value: String)] {
       var settings: [(String, String)] = []
       if let memoryBytes {
-        settings.append(("memory.max", "\(memoryBytes)"))
-        settings.append(("memory.oom.group", "1"))
-        settings.append(("memory.swap.max", "0"))
+        settings = [("memory.max", "\(memoryBytes)"), ("memory.oom.group", "1"), ("memory.swap.max", "0")]
       }
       if let processors { settings.append(("cpu.max", "\(Int(processors * 100_000)) 100000")) }
       if let processes { settings.append(("pids.max", "\(processes)")) }
@@ -76,14 +74,9 @@ public final class ControlGroups: Sendable {
     boundsProcesses = Self.enablesPids(controllers, in: parent)
     let controllers = boundsProcesses ? controllers.union(["pids"]) : controllers
     if !controllers.isEmpty { try Self.enable(controllers, in: parent) }
-    guard mkdir(path, 0o755) == 0 || errno == EEXIST else {
-      throw ControlGroupsUnavailable(
-        reason: "cannot make \(path): \(UVError(errno: errno, operation: "mkdir").message)")
-    }
+    guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw .cannot("make \(path)") }
     directory = hero_open_directory(AT_FDCWD, path)
-    guard directory >= 0 else {
-      throw ControlGroupsUnavailable(reason: "cannot open \(path): \(UVError(errno: errno, operation: "open").message)")
-    }
+    guard directory >= 0 else { throw .cannot("open \(path)") }
     guard faccessat(directory, "cgroup.kill", F_OK, 0) == 0 else {
       rmdir(path)
       throw ControlGroupsUnavailable(reason: "the kernel has no cgroup.kill (Linux 5.14)")
@@ -124,9 +117,7 @@ public final class ControlGroups: Sendable {
   /// Tries to enable `pids` even if no executor needs it, and returns whether it is usable. Fails if the group contains
   /// processes other than the node's.
   private static func enablesPids(_ controllers: Set<String>, in group: String) -> Bool {
-    if controllers.contains("pids") { return true }
-    do throws(ControlGroupsUnavailable) { try enable(controllers.union(["pids"]), in: group) } catch { return false }
-    return true
+    controllers.contains("pids") || (try? enable(controllers.union(["pids"]), in: group)) != nil
   }
 
   /// Enables controllers for the children of a group.
@@ -141,10 +132,7 @@ public final class ControlGroups: Sendable {
     // Only the root group, which has no `cgroup.type`, may both contain processes and delegate controllers.
     if access("\(group)/cgroup.type", F_OK) == 0 { try vacate(group) }
     let value = controllers.sorted().map { "+\($0)" }.joined(separator: " ")
-    guard write(value, to: "\(group)/cgroup.subtree_control") else {
-      throw ControlGroupsUnavailable(
-        reason: "cannot enable \(value) in \(group): \(UVError(errno: errno, operation: "write").message)")
-    }
+    guard write(value, to: "\(group)/cgroup.subtree_control") else { throw .cannot("enable \(value) in \(group)") }
   }
 
   /// Moves this process and its children into a child group, so that `group` can delegate controllers.
@@ -158,13 +146,9 @@ public final class ControlGroups: Sendable {
       throw ControlGroupsUnavailable(reason: "processes other than the node's are in \(group)")
     }
     let node = "\(group)/hero-node"
-    guard mkdir(node, 0o755) == 0 || errno == EEXIST else {
-      throw ControlGroupsUnavailable(
-        reason: "cannot make \(node): \(UVError(errno: errno, operation: "mkdir").message)")
-    }
+    guard mkdir(node, 0o755) == 0 || errno == EEXIST else { throw .cannot("make \(node)") }
     for pid in pids where !write("\(pid)", to: "\(node)/cgroup.procs") && errno != ESRCH {
-      throw ControlGroupsUnavailable(
-        reason: "cannot move the node to \(node): \(UVError(errno: errno, operation: "write").message)")
+      throw .cannot("move the node to \(node)")
     }
   }
 
@@ -265,4 +249,9 @@ public struct ControlGroupsUnavailable: Error, CustomStringConvertible, Sendable
 
   /// Creates an error whose description is `reason`.
   public init(reason: String) { self.reason = reason }
+
+  /// Describes the failure of a system call by the current `errno`.
+  fileprivate static func cannot(_ action: String) -> Self {
+    Self(reason: "cannot \(action): \(UVError(errno: errno, operation: action).message)")
+  }
 }

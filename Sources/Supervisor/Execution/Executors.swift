@@ -87,6 +87,11 @@ public struct ProcessExecutor: Sendable {
   /// What its jobs find as `HOME`; `nil` for the node's own.
   var home: String? { isSandboxed ? "/tmp" : account?.home }
 
+  /// Returns the error text of a job whose process could not be started.
+  func describeLaunchFailure(_ error: some Error) -> String {
+    "cannot run executor \"\(configuration.name)\" (\(configuration.command[0])): \(error)"
+  }
+
   /// Program and arguments for one job.
   func command(for job: Job, payloadFile: String?) -> [String] {
     configuration.command.map { word in
@@ -168,11 +173,10 @@ public struct Executors: Sendable {
       if process.runsAsOtherUser { ofOtherUsers.append(configuration.name) }
       if process.runsAsOtherUser || process.isSandboxed { separating.append(configuration.name) }
     }
-    let withheld = separating.isEmpty ? [] : Self.builtIn.map(\.name).filter { !configured.map(\.name).contains($0) }
+    withheld = separating.isEmpty ? [] : Self.builtIn.map(\.name).filter { !configured.map(\.name).contains($0) }
     self.table = table
     self.ofOtherUsers = ofOtherUsers
     self.separating = separating
-    self.withheld = withheld
     allowedByDefault = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)
   }
 
@@ -204,9 +208,7 @@ public struct Executors: Sendable {
     // Import modules from the working directory, as for a script on standard input, not from beside the file.
     ExecutorConfiguration(
       name: .python, command: ["python3", "{payload_file}"], payload: .file,
-      environment: [
-        VariableName(trusted: "PYTHONPATH"): ".", VariableName(trusted: "PYTHONSAFEPATH"): "1",
-      ]),
+      environment: ["PYTHONPATH": ".", "PYTHONSAFEPATH": "1"]),
   ]
 }
 

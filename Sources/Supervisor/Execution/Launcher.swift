@@ -20,32 +20,29 @@ public final class Launcher: Sendable {
   /// - Parameter path: absolute.
   /// - Throws: `UnusableLauncher` if it is missing, or others than root and the node's user may change it.
   public init(path: String) throws(UnusableLauncher) {
+    func refusal(_ reason: String) -> UnusableLauncher { UnusableLauncher(path: path, reason: reason) }
     self.path = path
-    guard path.hasPrefix("/") else { throw UnusableLauncher(path: path, reason: "is not an absolute path") }
+    guard path.hasPrefix("/") else { throw refusal("is not an absolute path") }
     let file = open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { throw UnusableLauncher(path: path, reason: "\(UVError(errno: errno, operation: "open"))") }
+    guard file >= 0 else { throw refusal("\(UVError(errno: errno, operation: "open"))") }
     defer { close(file) }
     var status = stat()
     guard fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o111 != 0 else {
-      throw UnusableLauncher(path: path, reason: "is not a program")
+      throw refusal("is not a program")
     }
     guard status.st_uid == 0 || status.st_uid == geteuid() else {
-      throw UnusableLauncher(path: path, reason: "belongs to another user (uid \(status.st_uid))")
+      throw refusal("belongs to another user (uid \(status.st_uid))")
     }
     // A developer's build may be writable by their private group; a root node does not accept that.
-    guard status.st_mode & (geteuid() == 0 ? 0o022 : 0o002) == 0 else {
-      throw UnusableLauncher(path: path, reason: "may be changed by others")
-    }
+    guard status.st_mode & (geteuid() == 0 ? 0o022 : 0o002) == 0 else { throw refusal("may be changed by others") }
     var ends: [Int32] = [-1, -1]
-    guard pipe(&ends) == 0 else {
-      throw UnusableLauncher(path: path, reason: "\(UVError(errno: errno, operation: "make a pipe"))")
-    }
+    guard pipe(&ends) == 0 else { throw refusal("\(UVError(errno: errno, operation: "make a pipe"))") }
     defer { for end in ends { close(end) } }
     // High numbers: see `ChildProcess.Options.inherited`.
     program = Self.duplicate(file)
     life = (Self.duplicate(ends[0]), Self.duplicate(ends[1]))
     guard program >= 0 && life.read >= 0 && life.write >= 0 else {
-      throw UnusableLauncher(path: path, reason: "\(UVError(errno: EMFILE, operation: "open"))")
+      throw refusal("\(UVError(errno: EMFILE, operation: "open"))")
     }
   }
 

@@ -51,18 +51,13 @@ public actor ProcessGuard {
     guardian?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
-  /// Unregisters a launcher that has exited.
-  func remove(_ pid: Int32) {
-    launchers.remove(pid)
-    guardian?.stdin?.write(Array("-\(pid)\n".utf8))
-  }
-
   /// How long output may stay open after the process and its group are gone.
   private static var timeForOutput: Duration { .milliseconds(50) }
 
   /// Cleans up after a launcher has exited: kills surviving processes and closes `process`.
   func clear(after process: JobProcess, of job: JobID) async {
-    remove(process.pid)
+    launchers.remove(process.pid)
+    guardian?.stdin?.write(Array("-\(process.pid)\n".utf8))
     if await process.hasSurvivors {
       await killOrphans()
       logger.warning("the launcher of a job ended before all of the job was gone", metadata: ["job": "\(job)"])

@@ -49,9 +49,5 @@ public enum ProcessTable {
   }
 
   /// Identifies the current boot. Pids and start times from another boot are meaningless.
-  public static func bootID() -> String {
-    String(
-      decoding: (KernelFiles.read("/proc/sys/kernel/random/boot_id", limit: 64) ?? []).filter { $0 > 0x20 },
-      as: UTF8.self)
-  }
+  public static func bootID() -> String { KernelFiles.lines("/proc/sys/kernel/random/boot_id").first ?? "" }
 }

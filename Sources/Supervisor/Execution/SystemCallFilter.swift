@@ -104,6 +104,7 @@ enum SystemCallFilter {
         Rule(call: call, error: EPERM, arguments: [argument(UInt32(index), UInt64(S_IFMT), is: kind)])
       }
     }
+    let isNotQuery = scmp_arg_cmp(arg: 0, op: SCMP_CMP_NE, datum_a: low32, datum_b: 0)
     return refused.map { Rule(call: $0, error: EPERM) }
       + namespaces.map { Rule(call: "clone", error: EPERM, arguments: [argument(0, $0, is: $0)]) }
       // clone3 passes its flags in memory, which a filter cannot read. ENOSYS makes callers fall back to clone.
@@ -111,10 +112,6 @@ enum SystemCallFilter {
       + requests.map { Rule(call: "ioctl", error: EPERM, arguments: [argument(1, low32, is: $0)]) }
       + refusedFamily + netlink + devices
       // Allow only querying the current personality.
-      + [
-        Rule(
-          call: "personality", error: EPERM,
-          arguments: [scmp_arg_cmp(arg: 0, op: SCMP_CMP_NE, datum_a: low32, datum_b: 0)])
-      ]
+      + [Rule(call: "personality", error: EPERM, arguments: [isNotQuery])]
   }
 }

@@ -75,20 +75,18 @@ public actor WorkExecution {
     case .process(let executor):
       let workspace = Workspace(in: workspaces, for: executor, groups)
       var group: ControlGroups.Group?
-      let outcome: Result<WorkOutcome, UVError>
       do throws(UVError) {
         let made = try await workspace.make(payload: job.payload)
         group = made.group
-        outcome = .success(try await run(job, by: lease, executor, in: workspace, made.file, group, keep))
+        let outcome = try await run(job, by: lease, executor, in: workspace, made.file, group, keep)
+        await workspace.remove(group)
+        return outcome
       } catch {
-        outcome = .failure(error)
+        await workspace.remove(group)
+        // A resource shortage is not the job's fault.
+        if StartHolds.Cause(error, of: executor) != nil { throw error }
+        return WorkOutcome(.error(executor.describeLaunchFailure(error)))
       }
-      await workspace.remove(group)
-      guard case .failure(let error) = outcome, StartHolds.Cause(error, of: executor) == nil else {
-        return try outcome.get()
-      }
-      let command = executor.configuration.command[0]
-      return WorkOutcome(.error("cannot run executor \"\(job.executor)\" (\(command)): \(error)"))
     }
   }
 
@@ -149,15 +147,13 @@ public actor WorkExecution {
 
   /// Stops a job with SIGTERM, followed by SIGKILL after the grace period.
   public func stop(_ lease: WorkLease, _ reason: String) async {
-    guard running[lease] != nil else { return }
-    running[lease]!.stopReason = running[lease]!.stopReason ?? reason
+    if running[lease]?.stopReason == nil { running[lease]?.stopReason = reason }
     await running[lease]?.process?.stop(reason)
   }
 
   /// Kills a job without a grace period.
   public func kill(_ lease: WorkLease, _ reason: String) async {
-    guard running[lease] != nil else { return }
-    running[lease]!.stopReason = running[lease]!.stopReason ?? reason
+    if running[lease]?.stopReason == nil { running[lease]?.stopReason = reason }
     await running[lease]?.process?.kill(reason)
   }
 

@@ -41,10 +41,8 @@ struct Workspace: Sendable {
           try makeDirectory(in: directory)
           try write(payload, in: directory)
         }
-      } catch let error as UVError {
-        throw error
       } catch {
-        throw UVError(errno: EIO, operation: "write \(path)")
+        throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
       }
     }
     let group = try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in

@@ -54,8 +54,7 @@ public actor JobQueue {
     let settings = context.settings
     dueAlarm = Alarm(on: context.loop)
     rateAlarm = Alarm(on: context.loop)
-    let store = context.store as? any EmbeddedJobStore
-    self.store = store
+    store = context.store as? any EmbeddedJobStore
     backlog = Backlog(
       aging: settings.priorityAging, window: store == nil ? .max : Self.page,
       perCaller: settings.maxRunningPerCaller)

@@ -92,10 +92,8 @@ extension Runner {
       first.result = .success(job.payload)
     }
     if !first.status.isFinal { try await context.refuseExcess(job) }
-    let record = first
-    let written = output
     let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning(await context.store.create(record, output: written))
+      try await owning(await context.store.create(first, output: output))
     }
     switch creation {
     case .created(let record) where record.status.isFinal:

@@ -14,17 +14,8 @@ extension Runner {
       throw .runnerState(name, state, "it executes its jobs itself; its setting \"workers\" lets others do it")
     }
     guard let tickets = await queue.fetch(request) else { throw .runnerNotFound(name) }
-    let leased = await withTaskGroup(of: (Int, LeasedJob?).self) { group in
-      for (place, ticket) in tickets.enumerated() {
-        group.addTask(executorPreference: self.context.loop) {
-          let job = await self.lease(ticket, to: request.worker)
-          return (place, job)
-        }
-      }
-      var jobs: [(Int, LeasedJob)] = []
-      for await case (let place, let job?) in group { jobs.append((place, job)) }
-      return jobs.sorted { $0.0 < $1.0 }.map(\.1)
-    }
+    let leased = await tickets.concurrentMap(on: context.loop) { await self.lease($0, to: request.worker) }
+      .compactMap(\.self)
     guard !Task.isCancelled else {
       // The worker will never receive the response, so release the jobs.
       for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }

@@ -95,9 +95,8 @@ extension Runner {
 
   private func recordProcess(_ pid: Int32, of id: JobID) async {
     guard let found = try? await context.loop.blocking({ (ProcessTable.entry(pid), ProcessTable.bootID()) }),
-      let entry = found.0, !Task.isCancelled
+      let entry = found.0, !Task.isCancelled, !isOvertaken(id)
     else { return }
-    guard !isOvertaken(id) else { return }
     let identity = ProcessIdentity(pid: pid, startTicks: entry.startTicks, bootID: found.1)
     _ = try? await context.store.transition(id, .spawned(identity, at: .now))
   }
@@ -188,7 +187,6 @@ extension Runner {
       if let reason = running[id]?.stopReason, !handsBack { return await end(record, .stopped(reason), of: nil) }
       throw .waits(cause, reason: "\(error)")
     }
-    let command = executor.configuration.command[0]
-    await finish(id, .failed, "cannot run executor \"\(executor.configuration.name)\" (\(command)): \(error)")
+    await finish(id, .failed, executor.describeLaunchFailure(error))
   }
 }

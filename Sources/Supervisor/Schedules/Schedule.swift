@@ -91,6 +91,9 @@ public struct Schedule: Hashable, Sendable {
     }
   }
 
+  /// Whether the tz database of this machine has a zone.
+  public static func isKnown(zone: String) -> Bool { WallClock(zone) != nil }
+
   /// Returns the job for a firing. Its id derives from the schedule's name and `time`, so submitting it is idempotent.
   public func job(at time: Int64) -> Job {
     let instant = Timestamp(milliseconds: time * 1000)
@@ -283,9 +286,4 @@ extension Schedule {
       span *= 8
     }
   }
-}
-
-extension Schedule {
-  /// Whether the tz database of this machine has a zone.
-  public static func isKnown(zone: String) -> Bool { WallClock(zone) != nil }
 }

@@ -18,7 +18,6 @@ public actor Scheduler {
   private let logger: Logger
   private var task: Task<Void, Never>?
   /// The schedules with a firing in progress.
-  private var making: Set<ScheduleName> = []
   private var makers: [ScheduleName: Task<Void, Never>] = [:]
   /// Caches each schedule's next due time, because most wake-ups have nothing to do with schedules.
   private var idle: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
@@ -66,7 +65,7 @@ public actor Scheduler {
     var next = second + Int64(Self.longestSleep / .seconds(1))
     let former = idle
     idle = [:]
-    for entry in directory.all where !making.contains(entry.schedule.name) {
+    for entry in directory.all where makers[entry.schedule.name] == nil {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // A shared store deduplicates a firing's job, whichever node creates it.
@@ -94,7 +93,6 @@ public actor Scheduler {
 
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
   private func make(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
-    making.insert(schedule.name)
     makers[schedule.name] = Task(executorPreference: registry.context.loop) {
       for time in firings {
         guard await self.make(time, schedule, makesJob: makesJobs) else { break }
@@ -105,7 +103,6 @@ public actor Scheduler {
 
   /// Makes the job of a firing that this node announced before it was lost.
   private func makeOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
-    making.insert(schedule.name)
     makers[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
         _ = try await self.makeJob(at: owed.time, schedule, after: nil)
@@ -122,7 +119,6 @@ public actor Scheduler {
   }
 
   private func made(_ name: ScheduleName) {
-    making.remove(name)
     makers[name] = nil
     registry.view.changed()
   }
@@ -158,17 +154,16 @@ public actor Scheduler {
   /// - Parameter formerTime: the time of the schedule's latest job, to which the overlap policy applies.
   /// - Throws: an error that may pass; the firing is then tried again.
   private func makeJob(at time: Int64, _ schedule: Schedule, after formerTime: Int64?) async throws -> FiringOutcome {
-    if let formerTime, formerTime != time, schedule.overlap != .queue {
+    if let formerTime, formerTime != time, schedule.overlap != .queue, try await isUnfinished(at: formerTime, schedule)
+    {
       let former = Schedule.id(of: schedule.name, at: formerTime)
-      if try await isUnfinished(at: formerTime, schedule) {
-        guard schedule.overlap == .replace else {
-          logger.info(
-            "a schedule skips a firing because its previous job has not ended",
-            metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
-          return .skipped
-        }
-        try? await registry.stop(former, of: JobScope(runners: [schedule.job.runner]))
+      guard schedule.overlap == .replace else {
+        logger.info(
+          "a schedule skips a firing because its previous job has not ended",
+          metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
+        return .skipped
       }
+      try? await registry.stop(former, of: JobScope(runners: [schedule.job.runner]))
     }
     let job = schedule.job(at: time)
     if let error = await registry.submit([job], starts: true)[0] {
