@@ -118,7 +118,7 @@ extension NodeConfiguration {
       func list(_ names: [ExecutorName]) -> String { names.map(\.rawValue).joined(separator: ", ") }
       logger.notice(
         "built-in executors are disabled except for runners that name them, since their jobs would run as the node's own user",
-        metadata: ["off": "\(list(executors.withheld))", "separate": "\(list(executors.separating))"])
+        metadata: ["off": "\(list(executors.withheld))", "separate": "\(list(executors.isolating))"])
     }
     return executors
   }

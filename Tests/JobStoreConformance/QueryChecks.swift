@@ -97,7 +97,7 @@ extension StoreCheck {
       try await make("itself", "key", at: now)
       try await make("elsewhere", "key", runner: "other", at: now)
       try await make("similar", "key%2 and more", at: now)
-      let usual = UniqueKey.usualStates
+      let usual = UniqueKey.defaultStates
       #expect(try await holder("key", usual) == nil)
       try await make("holder", "key", at: now)
       #expect(try await holder("key", usual) == "holder")

@@ -175,8 +175,8 @@ struct BacklogTests {
     backlog.insert(limited(6, "b"))
     backlog.insert(ticket(7))
     #expect(
-      starts(&backlog, at: start) == [1, 2, 6, 7] && backlog.aside(id(3)) == .named(ExactText("a"))
-        && backlog.aside(id(1)) == nil)
+      starts(&backlog, at: start) == [1, 2, 6, 7] && backlog.blockingKey(of: id(3)) == .named(ExactText("a"))
+        && backlog.blockingKey(of: id(1)) == nil)
     #expect(backlog.opening(at: start) == start + .seconds(1))
     backlog.insert(limited(8, "a"))
     #expect(starts(&backlog, at: start + .milliseconds(999)) == [])
@@ -207,7 +207,7 @@ struct BacklogTests {
     // It has started in time.
     #expect(backlog.elapsed(at: at(80)).isEmpty)
     backlog.drop(id(2))
-    backlog.enter(id(1))
+    backlog.endDelay(id(1))
     #expect(drained(&backlog) == [1, 4])
     #expect(backlog.elapsed(at: at(200)).isEmpty && backlog.isEmpty && backlog.due == nil)
   }

@@ -102,7 +102,7 @@ struct RunnerTests {
   @Test("a node that stood still beyond its lease makes no process, and its runner is as before")
   func leaseOverBeforeProcess() async throws {
     try await withRunner { runner, store in
-      await runner.context.processes.expectLife(until: .now - .seconds(1))
+      await runner.context.processes.setKillDeadline(to: .now - .seconds(1))
       try await submit("a", script: "echo here", to: runner)
       await store.waitForStep("put back a")
       await runner.idle()

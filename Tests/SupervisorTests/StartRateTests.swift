@@ -5,7 +5,7 @@ import Testing
 struct StartRateTests {
   @Test func `the window opens when its oldest start leaves it`() {
     let (rate, zero) = (StartRate(starts: 2, seconds: 10), ContinuousClock.now)
-    var latest = LatestStarts()
+    var latest = RecentStarts()
     for second in [0, 4, 10] { latest.add(zero + .seconds(second), by: rate) }
     let opening = zero + .seconds(14)
     #expect(latest.opening(by: rate, at: zero + .seconds(13)) == opening)

@@ -66,7 +66,7 @@ struct WorkExecutionTests {
       let done = try await scene.run("true", seconds: 2)
       #expect(done?.isSuccess == true)
       try await scene.processes.loop.sleep(for: max(.zero, lease - .now) + .milliseconds(50))
-      #expect(await !scene.processes.isLifeOver)
+      #expect(await !scene.processes.isPastKillDeadline)
     }
   }
 }

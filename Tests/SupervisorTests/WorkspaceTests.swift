@@ -269,7 +269,7 @@ struct WorkspaceTests {
       makeTree("\(scene.work)/former/d", files: 2)
       makeTree("\(scene.work)/former.payload", files: 0)
       await eventually {
-        await scene.workspaces.removeRemains()
+        await scene.workspaces.startSweep()
         return names(in: scene.work) == ["used"]
       }
       #expect(names(in: scene.work) == ["used"] && names(in: "\(scene.work)/used").count == 2)

@@ -31,7 +31,7 @@ public struct ClusterChange: Hashable, Sendable {
   public var runner: RunnerName?
   /// The previous owner of a moved or removed runner.
   public var former: NodeName?
-  /// The schedule that it is about.
+  /// The affected schedule, if any.
   public var schedule: ScheduleName?
 }
 

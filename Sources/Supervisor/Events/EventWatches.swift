@@ -16,7 +16,7 @@ actor EventWatches {
   /// Long-polls for events after `start`; returns `nil` when all logs must be read again.
   typealias Search = @Sendable (LogRequest, _ start: ClusterCursor) async -> Update?
 
-  /// One search, and those who wait for it.
+  /// One long poll and its waiters.
   private struct Watch {
     let key: [UInt8]
     /// No matching event lies before these positions.

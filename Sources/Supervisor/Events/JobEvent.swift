@@ -1,7 +1,7 @@
 import Cluster
 import ExactText
 
-/// One thing that happened to a job, as its history and the events of the cluster tell it.
+/// An entry in a job's history, which also appears in the cluster's event stream.
 public struct JobEvent: Hashable, Sendable {
   /// The types of event; stores persist the raw values.
   public enum Kind: String, Hashable, Sendable, CaseIterable {
@@ -105,7 +105,7 @@ extension JobEvent {
       events.append(
         JobEvent(
           Kind(record.status), at: record.completedAt ?? record.updatedAt, node: node, attempt: record.attempt,
-          reason: record.result?.complaint ?? ""))
+          reason: record.result?.errorText ?? ""))
     }
     return events
   }
@@ -129,14 +129,14 @@ extension JobEvent {
     case .retry(let at, _):
       self.init(.requeued, at: at, node: node, attempt: attempt, reason: "somebody asked for another attempt", who: who)
     case .finish(let status, let result, _, let at):
-      self.init(Kind(status), at: at, node: node, attempt: attempt, reason: result.complaint ?? "", who: who)
+      self.init(Kind(status), at: at, node: node, attempt: attempt, reason: result.errorText ?? "", who: who)
     }
   }
 }
 
 extension JobResult {
   /// Why a job did not complete.
-  fileprivate var complaint: String? { if case .error(let text) = self { text } else { nil } }
+  fileprivate var errorText: String? { if case .error(let text) = self { text } else { nil } }
 }
 
 // MARK: As text
@@ -194,7 +194,7 @@ extension JobEvent {
   }
 }
 
-/// One execution of a job, as its history has it.
+/// One execution of a job, reconstructed from its history.
 public struct JobAttempt: Hashable, Sendable {
   /// The attempt's number, from 1.
   public let number: Int

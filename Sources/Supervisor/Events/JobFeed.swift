@@ -24,7 +24,7 @@ public actor JobFeed {
   /// The timeout of one long poll, after which it is repeated.
   private static let pollTimeout = Duration.seconds(30)
 
-  /// Begins with the job's state as it is, and with all that it has written.
+  /// Creates a feed that starts with the job's current state and all its output so far.
   public init(_ registry: RunnerRegistry, _ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     self.registry = registry
     self.id = id
@@ -44,7 +44,7 @@ public actor JobFeed {
       if let end {
         if end.event.kind != .deleted {
           let part = try await output(waiting: .zero)
-          take(part)
+          advanceOffsets(part)
           if !part.isEmpty { return .output(part) }
         }
         isOver = true
@@ -84,8 +84,8 @@ public actor JobFeed {
     switch found {
     case .failed(let error): throw error
     case .output(let part):
-      take(part)
-      if !part.isEmpty { updates.append(.output(part)) } else if part.isFinal { try await learnEnd() }
+      advanceOffsets(part)
+      if !part.isEmpty { updates.append(.output(part)) } else if part.isFinal { try await readFinalEvent() }
     case .events(let page):
       self.cursor = page.cursor
       for event in page.events {
@@ -100,7 +100,7 @@ public actor JobFeed {
   }
 
   /// Takes the final event from the job's history once the output is final, instead of waiting for the event log.
-  private func learnEnd() async throws(SupervisorError) {
+  private func readFinalEvent() async throws(SupervisorError) {
     let details = try await registry.details(id, of: scope)
     guard details.record.status.isFinal, let last = details.history.last(where: { $0.kind.status?.isFinal == true })
     else { return }
@@ -113,14 +113,14 @@ public actor JobFeed {
       position: 0, job: id, runner: job.runner, callerID: job.callerID, event: event, trace: job.options?.trace)
   }
 
-  /// Requests the next output without advancing the offsets; `take` advances them.
+  /// Requests the next output without advancing the offsets.
   private func output(waiting time: Duration) async throws(SupervisorError) -> OutputPart {
     var asked = request
     asked.waitMilliseconds = Int(time / .milliseconds(1))
     return try await registry.output(id, of: scope, asked)
   }
 
-  private func take(_ part: OutputPart) {
+  private func advanceOffsets(_ part: OutputPart) {
     request.attempt = part.attempt
     request.stdout = part.stdout.offset + part.stdout.bytes.count
     request.stderr = part.stderr.offset + part.stderr.bytes.count

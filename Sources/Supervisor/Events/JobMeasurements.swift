@@ -10,11 +10,11 @@ public final class JobMeasurements: Sendable {
   public let running = Histogram(.long)
   /// From the committed start until the process exists, covering workspace, control group and launcher.
   public let launching = Histogram(.short)
-  /// The times of schedules that this node has handled.
+  /// The schedule firings that this node has handled.
   public let firings = Tally<FiringOutcome>()
   /// The leases of remote workers that have ended at this node.
   public let leases = Tally<LeaseOutcome>()
-  /// Starts of jobs that had been started before. On the loop.
+  /// Counts the attempts after a job's first. Written only on the loop.
   private let retries = Atomic<UInt64>(0)
   private let exhaustions = Atomic<UInt64>(0)
   private let lastExhaustion = Atomic<Int64>(0)
@@ -77,8 +77,7 @@ extension RunnerRegistry {
   /// How many runners of the cluster are paused.
   public nonisolated var pausedRunners: Int { context.overrides.all.values.count(where: \.isPaused) }
 
-  /// Since when the job waits that was created first of all that stand at the head of a queue of this node; `nil` when none
-  /// waits.
+  /// Returns the earliest creation time among the head jobs of this node's queues; `nil` if no job waits.
   public func oldestQueuedJob() async -> Timestamp? {
     var oldest: Timestamp?
     for queue in await Array(local.queues.values) {

@@ -8,15 +8,15 @@ struct ArgumentLimit: Sendable {
   let bytes: Int
 
   /// ARG_MAX of <linux/limits.h>: available regardless of the stack limit.
-  private static let leastBytes = 131_072
+  private static let minimumBytes = 131_072
   /// The kernel's cap regardless of the stack limit: three quarters of its default stack size of 8 MiB.
-  private static let mostBytes = 6 << 20
+  private static let maximumBytes = 6 << 20
   /// Reserved for strings that are not known yet: the program's path, its shebang interpreter, a wrapper's arguments.
   private static let reservedBytes = 8192
 
   /// - Parameter stackLimit: `RLIMIT_STACK` of the process, of which the strings may fill a quarter.
   init(stackLimit: UInt64) {
-    bytes = min(Self.mostBytes, max(Self.leastBytes, Int(clamping: stackLimit / 4))) - Self.reservedBytes
+    bytes = min(Self.maximumBytes, max(Self.minimumBytes, Int(clamping: stackLimit / 4))) - Self.reservedBytes
   }
 
   /// Uses the node's stack limit, which jobs inherit.

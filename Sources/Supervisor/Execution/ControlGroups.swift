@@ -9,7 +9,7 @@ import Glibc
 public final class ControlGroups: Sendable {
   /// The bounds of one job's group; `nil` leaves a resource unbounded.
   public struct Limits: Hashable, Sendable {
-    /// Memory of all its processes (`memory.max`), bytes; swap is not given.
+    /// Memory of all its processes (`memory.max`), bytes; swap is disabled.
     public var memoryBytes: Int?
     /// Processors (`cpu.max`); 0.5 is half of one.
     public var processors: Double?
@@ -152,7 +152,7 @@ public final class ControlGroups: Sendable {
     }
   }
 
-  /// Kills what is in the groups of jobs, and removes them.
+  /// Kills the processes in all job groups and removes the groups.
   private func clear() {
     for attempt in 0..<200 {
       let names = KernelFiles.directories(in: path)

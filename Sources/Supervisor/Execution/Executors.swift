@@ -84,7 +84,7 @@ public struct ProcessExecutor: Sendable {
 
   var runsAsOtherUser: Bool { account.map { $0.uid != getuid() } ?? false }
   var isSandboxed: Bool { sandbox != nil }
-  /// What its jobs find as `HOME`; `nil` for the node's own.
+  /// The `HOME` of its jobs; `nil` for the node's own.
   var home: String? { isSandboxed ? "/tmp" : account?.home }
 
   /// Returns the error text of a job whose process could not be started.
@@ -150,7 +150,7 @@ public struct Executors: Sendable {
   /// The executors that run jobs as a user other than the node's.
   public let ofOtherUsers: [ExecutorName]
   /// The executors that isolate jobs, by another user or by a sandbox.
-  public let separating: [ExecutorName]
+  public let isolating: [ExecutorName]
   /// The built-in executors that a runner may use only if it names them. Where other executors isolate their jobs,
   /// these would defeat that isolation by running unconfined as the node's own user.
   public let withheld: [ExecutorName]
@@ -166,17 +166,17 @@ public struct Executors: Sendable {
     privatePaths: [String] = []
   ) throws(InvalidExecutor) {
     var table: [ExecutorName: Executor] = [.echo: .echo]
-    var (ofOtherUsers, separating): ([ExecutorName], [ExecutorName]) = ([], [])
+    var (ofOtherUsers, isolating): ([ExecutorName], [ExecutorName]) = ([], [])
     for configuration in Self.builtIn + configured {
       let process = try ProcessExecutor(configuration, searchPath: searchPath, privatePaths: privatePaths)
       table[configuration.name] = .process(process)
       if process.runsAsOtherUser { ofOtherUsers.append(configuration.name) }
-      if process.runsAsOtherUser || process.isSandboxed { separating.append(configuration.name) }
+      if process.runsAsOtherUser || process.isSandboxed { isolating.append(configuration.name) }
     }
-    withheld = separating.isEmpty ? [] : Self.builtIn.map(\.name).filter { !configured.map(\.name).contains($0) }
+    withheld = isolating.isEmpty ? [] : Self.builtIn.map(\.name).filter { !configured.map(\.name).contains($0) }
     self.table = table
     self.ofOtherUsers = ofOtherUsers
-    self.separating = separating
+    self.isolating = isolating
     allowedByDefault = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)
   }
 

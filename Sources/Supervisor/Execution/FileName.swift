@@ -10,7 +10,7 @@ struct FileName: Hashable, Sendable, CustomStringConvertible {
   /// Copies a C string.
   init(copying name: UnsafePointer<CChar>) { bytes = Array(UnsafeBufferPointer(start: name, count: strlen(name) + 1)) }
 
-  /// A name that nobody has used or will guess.
+  /// Returns a random, unpredictable name.
   static func random() -> FileName { FileName(String(UInt64.random(in: .min ... .max), radix: 36)) }
 
   /// For a log: what is not UTF-8 becomes U+FFFD.

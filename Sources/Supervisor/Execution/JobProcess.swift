@@ -10,14 +10,14 @@ enum JobEnding: Hashable, Sendable {
   case outOfProcessorTime(limit: Int, signal: Int32)
   /// It exceeded its timeout.
   case timedOut
-  /// Someone stopped it; the reason in words.
+  /// It was stopped on request, for the given reason.
   case stopped(String)
   /// Its command could not be started.
   case notStarted(UVError)
   /// The OOM killer ended it: its control group hit its own limit, or the machine or an enclosing group ran out of
   /// memory.
   case outOfMemory(byOwnLimit: Bool)
-  /// Its launcher was ended by this signal, so nobody knows how it ended.
+  /// Its launcher was ended by this signal, so the job's outcome is unknown.
   case lost(signal: Int32)
 }
 
@@ -41,32 +41,32 @@ actor JobProcess {
   private var stderr: OutputCapture
   /// Why it was told to end, if it was.
   private var cause: JobEnding?
-  private let clock: Timer
+  private let timer: Timer
   private var openStreams = 0
   /// Signalled on new output and on `close`.
   nonisolated let outputSignal: ChangeSignal
   /// After `run`: whether processes of the job may have outlived the launcher.
   private(set) var hasSurvivors = false
   private let streams: Waiters
-  private let beginning: JobBeginning?
+  private let execPipe: ExecPipe?
   private var spool = OutputSpool()
   /// Whether the store may have some of the output.
   private var hasPieces = false
   /// Bytes that were written since `keepOutput`.
   private var newBytes = 0
   /// This much new output is flushed immediately; less is flushed after a second.
-  private static var spooledBytes: Int { 65_536 }
+  private static var flushThreshold: Int { 65_536 }
 
   /// Starts the launcher. On the loop.
   /// - Parameters:
   ///   - directory: where the job starts.
   ///   - group: its control group, which the caller closes.
   ///   - readsInput: whether `run` gets the job's standard input, which is empty otherwise.
-  ///   - onBeginning: called on the loop when the job's command runs; not at all if it cannot.
+  ///   - onExec: called on the loop when the job's command runs; not at all if it cannot.
   init(
     _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
     group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration, on loop: EventLoop,
-    onBeginning: (@Sendable () -> Void)? = nil
+    onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) {
     self.loop = loop
     streams = Waiters(on: loop)
@@ -76,30 +76,30 @@ actor JobProcess {
     self.group = group
     var order = order
     order.hasGroup = group != nil
-    order.reportsStart = onBeginning != nil
+    order.reportsStart = onExec != nil
     let file = try MemoryFile(try order.encoded(in: directory))
     self.order = file
-    var beginning: JobBeginning?
+    var execPipe: ExecPipe?
     do throws(UVError) {
-      if onBeginning != nil { beginning = try JobBeginning(on: loop) }
+      if onExec != nil { execPipe = try ExecPipe(on: loop) }
       child = try ChildProcess.spawn(
         launcher.options(
           order: file, id: job, directory: directory, stdin: readsInput ? .pipe : .null, group: group,
-          beginning: beginning), on: loop)
+          execPipe: execPipe), on: loop)
     } catch {
-      beginning?.close()
+      execPipe?.close()
       file.close()
       throw error
     }
-    self.beginning = beginning
+    self.execPipe = execPipe
     pid = child.pid
     self.killGrace = killGrace
     stdout = OutputCapture(limit: maxOutputBytes)
     stderr = OutputCapture(limit: maxOutputBytes)
-    clock = Timer(on: loop)
-    beginning?.wait { [command] in
+    timer = Timer(on: loop)
+    execPipe?.wait { [command] in
       if case .failed = LaunchReport(from: file, command: command) { return }
-      onBeginning?()
+      onExec?()
     }
   }
 
@@ -109,12 +109,12 @@ actor JobProcess {
     collect(child.stdout, isError: false)
     collect(child.stderr, isError: true)
     if let timeout, cause == nil {
-      clock.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
+      timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
     if let input, !input.isEmpty { child.stdin?.write(input) }
     if child.stdin != nil { Task(executorPreference: loop) { await self.endInput() } }
     let end = await child.exit()
-    clock.cancel()
+    timer.cancel()
     child.stdin?.close()
     let report = LaunchReport(from: order, command: command)
     if case .missing = report { hasSurvivors = true }
@@ -140,8 +140,8 @@ actor JobProcess {
   /// Releases all resources. Must be the last call.
   func close() {
     for stream in [child.stdout, child.stderr] { stream?.close() }
-    beginning?.close()
-    clock.close()
+    execPipe?.close()
+    timer.close()
     child.close()
     order.close()
     outputSignal.signal()
@@ -162,17 +162,17 @@ actor JobProcess {
     // A job that runs as the node's user can suspend its launcher, even repeatedly. In that case the launcher itself is
     // killed, and its orphans are reparented to the node.
     child.kill(SIGCONT)
-    clock.schedule(after: Self.launcherTime) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
+    timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
   }
 
   /// A launcher that was told to kill gives up after two to three seconds.
-  private static var launcherTime: Duration { .seconds(5) }
+  private static var launcherKillTimeout: Duration { .seconds(5) }
 
   private func end(_ cause: JobEnding) {
     guard self.cause == nil else { return }
     self.cause = cause
     child.kill(SIGTERM)
-    clock.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
+    timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
   }
 
   /// What it wrote so far.
@@ -188,7 +188,7 @@ actor JobProcess {
   func spoolOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async {
     while true {
       await streams.waitUnlessCancelled(while: { newBytes == 0 })
-      await streams.waitUnlessCancelled(while: { newBytes < Self.spooledBytes }, atMost: .seconds(1))
+      await streams.waitUnlessCancelled(while: { newBytes < Self.flushThreshold }, atMost: .seconds(1))
       if Task.isCancelled { return }
       do throws(JobStoreError) { try await keepOutput(keep) } catch {
         // The final write includes all output anyway; retry in case the store recovers before then.
@@ -223,7 +223,7 @@ actor JobProcess {
   /// The end of standard error, which explains a failure.
   var errorEnd: String { stderr.end() }
 
-  /// A child that does not read its input is no error.
+  /// Closes standard input. Errors are ignored, since the child need not read its input.
   private func endInput() async {
     try? await child.stdin?.shutdownWrite()
     child.stdin?.close()
@@ -239,7 +239,7 @@ actor JobProcess {
         me.outputSignal.signal()
         let known = me.newBytes
         me.newBytes += bytes.count
-        if known == 0 || known < Self.spooledBytes && me.newBytes >= Self.spooledBytes { me.streams.resumeAll() }
+        if known == 0 || known < Self.flushThreshold && me.newBytes >= Self.flushThreshold { me.streams.resumeAll() }
       }
     }
   }

@@ -13,7 +13,7 @@ struct LaunchOrder: Sendable {
   var sandbox: Sandbox?
   /// Whether the job starts in a control group, whose directory is the launcher's descriptor 6.
   var hasGroup = false
-  /// Whether the node waits for the beginning of the job (`JobBeginning`).
+  /// Whether the node waits for the job's command to be executed (`ExecPipe`).
   var reportsStart = false
   /// The wrapper's command line, which runs the inner launcher, and its environment; empty for none.
   var wrapper: [String] = []
@@ -28,9 +28,9 @@ struct LaunchOrder: Sendable {
   /// The byte offset of the `LaunchReport` in the header.
   static let reportOffset = 18 * 8
   private static let unset = UInt64.max
-  /// How much less urgent a job is than its node: added to the node's nice value.
+  /// Added to the node's nice value, so that jobs run at a lower priority.
   static let priority: UInt64 = 5
-  /// `oom_score_adj` of a job, unless its node has more: when memory runs out the kernel takes jobs first.
+  /// `oom_score_adj` of a job, unless the node's is higher, so that the OOM killer picks jobs first.
   static let oomScore: UInt64 = 500
 
   /// What the launcher builds around a job.

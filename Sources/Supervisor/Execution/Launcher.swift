@@ -14,7 +14,7 @@ public final class Launcher: Sendable {
   let path: String
   private let program: Int32
   /// A pipe whose write end only the node holds, so that every launcher sees EOF when the node exits.
-  private let life: (read: Int32, write: Int32)
+  private let livenessPipe: (read: Int32, write: Int32)
 
   /// Opens the launcher.
   /// - Parameter path: absolute.
@@ -40,8 +40,8 @@ public final class Launcher: Sendable {
     defer { for end in ends { close(end) } }
     // High numbers: see `ChildProcess.Options.inherited`.
     program = Self.duplicate(file)
-    life = (Self.duplicate(ends[0]), Self.duplicate(ends[1]))
-    guard program >= 0 && life.read >= 0 && life.write >= 0 else {
+    livenessPipe = (Self.duplicate(ends[0]), Self.duplicate(ends[1]))
+    guard program >= 0 && livenessPipe.read >= 0 && livenessPipe.write >= 0 else {
       throw refusal("\(UVError(errno: EMFILE, operation: "open"))")
     }
   }
@@ -55,7 +55,9 @@ public final class Launcher: Sendable {
     try self.init(path: "\(directory)/\(Self.fileName)")
   }
 
-  deinit { for descriptor in [program, life.read, life.write] where descriptor >= 0 { close(descriptor) } }
+  deinit {
+    for descriptor in [program, livenessPipe.read, livenessPipe.write] where descriptor >= 0 { close(descriptor) }
+  }
 
   private static func duplicate(_ descriptor: Int32) -> Int32 { fcntl(descriptor, F_DUPFD_CLOEXEC, 16) }
 
@@ -65,14 +67,14 @@ public final class Launcher: Sendable {
   ///   - id: shown in the list of processes.
   ///   - directory: where the job starts.
   ///   - group: the control group that it starts in.
-  ///   - beginning: the pipe that closes when the job's command starts or fails to start.
+  ///   - execPipe: the pipe that closes when the job's command starts or fails to start.
   func options(
     order: MemoryFile, id: JobID, directory: String, stdin: ChildProcess.Stream, group: ControlGroups.Group?,
-    beginning: JobBeginning?
+    execPipe: ExecPipe?
   ) -> ChildProcess.Options {
-    var inherited = [order.descriptor, life.read, program]
-    if group != nil || beginning != nil { inherited.append(group?.descriptor ?? -1) }
-    if let beginning { inherited.append(beginning.descriptor) }
+    var inherited = [order.descriptor, livenessPipe.read, program]
+    if group != nil || execPipe != nil { inherited.append(group?.descriptor ?? -1) }
+    if let execPipe { inherited.append(execPipe.descriptor) }
     return ChildProcess.Options(
       executable: "/proc/self/fd/5", name: Self.fileName, arguments: [id.rawValue], environment: [],
       workingDirectory: directory,

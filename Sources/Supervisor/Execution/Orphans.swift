@@ -9,7 +9,7 @@ public enum Orphans {
   /// The environment variable by which a node recognizes its descendants.
   public static let instanceVariable: VariableName = "HERO_INSTANCE"
 
-  /// Kills what the recorded launchers hold, then every process of this instance, until none is left.
+  /// Kills the jobs of the recorded launchers, then every process of this instance, until none is left.
   ///
   /// Blocking; returns within about two seconds even if a process cannot be killed (uninterruptible sleep).
   /// - Parameters:

@@ -61,10 +61,10 @@ extension OutputRequest {
       let start = tail.map { max(end > 0 ? gap : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isNew ? 0 : place)
       let stop = min(start + limit, start < gap ? gap : bytes.count)
       // If the tail was dropped, one last jump of the offset remains to be reported.
-      let leaps = start == gap && (end > 0 || isFinal)
+      let skipsGap = start == gap && (end > 0 || isFinal)
       return OutputPart.Stream(
-        offset: start > gap || leaps ? start + dropped : start, bytes: Array(bytes[start..<stop]),
-        isAtEnd: stop == bytes.count && (dropped == 0 || end > 0 || leaps || !isFinal), dropped: dropped)
+        offset: start > gap || skipsGap ? start + dropped : start, bytes: Array(bytes[start..<stop]),
+        isAtEnd: stop == bytes.count && (dropped == 0 || end > 0 || skipsGap || !isFinal), dropped: dropped)
     }
     return OutputPart(
       attempt: attempt, isFinal: isFinal,

@@ -15,7 +15,7 @@ public actor ProcessGuard {
   private let logger: Logger
   /// Launchers of running jobs.
   private var launchers: Set<Int32> = []
-  private var guardian: ChildProcess?
+  private var guardProcess: ChildProcess?
   private var childSignals: SignalSource?
   private var isSweepDue = false
   /// The most recently scheduled scan for orphans. It starts after the previous one has finished.
@@ -25,7 +25,7 @@ public actor ProcessGuard {
   /// Whether this process is a subreaper yet. Until then, its other children cannot be orphans of jobs.
   private var isAdopting = false
   /// The deadline for running jobs, if a lease sets one.
-  private var lifeEnd: ContinuousClock.Instant?
+  private var killDeadline: ContinuousClock.Instant?
 
   /// Creates a guard that is inactive until `start`.
   /// - Parameter command: program and arguments of the guard process (`GuardProcess.run`); `nil` for none.
@@ -42,30 +42,30 @@ public actor ProcessGuard {
     childSignals = try SignalSource(SIGCHLD, on: loop) { [unowned self] in
       self.assumeIsolated { $0.scheduleSweep() }
     }
-    try startGuardian()
+    try startGuardProcess()
   }
 
   /// Registers a job's launcher.
   func add(_ pid: Int32) {
     launchers.insert(pid)
-    guardian?.stdin?.write(Array("+\(pid)\n".utf8))
+    guardProcess?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
   /// How long output may stay open after the process and its group are gone.
-  private static var timeForOutput: Duration { .milliseconds(50) }
+  private static var outputTimeout: Duration { .milliseconds(50) }
 
   /// Cleans up after a launcher has exited: kills surviving processes and closes `process`.
   func clear(after process: JobProcess, of job: JobID) async {
     launchers.remove(process.pid)
-    guardian?.stdin?.write(Array("-\(process.pid)\n".utf8))
+    guardProcess?.stdin?.write(Array("-\(process.pid)\n".utf8))
     if await process.hasSurvivors {
       await killOrphans()
       logger.warning("the launcher of a job ended before all of the job was gone", metadata: ["job": "\(job)"])
     }
-    if await !process.outputEnded(within: Self.timeForOutput) {
+    if await !process.outputEnded(within: Self.outputTimeout) {
       // The descendants of a killed launcher have been reparented to this process.
       await killOrphans()
-      _ = await process.outputEnded(within: Self.timeForOutput)
+      _ = await process.outputEnded(within: Self.outputTimeout)
     }
     await process.close()
   }
@@ -73,21 +73,21 @@ public actor ProcessGuard {
   /// Sets the deadline at which the guard process kills all jobs, because a stalled node may be unable to. A later call
   /// replaces the deadline.
   /// - Parameter end: `nil` while nothing runs.
-  func expectLife(until end: ContinuousClock.Instant?) {
-    let needsUpdate = end != nil || lifeEnd != nil
-    lifeEnd = end
-    if needsUpdate { sendLifeEnd() }
+  func setKillDeadline(to end: ContinuousClock.Instant?) {
+    let needsUpdate = end != nil || killDeadline != nil
+    killDeadline = end
+    if needsUpdate { sendKillDeadline() }
   }
 
   /// Whether the deadline has passed. After a stall, the node may try to start a job before it learns of the lease
   /// loss.
-  var isLifeOver: Bool { lifeEnd.map { $0 <= .now } ?? false }
+  var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
-  private func sendLifeEnd() {
-    let milliseconds = lifeEnd.map {
+  private func sendKillDeadline() {
+    let milliseconds = killDeadline.map {
       GuardProcess.nowMilliseconds + Int64(($0 - ContinuousClock.now) / .milliseconds(1))
     }
-    guardian?.stdin?.write(Array("=\(milliseconds.map(String.init) ?? "")\n".utf8))
+    guardProcess?.stdin?.write(Array("=\(milliseconds.map(String.init) ?? "")\n".utf8))
   }
 
   /// Stops the guard process. Call it once no job is running; it leaves nothing pending on the loop.
@@ -97,38 +97,38 @@ public actor ProcessGuard {
     sweep?.cancel()
     await sweep?.value
     await killOrphans()
-    if let guardian {
-      guardian.stdin?.close()
-      _ = await guardian.exit()
-      guardian.close()
+    if let guardProcess {
+      guardProcess.stdin?.close()
+      _ = await guardProcess.exit()
+      guardProcess.close()
     }
     replacement?.cancel()
     await replacement?.value
   }
 
-  private func startGuardian() throws(UVError) {
+  private func startGuardProcess() throws(UVError) {
     guard let command else { return }
     let child = try ChildProcess.spawn(
       ChildProcess.Options(
         executable: command[0], name: "hero-supervisor", arguments: Array(command.dropFirst()), environment: [],
         stdin: .pipe, stdout: .null,
         stderr: .inherit, newSession: true), on: loop)
-    guardian = child
+    guardProcess = child
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
-    if lifeEnd != nil { sendLifeEnd() }
-    replacement = Task(executorPreference: loop) { await self.replaceGuardian(after: child) }
+    if killDeadline != nil { sendKillDeadline() }
+    replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }
   }
 
   /// Restarts the guard process if it exits unexpectedly.
-  private func replaceGuardian(after child: ChildProcess) async {
+  private func replaceGuardProcess(after child: ChildProcess) async {
     let status = await child.exit()
     guard !isClosed else { return }
     logger.error("the guard process ended, starting another", metadata: ["status": "\(status)"])
     child.stdin?.close()
     child.close()
-    guardian = nil
+    guardProcess = nil
     while !isClosed {
-      do { return try startGuardian() } catch {
+      do { return try startGuardProcess() } catch {
         logger.error("cannot start the guard process, trying again in a second", metadata: ["error": "\(error)"])
         try? await loop.sleep(for: .seconds(1))
       }

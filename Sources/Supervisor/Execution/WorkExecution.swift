@@ -20,11 +20,11 @@ public actor WorkExecution {
     /// The deadline by which all of the job's processes must be gone.
     var end: ContinuousClock.Instant
     /// Whether the guard process may have killed the job because this process stalled.
-    var isDoubtful = false
+    var mayBeKilledByGuard = false
   }
 
   /// The deadline last sent to the guard process.
-  private var guardEnd: ContinuousClock.Instant?
+  private var guardDeadline: ContinuousClock.Instant?
   /// After a missed deadline, the time until which the guard process may still be killing jobs.
   private var sweepEnd: ContinuousClock.Instant?
   /// How long the guard's kill sweep may take on an overloaded machine.
@@ -53,16 +53,16 @@ public actor WorkExecution {
   public func run(
     _ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, keep: @escaping KeepOutput
   ) async throws(UVError) -> WorkOutcome? {
-    noteStandstill()
-    running[lease] = Work(end: end, isDoubtful: sweepEnd ?? .now > .now)
+    detectStall()
+    running[lease] = Work(end: end, mayBeKilledByGuard: sweepEnd ?? .now > .now)
     await updateGuard()
     let outcome: Result<WorkOutcome, UVError>
     do throws(UVError) { outcome = .success(try await run(job, by: lease, keep)) } catch { outcome = .failure(error) }
-    noteStandstill()
-    let isDoubtful = running.removeValue(forKey: lease)?.isDoubtful == true
+    detectStall()
+    let mayBeKilledByGuard = running.removeValue(forKey: lease)?.mayBeKilledByGuard == true
     await updateGuard()
     let ending = try outcome.get()
-    return isDoubtful && !ending.isSuccess ? nil : ending
+    return mayBeKilledByGuard && !ending.isSuccess ? nil : ending
   }
 
   /// A callback that persists pieces of a job's output.
@@ -160,16 +160,16 @@ public actor WorkExecution {
   /// Sends the earliest deadline to the guard, which then kills all jobs: a stalled process renews none of its leases.
   private func updateGuard() async {
     let end = running.values.map(\.end).min()
-    await processes.expectLife(until: end)
+    await processes.setKillDeadline(to: end)
     // The previous deadline may have passed in the meantime.
-    noteStandstill()
-    guardEnd = end
+    detectStall()
+    guardDeadline = end
   }
 
-  private func noteStandstill() {
-    guard let end = guardEnd, end <= .now else { return }
-    guardEnd = nil
+  private func detectStall() {
+    guard let end = guardDeadline, end <= .now else { return }
+    guardDeadline = nil
     sweepEnd = .now + Self.longestSweep
-    for lease in running.keys { running[lease]!.isDoubtful = true }
+    for lease in running.keys { running[lease]!.mayBeKilledByGuard = true }
   }
 }

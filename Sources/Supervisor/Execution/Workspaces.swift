@@ -61,11 +61,11 @@ public actor Workspaces {
   func remove(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
     await attempt(names, group)
     let isRetryDue = sweepEnd.map { ContinuousClock.now - $0 >= retryInterval } ?? true
-    if isRetryDue && (hasStrays || !stuck.isEmpty) { removeRemains() }
+    if isRetryDue && (hasStrays || !stuck.isEmpty) { startSweep() }
   }
 
   /// Starts a background sweep of all unused entries.
-  func removeRemains() {
+  func startSweep() {
     guard sweep == nil, !isClosed else { return }
     sweep = Task(executorPreference: loop) { await self.removeUnused() }
   }
@@ -92,7 +92,7 @@ public actor Workspaces {
     }
   }
 
-  /// Removes held entries, and holds them no longer.
+  /// Tries to remove entries, then takes them out of `held`.
   private func attempt(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
     let directory = directory
     // Fast path: an empty directory takes one system call and needs no time budget.

@@ -1,6 +1,6 @@
 import Glibc
 
-/// How an attempt failed by itself, as its job's result and `retry_on` tell it.
+/// The failure of an attempt: its final status, its error text and the `retry_on` condition that it matches.
 struct JobFailure: Hashable, Sendable {
   var status = JobStatus.failed
   let reason: String

@@ -1,4 +1,4 @@
-/// What is asked most often about a job: its state, without payload and result.
+/// A job's status and timestamps, without payload and result.
 public struct JobSummary: Hashable, Sendable {
   /// The job that is summarized.
   public let id: JobID

@@ -14,7 +14,7 @@ public enum JobTransition: Hashable, Sendable {
   case retryAfterBackoff(String, notBefore: Timestamp, at: Timestamp)
   /// Still `queued`, with its delay cancelled.
   case hurry(at: Timestamp)
-  /// A final state `→ queued`, at the end of the queue as by `enqueue`: somebody wants another attempt.
+  /// A final state `→ queued`, at the end of the queue as by `enqueue`: a client requested another attempt.
   case retry(at: Timestamp, generation: UInt64 = 0)
   /// Any unfinished state `→ completed | failed | timeout`. `status` is a final one.
   case finish(JobStatus, JobResult, JobOutput?, at: Timestamp)

@@ -4,7 +4,7 @@ import ExactText
 /// or was created within the last `seconds`.
 public struct UniqueKey: Hashable, Sendable {
   /// The default for `states`: all unfinished states.
-  public static let usualStates: Set<JobStatus> = [.created, .queued, .running]
+  public static let defaultStates: Set<JobStatus> = [.created, .queued, .running]
 
   /// The client-chosen key, compared byte by byte.
   public let key: ExactText
@@ -14,7 +14,7 @@ public struct UniqueKey: Hashable, Sendable {
   public let seconds: Double
 
   /// Creates a key that by default conflicts only with unfinished jobs.
-  public init(key: ExactText, states: Set<JobStatus> = usualStates, seconds: Double = 0) {
+  public init(key: ExactText, states: Set<JobStatus> = defaultStates, seconds: Double = 0) {
     self.key = key
     self.states = states
     self.seconds = seconds

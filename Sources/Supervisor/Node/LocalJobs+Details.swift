@@ -50,7 +50,7 @@ extension LocalJobs {
     if runner.settings.workers == .remote, await !runner.queue.hasFetcher(of: name), await runner.running.isEmpty {
       return "no worker asks for jobs of runner \(name), which has \"workers\": \"remote\""
     }
-    switch await runner.queue.aside(record.job.id) {
+    switch await runner.queue.blockingKey(of: record.job.id) {
     case .named(let key):
       let limit = record.job.options?.limit
       let most = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""
@@ -63,7 +63,7 @@ extension LocalJobs {
     let count = await runner.queue.count(before: record) ?? 0
     var limit = "\(runner.settings.concurrency) at a time"
     if let rate = runner.settings.rate { limit += ", \(rate.starts) starts in \(rate.seconds) s" }
-    let orMore = count == JobQueue.farthest ? " or more" : ""
+    let orMore = count == JobQueue.maximumCounted ? " or more" : ""
     if count > 0 { return "behind \(count)\(orMore) of queue \(runner.queue.name), \(limit)" }
     return "next in queue \(runner.queue.name), \(limit)"
   }

@@ -209,7 +209,7 @@ actor LocalNode {
     if killed > 0 {
       context.logger.warning("killed orphaned processes of the previous run", metadata: ["processes": "\(killed)"])
     }
-    await context.workspaces.removeRemains()
+    await context.workspaces.startSweep()
   }
 
   /// Opens all runners that are not stopped: the node knows now what it owns.

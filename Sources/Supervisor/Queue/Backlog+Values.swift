@@ -42,7 +42,7 @@ extension Backlog {
     let giver: NodeName
   }
 
-  /// The key of a sub-queue: tickets with the same executor and priority share a line.
+  /// The key of a sub-queue: tickets with the same executor and priority share a lane.
   struct Lane: Hashable, Sendable {
     let executor: ExecutorName
     let priority: Int

@@ -19,7 +19,7 @@ struct Backlog: Sendable {
 
   private var ready: ReadyJobs
   private var deferred = DeferredJobs()
-  private var moments = JobMoments()
+  private var deadlines = JobDeadlines()
   private var slots: [RunnerName: RunnerSlots] = [:]
   private var window: BacklogWindow
   private var held: [JobID: Held] = [:]
@@ -66,7 +66,7 @@ struct Backlog: Sendable {
   func count(before id: JobID) -> Int? { ready.count(before: id) }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
-  func aside(_ id: JobID) -> KeyedLimits.Key? { ready.aside(id) }
+  func blockingKey(of id: JobID) -> KeyedLimits.Key? { ready.blockingKey(of: id) }
 
   /// Returns the earliest start time of a delayed job; `nil` for any other job.
   func time(of id: JobID) -> Timestamp? { deferred.delayed[id]?.timing.value?.notBefore }
@@ -164,7 +164,7 @@ struct Backlog: Sendable {
   mutating func insert(_ ticket: Ticket) {
     let ticket = ready.prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
-    moments.add(ticket)
+    deadlines.add(ticket)
     if deferred.setAside(ticket) { return }
     ready.insert(ticket)
     if ticket.timing.value == nil { truncateIfLong() }
@@ -199,7 +199,7 @@ struct Backlog: Sendable {
     for ticket in tickets {
       let ticket = ready.prepared(ticket)
       guard !knows(ticket.id), window.admit(ticket) else { continue }
-      moments.add(ticket)
+      deadlines.add(ticket)
       if !deferred.setAside(ticket) { new.append(ticket) }
     }
     ready.merge(new)
@@ -217,28 +217,28 @@ struct Backlog: Sendable {
   // MARK: Time
 
   /// When `elapsed` is to be called; `nil` for never.
-  var due: Timestamp? { moments.next }
+  var due: Timestamp? { deadlines.next }
 
   /// Makes the delayed jobs that are due eligible to start.
   /// - Returns: the jobs that missed their start deadline, which have been removed.
   mutating func elapsed(at now: Timestamp) -> [Ticket] {
     var late: [Ticket] = []
-    while let moment = moments.take(at: now) {
-      let ticket = moment.ticket
+    while let deadline = deadlines.take(at: now) {
+      let ticket = deadline.ticket
       let isDelayed = deferred.delayed[ticket.id] == ticket
-      if moment.isStartDeadline {
+      if deadline.isStartDeadline {
         let isDependent = deferred.dependent[ticket.id]?.position == ticket.position
         let isReady = ready.position(of: ticket.id) == ticket.position
         if isDelayed || isDependent || isReady, withdraw(ticket.id) { late.append(ticket) }
       } else if isDelayed {
-        enter(ticket.id)
+        endDelay(ticket.id)
       }
     }
     return late
   }
 
   /// Ends a job's delay.
-  mutating func enter(_ id: JobID) { if let ticket = deferred.enter(id) { ready.insert(ticket) } }
+  mutating func endDelay(_ id: JobID) { if let ticket = deferred.endDelay(id) { ready.insert(ticket) } }
 
   // MARK: Starts and ends
 
@@ -305,8 +305,8 @@ struct Backlog: Sendable {
   /// Returns a job that could not start, or was requeued, to its original position.
   mutating func putBack(_ ticket: Ticket) {
     // The start does not count against rate limits either.
-    if let runner = held[ticket.id]?.runner { slots[runner]?.latest.takeBack() }
-    ready.takeBack(ticket)
+    if let runner = held[ticket.id]?.runner { slots[runner]?.latest.refundStart() }
+    ready.refundStart(ticket)
     drop(ticket.id)
     insert(ticket)
   }

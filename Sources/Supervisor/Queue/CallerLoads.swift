@@ -29,14 +29,14 @@ struct CallerLoads: Sendable {
     /// When the entry expires, since other nodes may have accepted jobs meanwhile.
     let end: ContinuousClock.Instant
     /// Until then, jobs over the limit are refused without a recount, because the last count left no capacity.
-    let pause: ContinuousClock.Instant
+    let refusesUntil: ContinuousClock.Instant
   }
 
   enum Verdict: Hashable, Sendable { case accepted, refused, unknown }
 
   private var entries: [ExactText: Entry] = [:]
-  private static let callersAtOnce = 1000
-  private static let shortestTrust: Duration = .seconds(5)
+  private static let maximumEntries = 1000
+  private static let minimumLifetime: Duration = .seconds(5)
 
   /// Checks a new job against its caller's limit and counts it if accepted; `.unknown` calls for a recount.
   mutating func add(_ job: CallerLoad, of caller: ExactText, within limit: CallerLoad, at now: ContinuousClock.Instant)
@@ -44,7 +44,9 @@ struct CallerLoads: Sendable {
   {
     guard let entry = entries[caller], now < entry.end else { return .unknown }
     let sum = entry.load + job
-    guard sum.jobs <= limit.jobs, sum.bytes <= limit.bytes else { return now < entry.pause ? .refused : .unknown }
+    guard sum.jobs <= limit.jobs, sum.bytes <= limit.bytes else {
+      return now < entry.refusesUntil ? .refused : .unknown
+    }
     entries[caller]!.load = sum
     return .accepted
   }
@@ -55,12 +57,13 @@ struct CallerLoads: Sendable {
     _ load: CallerLoad, of caller: ExactText, before job: CallerLoad, within limit: CallerLoad, took: Duration,
     at now: ContinuousClock.Instant
   ) {
-    if entries.count >= Self.callersAtOnce { entries = entries.filter { now < $0.value.end } }
-    if entries.count >= Self.callersAtOnce { entries = [:] }
+    if entries.count >= Self.maximumEntries { entries = entries.filter { now < $0.value.end } }
+    if entries.count >= Self.maximumEntries { entries = [:] }
     let sum = load + job
     let hasCapacity = sum.jobs <= limit.jobs && sum.bytes <= limit.bytes
     let rest = took * 10
-    entries[caller] = Entry(load: load, end: now + max(Self.shortestTrust, rest), pause: hasCapacity ? now : now + rest)
+    entries[caller] = Entry(
+      load: load, end: now + max(Self.minimumLifetime, rest), refusesUntil: hasCapacity ? now : now + rest)
   }
 }
 

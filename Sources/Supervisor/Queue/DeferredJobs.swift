@@ -41,7 +41,7 @@ struct DeferredJobs: Sendable {
   }
 
   /// Ends a job's delay. Removes and returns the job, unless it still has unmet dependencies.
-  mutating func enter(_ id: JobID) -> Ticket? {
+  mutating func endDelay(_ id: JobID) -> Ticket? {
     guard var ticket = delayed.removeValue(forKey: id) ?? dependent[id] else { return nil }
     var timing = ticket.timing.value
     timing?.notBefore = nil

@@ -22,7 +22,7 @@ actor HeldJobs {
 
   func holder(of id: JobID) -> Runner? { holders[id] }
 
-  /// What runners of this name hold, also those that were replaced.
+  /// Returns the jobs held by runners of this name, including replaced instances.
   func jobs(of name: RunnerName) -> Set<JobID> { Set(holders.filter { $0.value.name == name }.keys) }
 
   /// Every runner that holds something.

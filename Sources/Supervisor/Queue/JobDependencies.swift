@@ -23,7 +23,7 @@ actor JobDependencies {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  /// What the ends of its dependencies mean for a job.
+  /// Whether a job's dependencies allow it to run.
   enum Outcome: Equatable, Sendable {
     case met(JobID)
     case failed(JobID, dependency: JobID)
@@ -49,7 +49,7 @@ actor JobDependencies {
     /// The runners whose jobs have named it. The first of their pacers to reach it begins the lookup.
     var runners: Set<RunnerName> = []
     var state: State
-    /// Until the next lookup; zero when the job was created during this one.
+    /// The delay before the next lookup; zero when the job was created during this one.
     var pause = JobDependencies.shortestPause
     var dependents: Set<JobID> = []
   }
@@ -81,7 +81,7 @@ actor JobDependencies {
     }
   }
 
-  /// Watches a job's dependencies, and calls `handler` on the loop when they have decided its fate.
+  /// Watches a job's dependencies, and calls `handler` on the loop once they are met or one has failed.
   func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void) {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
@@ -107,8 +107,8 @@ actor JobDependencies {
     }
   }
 
-  /// A job was made at this node, or queued again.
-  func made(_ id: JobID) {
+  /// Looks up a watched job without further delay, because it was just created or retried on this node.
+  func noteCreated(_ id: JobID) {
     switch watches[id]?.state {
     case .paused: beginLookup(id)
     case .asking: watches[id]!.pause = .zero
@@ -149,7 +149,8 @@ actor JobDependencies {
     for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
   }
 
-  /// - Returns: whether nobody waits for it any more.
+  /// Applies a dependency's result to its dependents.
+  /// - Returns: whether no dependent is left.
   private func ended(_ id: JobID, _ result: JobResult) -> Bool {
     let isSuccess = if case .success = result { true } else { false }
     for dependent in watches[id]?.dependents ?? [] {

@@ -14,7 +14,7 @@ public actor JobQueue {
 
   private var backlog: Backlog
   private var runners: [RunnerName: any QueueConsumer] = [:]
-  /// Tells when jobs have ended for which others wait.
+  /// Reports when the dependencies of waiting jobs have ended.
   private var dependencies: JobDependencies { context.dependencies }
   /// The store from which a long backlog is paged in; `nil` for a shared store, whose backlog is loaded in full.
   private let store: (any EmbeddedJobStore)?
@@ -123,8 +123,8 @@ public actor JobQueue {
   }
 
   /// Ends a job's delay.
-  func enter(_ id: JobID) {
-    backlog.enter(id)
+  func endDelay(_ id: JobID) {
+    backlog.endDelay(id)
     pump()
   }
 
@@ -160,23 +160,23 @@ public actor JobQueue {
   @discardableResult
   func withdraw(_ id: JobID) -> Bool {
     dependencies.assumeIsolated { $0.forget(id) }
-    defer { readOn() }
+    defer { readNextPageIfNeeded() }
     return backlog.withdraw(id)
   }
 
   /// The most jobs that the store counts to find a job's place in the queue.
-  static var farthest: Int { 10_000 }
+  static var maximumCounted: Int { 10_000 }
 
-  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. `farthest` may mean more.
+  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. `maximumCounted` may mean more.
   func count(before record: JobRecord) async -> Int? {
     if let count = backlog.count(before: record.job.id) { return count }
     guard !backlog.isWhole, let store else { return nil }
     return try? await store.countWaiting(
-      of: backlog.runners, before: record.position ?? .max, atMost: Self.farthest)
+      of: backlog.runners, before: record.position ?? .max, atMost: Self.maximumCounted)
   }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
-  func aside(_ id: JobID) -> KeyedLimits.Key? { backlog.aside(id) }
+  func blockingKey(of id: JobID) -> KeyedLimits.Key? { backlog.blockingKey(of: id) }
 
   /// Whether a job waits here, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { backlog.knows(id) }
@@ -251,7 +251,7 @@ public actor JobQueue {
 
   // MARK: Remote workers
 
-  /// Waits for jobs that a worker may have.
+  /// Waits for jobs that a remote worker can lease.
   /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is draining.
   func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
@@ -331,7 +331,7 @@ public actor JobQueue {
     guard store != nil else { return }
     backlog.restart(runner)
     while backlog.awaitsFirstPage(runner), !isDraining, !Task.isCancelled {
-      readOn()
+      readNextPageIfNeeded()
       await pageReading?.value
     }
   }
@@ -345,7 +345,7 @@ public actor JobQueue {
   }
 
   /// Reads more of the backlog, if little of it is left in memory.
-  private func readOn() {
+  private func readNextPageIfNeeded() {
     guard pageReading == nil, !isDraining, backlog.wantsMore, let store else { return }
     let positions = backlog.beginPages()
     pageReading = Task(executorPreference: loop) { await self.read(behind: positions, in: store) }
@@ -391,7 +391,7 @@ public actor JobQueue {
       let handler = eventHandler { $0.handle($1) }
       dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
     }
-    if backlog.due != nil { keepTime() }
+    if backlog.due != nil { handleDueJobs() }
     var last: JobID?
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
@@ -406,7 +406,7 @@ public actor JobQueue {
       }
     }
     rateAlarm.set(to: isDraining ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
-    readOn()
+    readNextPageIfNeeded()
     return last
   }
 
@@ -415,7 +415,7 @@ public actor JobQueue {
   /// Caps each sleep, because the wall clock may jump while a job waits.
   private static var longestSleep: Duration { .seconds(60) }
 
-  private func keepTime() {
+  private func handleDueJobs() {
     guard !isDraining else { return }
     let now = context.store.time.now
     for ticket in backlog.elapsed(at: now) {

@@ -29,9 +29,9 @@ struct KeyedLimits: Sendable {
   let perCaller: Int?
   private var running: [JobID: [Key]] = [:]
   private var counts: [Key: Int] = [:]
-  /// The held-back tickets, by key and original line.
+  /// The held-back tickets, by key and original lane.
   private var aside: [Key: [Backlog.Lane: TicketLane]] = [:]
-  private var latest: [Key: LatestStarts] = [:]
+  private var latest: [Key: RecentStarts] = [:]
   private var openings = Heap<Opening>()
   /// The keys in `openings`, each once.
   private var opening: Set<Key> = []
@@ -81,8 +81,8 @@ struct KeyedLimits: Sendable {
     for bound in bounds {
       counts[bound.key, default: 0] += 1
       guard let rate = bound.rate else { continue }
-      forgetOld(at: now)
-      latest[bound.key, default: LatestStarts()].add(now, by: rate)
+      evictExpired(at: now)
+      latest[bound.key, default: RecentStarts()].add(now, by: rate)
       if aside[bound.key] != nil {
         open(bound.key, at: latest[bound.key]!.opening(by: rate, at: now) ?? now)
       }
@@ -90,9 +90,9 @@ struct KeyedLimits: Sendable {
   }
 
   /// Refunds the rate limit for a job that could not start.
-  mutating func takeBack(_ ticket: Backlog.Ticket) {
+  mutating func refundStart(_ ticket: Backlog.Ticket) {
     guard running[ticket.id] != nil else { return }
-    for bound in bounds(of: ticket) where bound.rate != nil { latest[bound.key]?.takeBack() }
+    for bound in bounds(of: ticket) where bound.rate != nil { latest[bound.key]?.refundStart() }
   }
 
   /// Releases the capacity of a job that no longer runs.
@@ -103,7 +103,7 @@ struct KeyedLimits: Sendable {
     return keys
   }
 
-  /// Removes and returns the first job of each line that a key holds back.
+  /// Removes and returns the first job of each lane that a key holds back.
   /// - Parameter isWaiting: whether a ticket is still valid; stale ones are discarded.
   mutating func takeAside(_ key: Key, where isWaiting: (Backlog.Ticket) -> Bool) -> [Backlog.Ticket] {
     guard var lanes = aside.removeValue(forKey: key) else { return [] }
@@ -129,7 +129,7 @@ struct KeyedLimits: Sendable {
 
   // MARK: Rates
 
-  /// When `takeOpening` has something next; `nil` for never.
+  /// When a key's rate limit next allows a start; `nil` for never.
   var nextOpening: ContinuousClock.Instant? { openings.min?.at }
 
   /// Removes and returns a key whose rate limit now allows another start.
@@ -143,11 +143,11 @@ struct KeyedLimits: Sendable {
     if opening.insert(key).inserted { openings.insert(Opening(at: time, key: key)) }
   }
 
-  private static let keysAtOnce = 1000
+  private static let evictionThreshold = 1000
 
   /// Evicts keys with expired rate windows. It scans only when the dictionary is full, to amortize the cost.
-  private mutating func forgetOld(at now: ContinuousClock.Instant) {
-    guard latest.count >= Self.keysAtOnce, latest.count == latest.capacity else { return }
+  private mutating func evictExpired(at now: ContinuousClock.Instant) {
+    guard latest.count >= Self.evictionThreshold, latest.count == latest.capacity else { return }
     latest = latest.filter { $0.value.end! > now }
   }
 }

@@ -4,14 +4,14 @@ struct ReadyJobs: Sendable {
   typealias Ticket = Backlog.Ticket
   private typealias Lane = Backlog.Lane
 
-  /// Tickets by position, in one line per priority and executor, since a runner may be restricted to some executors.
+  /// Tickets by position, in one lane per priority and executor, since a runner may be restricted to some executors.
   private var lanes: [Lane: TicketLane] = [:]
   /// The jobs that wait only for their turn, with the position of each one's valid ticket.
   private var waiting: [JobID: Int64] = [:]
   private var limits: KeyedLimits
   /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
-  private var startsOfUrgent = 0
+  private var priorityStreak = 0
   /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
   private(set) var isStarved = false
 
@@ -44,7 +44,7 @@ struct ReadyJobs: Sendable {
   }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
-  func aside(_ id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
+  func blockingKey(of id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
 
   /// Returns the ticket without its caller, unless there is a per-caller limit.
   func prepared(_ ticket: Ticket) -> Ticket {
@@ -83,7 +83,7 @@ struct ReadyJobs: Sendable {
   }
 
   /// Refunds the rate limits of a job that could not start.
-  mutating func takeBack(_ ticket: Ticket) { limits.takeBack(ticket) }
+  mutating func refundStart(_ ticket: Ticket) { limits.refundStart(ticket) }
 
   /// Passes the per-key capacity of a job that no longer runs to the jobs that were held back.
   mutating func releaseLimits(of id: JobID) { for key in limits.end(id) { readmit(key) } }
@@ -112,16 +112,16 @@ struct ReadyJobs: Sendable {
     guard let first else { return nil }
     // The oldest job may be only in the store, and then has priority 0.
     let lowest = oldest?.priority ?? (window.isComplete ? first.priority : 0)
-    startsOfUrgent = first.priority > lowest ? startsOfUrgent + 1 : 0
+    priorityStreak = first.priority > lowest ? priorityStreak + 1 : 0
     var taken = first
-    if let oldest, aging > 0, startsOfUrgent >= aging { (taken, startsOfUrgent) = (oldest, 0) }
+    if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
     lanes[Lane(taken)]!.removeFirst()
     waiting[taken.id] = nil
     limits.begin(taken, at: now)
     return taken
   }
 
-  /// Removes tickets that cannot start now from the head of each line.
+  /// Removes tickets that cannot start now from the head of each lane.
   private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
     var isDone = false
     while !isDone {
@@ -133,7 +133,7 @@ struct ReadyJobs: Sendable {
           // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
           guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
           lanes[lane]!.removeFirst()
-          // Its turn passes to other jobs with the same keys, possibly in a line that this loop has already visited.
+          // Its turn passes to other jobs with the same keys, possibly in a lane that this loop has already visited.
           for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
         }
         if lanes[lane]!.first == nil { lanes[lane] = nil }
@@ -141,7 +141,7 @@ struct ReadyJobs: Sendable {
     }
   }
 
-  /// Reinserts the first job of every line that was set aside for a key, since it is unknown which of them can start.
+  /// Reinserts the first job of every lane that was set aside for a key, since it is unknown which of them can start.
   /// - Returns: whether any job was reinserted.
   @discardableResult
   private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {

@@ -18,7 +18,7 @@ struct RunnerSlots {
   /// The number of the latest store read that set `elsewhere`.
   var lastReading = 0
   var rate: StartRate?
-  var latest = LatestStarts()
+  var latest = RecentStarts()
 
   var free: Int { concurrency - executing - elsewhere.count }
   /// Returns when the rate limit allows the next start; `nil` if it does now.

@@ -36,7 +36,7 @@ extension StartRate {
 }
 
 /// The recent start times that are needed to enforce a `StartRate`.
-struct LatestStarts: Sendable {
+struct RecentStarts: Sendable {
   private var starts = Deque<ContinuousClock.Instant>()
   /// When all recorded starts will have left the window.
   private(set) var end: ContinuousClock.Instant?
@@ -49,7 +49,7 @@ struct LatestStarts: Sendable {
   }
 
   /// Removes the last recorded start, which did not take place.
-  mutating func takeBack() { _ = starts.popLast() }
+  mutating func refundStart() { _ = starts.popLast() }
 
   mutating func add(_ start: ContinuousClock.Instant, by rate: StartRate) {
     starts.append(start)

@@ -136,7 +136,7 @@ struct LeaseHold: Hashable, Sendable {
     /// It was not renewed in time.
     case expired
     /// This node lost the runner or is shutting down. The lease stays valid, and the next owner resumes it.
-    case letGo
+    case detached
   }
 
   let lease: JobLease
@@ -171,7 +171,7 @@ struct LeaseHold: Hashable, Sendable {
 
   mutating func stop(_ reason: String) { stopReason = stopReason ?? reason }
 
-  mutating func letGo() { ending = ending ?? .letGo }
+  mutating func detach() { ending = ending ?? .detached }
 
   mutating func elapse(at now: ContinuousClock.Instant) {
     if ending == nil, now >= end { ending = .expired }
@@ -184,10 +184,10 @@ struct LeaseHold: Hashable, Sendable {
   ///   - fraction: random, from 0 up to 1, for the jitter of a pause.
   ///   - now: the current time on the store's clock.
   func step(for record: JobRecord, _ settings: RunnerSettings, fraction: Double, at now: Timestamp) -> JobTransition? {
-    guard let ending, ending != .letGo else { return nil }
+    guard let ending, ending != .detached else { return nil }
     if let stopReason { return .finish(.failed, .error(stopReason), nil, at: now) }
     switch ending {
-    case .letGo: return nil
+    case .detached: return nil
     case .released: return .putBack(at: now)
     case .expired:
       let maximum = settings.retryPolicy(of: record.job).maxAttempts ?? 1

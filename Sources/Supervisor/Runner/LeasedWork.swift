@@ -43,8 +43,8 @@ actor LeasedWork {
   func stop(_ reason: String) { hold.stop(reason) }
 
   /// Leaves the lease to the runner's next owner. The job continues.
-  func letGo() {
-    hold.letGo()
+  func detach() {
+    hold.detach()
     changes.resumeAll()
   }
 

@@ -12,7 +12,7 @@ extension Runner {
         await context.store.create(
           JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
     }
-    await context.dependencies.made(job.id)
+    await context.dependencies.noteCreated(job.id)
     await failIfRemoved(job.id)
   }
 
@@ -43,7 +43,7 @@ extension Runner {
     try await start(id)
     do {
       _ = try await context.store.transition(id, .hurry(at: .now))
-      await queue.enter(id)
+      await queue.endDelay(id)
     } catch .wrongState {
       // It runs, or has ended.
     } catch {
@@ -60,7 +60,7 @@ extension Runner {
     let record = try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
-    await context.dependencies.made(id)
+    await context.dependencies.noteCreated(id)
     guard removal == nil else { return await failIfRemoved(id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
@@ -97,12 +97,12 @@ extension Runner {
     }
     switch creation {
     case .created(let record) where record.status.isFinal:
-      await context.dependencies.made(job.id)
+      await context.dependencies.noteCreated(job.id)
       context.measurements.started(record)
       noteEnd(of: record, exitStatus: nil, reason: nil)
       return record
     case .created(let record):
-      await context.dependencies.made(job.id)
+      await context.dependencies.noteCreated(job.id)
       await enqueue(record)
     case .existed(let present) where present.status.isFinal:
       return present

@@ -68,7 +68,7 @@ extension Runner {
   private func write(_ hold: LeaseHold, _ record: JobRecord) async {
     let id = record.job.id
     let step = hold.step(for: record, settings, fraction: .random(in: 0..<1), at: context.store.time.now)
-    guard let step, !isOvertaken(id) else { return }
+    guard let step, !isSuperseded(id) else { return }
     let written: JobRecord
     let accepted = step.isEnd ? releasing(id) : ending(id)
     do { written = try await context.store.transition(id, step, accepted: accepted) } catch {

@@ -20,7 +20,7 @@ extension Runner {
       let made = try await workspace.make(payload: record.job.payload)
       group = made.group
       // No suspension between here and the spawn: a job stopped earlier must never get a process (`isQuiescent`).
-      if isLifeOver { handBack(id, "the lease of its node is over") }
+      if isPastKillDeadline { handBack(id, "the lease of its node is over") }
       if let reason = running[id]?.stopReason {
         await end(record, .stopped(reason), of: nil)
         return await workspace.remove(group)
@@ -34,14 +34,14 @@ extension Runner {
           groupBoundsProcesses: context.groups?.boundsProcesses ?? false),
         job: id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: context.launcher,
         group: group, maxOutputBytes: context.settings.maxOutputBytes, killGrace: context.settings.killGrace,
-        on: context.loop, onBeginning: beginning(of: id))
+        on: context.loop, onExec: trialCallback(of: id))
       attach(process, to: id)
       context.measurements.launching.add(begun.duration(to: .now))
       await context.processes.add(process.pid)
       if let reason = running[id]?.stopReason {
         if handsBack { await process.kill(reason) } else { await process.stop(reason) }
       }
-      let recording = Task(executorPreference: context.loop) { await self.recordLife(of: process, record) }
+      let recording = Task(executorPreference: context.loop) { await self.persistProgress(of: process, record) }
       let input = executor.configuration.payload == .stdin ? Array(record.job.payload.utf8) : nil
       let seconds = timeoutSeconds(of: record.job)
       let timeout = seconds > 0 ? Duration.milliseconds(Int64((seconds * 1000).rounded(.up))) : nil
@@ -61,13 +61,13 @@ extension Runner {
   }
 
   /// If the job is the trial of a queue on hold, returns a callback that tells the gate when its command has started.
-  private func beginning(of id: JobID) -> (@Sendable () -> Void)? {
+  private func trialCallback(of id: JobID) -> (@Sendable () -> Void)? {
     let (gate, queue) = (context.gate, queue)
     guard gate.assumeIsolated({ $0.isTrial(id, of: queue) }) else { return nil }
     return { gate.assumeIsolated { $0.started(queue, id) } }
   }
 
-  private var isLifeOver: Bool { context.processes.assumeIsolated { $0.isLifeOver } }
+  private var isPastKillDeadline: Bool { context.processes.assumeIsolated { $0.isPastKillDeadline } }
 
   func environment(of job: Job, _ executor: ProcessExecutor) -> [VariableName: String] {
     context.settings.environment(of: job, executor, runner: name)
@@ -79,14 +79,14 @@ extension Runner {
   }
 
   /// Persists what a node crash would otherwise lose: the identity of the process and its output.
-  private func recordLife(of process: JobProcess, _ record: JobRecord) async {
+  private func persistProgress(of process: JobProcess, _ record: JobRecord) async {
     guard (try? await context.loop.sleep(for: Self.timeUntilRecorded)) != nil else { return }
     await recordProcess(process.pid, of: record.job.id)
-    await process.spoolOutput(keeping(record))
+    await process.spoolOutput(outputWriter(record))
   }
 
   /// Returns a callback that stores output pieces for this attempt.
-  private func keeping(_ record: JobRecord) -> @Sendable ([OutputPiece]) async throws(JobStoreError) -> Void {
+  private func outputWriter(_ record: JobRecord) -> @Sendable ([OutputPiece]) async throws(JobStoreError) -> Void {
     let store = context.store
     return { (pieces) async throws(JobStoreError) in
       try await store.keep(pieces, of: record.job.id, attempt: record.attempt)
@@ -95,7 +95,7 @@ extension Runner {
 
   private func recordProcess(_ pid: Int32, of id: JobID) async {
     guard let found = try? await context.loop.blocking({ (ProcessTable.entry(pid), ProcessTable.bootID()) }),
-      let entry = found.0, !Task.isCancelled, !isOvertaken(id)
+      let entry = found.0, !Task.isCancelled, !isSuperseded(id)
     else { return }
     let identity = ProcessIdentity(pid: pid, startTicks: entry.startTicks, bootID: found.1)
     _ = try? await context.store.transition(id, .spawned(identity, at: .now))
@@ -115,7 +115,7 @@ extension Runner {
         id, failure.status, failure.reason, explanation: explanation, exitStatus: failure.exitStatus, output)
     }
     switch ending {
-    case .stopped where handsBack && isOvertaken(id): break
+    case .stopped where handsBack && isSuperseded(id): break
     case .notStarted(let error): await finish(id, .failed, "\(error)", output)
     case .lost(let signal):
       let end = signal == 0 ? "ended" : "was killed by signal \(signal) (\(SignalName.of(signal)))"
@@ -126,7 +126,7 @@ extension Runner {
     case .stopped
     where handsBack && settings.onNodeLoss == .requeue
       && record.attempt < settings.retryPolicy(of: record.job).maxAttempts ?? 1:
-      try? await process?.keepOutput(keeping(record))
+      try? await process?.keepOutput(outputWriter(record))
       _ = try? await context.store.transition(id, .requeue(at: .now), accepted: releasing(id))
     case .stopped(let reason): await finish(id, .failed, reason, output)
     default: await finish(id, .completed, .success(await process?.text ?? ""), output, exitStatus: 0)
@@ -140,10 +140,10 @@ extension Runner {
   ) async -> Bool {
     let id = record.job.id
     let now = context.store.time.now
-    guard !isOvertaken(id),
+    guard !isSuperseded(id),
       let next = settings.nextAttempt(of: record, after: failure.condition, fraction: .random(in: 0..<1), at: now)
     else { return false }
-    try? await process?.keepOutput(keeping(record))
+    try? await process?.keepOutput(outputWriter(record))
     let step = JobTransition.retryAfterBackoff(failure.reason + explanation, notBefore: next, at: now)
     guard let queued = try? await context.store.transition(id, step, accepted: ending(id)) else { return true }
     enqueueWhenDropped(queued)
@@ -159,7 +159,7 @@ extension Runner {
   /// Undoes a job's start: it returns to the backlog and the attempt does not count.
   private func putBack(_ id: JobID) async throws(NotExecuted) -> JobRecord {
     while true {
-      guard !isOvertaken(id) else { throw .gone }
+      guard !isSuperseded(id) else { throw .gone }
       do {
         return try await context.store.transition(id, .putBack(at: .now))
       } catch .unavailable {

@@ -149,7 +149,7 @@ public actor Runner: QueueConsumer {
     if let lease = job.lease {
       // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
       if await lease.hasEnded { return false }
-      if handsBack { await lease.letGo() } else { await lease.stop(reason) }
+      if handsBack { await lease.detach() } else { await lease.stop(reason) }
       return true
     }
     if job.stopReason == nil {
@@ -200,7 +200,7 @@ public actor Runner: QueueConsumer {
     handsBack = true
     for (id, job) in running {
       if let lease = job.lease {
-        await lease.letGo()
+        await lease.detach()
         continue
       }
       if job.stopReason == nil { running[id]!.stopReason = reason }
@@ -355,10 +355,12 @@ public actor Runner: QueueConsumer {
 
   /// Whether a newer runner instance on this node holds the job: a peer recovered it and the runner then moved back.
   /// The earlier attempt must write nothing more, because the store could not tell it from the later one.
-  func isOvertaken(_ id: JobID) -> Bool {
-    let isOvertaken = context.held.assumeIsolated { $0.holder(of: id) } !== self
-    if isOvertaken { context.logger.warning("a later attempt of a job is already running", metadata: ["job": "\(id)"]) }
-    return isOvertaken
+  func isSuperseded(_ id: JobID) -> Bool {
+    let isSuperseded = context.held.assumeIsolated { $0.holder(of: id) } !== self
+    if isSuperseded {
+      context.logger.warning("a later attempt of a job is already running", metadata: ["job": "\(id)"])
+    }
+    return isSuperseded
   }
 
   /// Records the end of a job that did not complete.
@@ -374,7 +376,7 @@ public actor Runner: QueueConsumer {
     _ id: JobID, _ status: JobStatus, _ result: JobResult, _ output: JobOutput?, exitStatus: Int64? = nil,
     reason: String? = nil
   ) async {
-    if isOvertaken(id) { return }
+    if isSuperseded(id) { return }
     let record: JobRecord
     do {
       record = try await context.store.transition(

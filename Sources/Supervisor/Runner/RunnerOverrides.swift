@@ -135,7 +135,7 @@ public final class RunnerDirectory: Sendable {
   /// The settings of every runner that has some.
   var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
 
-  /// Learns a record, of whatever kind.
+  /// Applies an override record. Ignores records of other kinds.
   public func learn(_ record: Record) {
     guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }
     let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))

@@ -18,9 +18,9 @@ public actor Scheduler {
   private let logger: Logger
   private var task: Task<Void, Never>?
   /// The schedules with a firing in progress.
-  private var makers: [ScheduleName: Task<Void, Never>] = [:]
+  private var firingTasks: [ScheduleName: Task<Void, Never>] = [:]
   /// Caches each schedule's next due time, because most wake-ups have nothing to do with schedules.
-  private var idle: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
+  private var nextDue: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
 
   /// Bounds each sleep, because the wall clock can jump.
   private static var longestSleep: Duration { .seconds(30) }
@@ -46,45 +46,45 @@ public actor Scheduler {
   public func stop() async {
     task?.cancel()
     await task?.value
-    for maker in makers.values {
-      maker.cancel()
-      await maker.value
+    for firingTask in firingTasks.values {
+      firingTask.cancel()
+      await firingTask.value
     }
   }
 
   private func run() async {
     var pause = Duration.zero
-    repeat { pause = look() } while await registry.view.change(within: pause)
+    repeat { pause = fireDue() } while await registry.view.change(within: pause)
   }
 
   /// Starts the firings that are due.
   /// - Returns: how long to sleep before the next check.
-  private func look() -> Duration {
+  private func fireDue() -> Duration {
     let now = registry.context.store.time.now
     let second = now.milliseconds / 1000
     var next = second + Int64(Self.longestSleep / .seconds(1))
-    let former = idle
-    idle = [:]
-    for entry in directory.all where makers[entry.schedule.name] == nil {
+    let former = nextDue
+    nextDue = [:]
+    for entry in directory.all where firingTasks[entry.schedule.name] == nil {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // A shared store deduplicates a firing's job, whichever node creates it.
       let mayFinish = entry.author == registry.node.member || isOwner && registry.context.store is any SharedJobStore
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
-        makeOwed(owed, schedule)
+        fireOwed(owed, schedule)
       } else if let last = entry.last, !last.isDone, mayFinish {
-        make([last.time], schedule, makesJobs: true)
+        fire([last.time], schedule, makesJobs: true)
       } else if !isOwner {
         continue
       } else if let last = entry.last, last.time > second + Self.toleratedLead {
-        make([second], schedule, makesJobs: false)
+        fire([second], schedule, makesJobs: false)
       } else if let known = former[schedule.name], second < known.until, known.entry == entry {
-        idle[schedule.name] = known
+        nextDue[schedule.name] = known
         next = min(next, known.until)
       } else if let due = schedule.due(after: entry.last, at: second) {
-        make(due.firings.isEmpty ? [due.last] : due.firings, schedule, makesJobs: !due.firings.isEmpty)
+        fire(due.firings.isEmpty ? [due.last] : due.firings, schedule, makesJobs: !due.firings.isEmpty)
       } else if !schedule.isPaused, let time = schedule.next(after: max(entry.last?.time ?? 0, schedule.createdAt)) {
-        idle[schedule.name] = (entry, time)
+        nextDue[schedule.name] = (entry, time)
         next = min(next, time)
       }
     }
@@ -92,18 +92,18 @@ public actor Scheduler {
   }
 
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
-  private func make(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
-    makers[schedule.name] = Task(executorPreference: registry.context.loop) {
+  private func fire(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
+    firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
       for time in firings {
-        guard await self.make(time, schedule, makesJob: makesJobs) else { break }
+        guard await self.fire(time, schedule, makesJob: makesJobs) else { break }
       }
-      await self.made(schedule.name)
+      await self.firingEnded(schedule.name)
     }
   }
 
   /// Makes the job of a firing that this node announced before it was lost.
-  private func makeOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
-    makers[schedule.name] = Task(executorPreference: registry.context.loop) {
+  private func fireOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
+    firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
         _ = try await self.makeJob(at: owed.time, schedule, after: nil)
         try await self.change(schedule.name) { (known, _) in
@@ -114,17 +114,17 @@ public actor Scheduler {
       } catch {
         try? await self.registry.context.loop.sleep(for: .seconds(1))
       }
-      await self.made(schedule.name)
+      await self.firingEnded(schedule.name)
     }
   }
 
-  private func made(_ name: ScheduleName) {
-    makers[name] = nil
+  private func firingEnded(_ name: ScheduleName) {
+    firingTasks[name] = nil
     registry.view.changed()
   }
 
   /// - Returns: whether the firing is done; if not, it is retried later.
-  private func make(_ time: Int64, _ schedule: Schedule, makesJob: Bool) async -> Bool {
+  private func fire(_ time: Int64, _ schedule: Schedule, makesJob: Bool) async -> Bool {
     do {
       let before = directory[schedule.name]?.last
       var formerTime = before?.jobTime
@@ -136,11 +136,11 @@ public actor Scheduler {
       }
       // Without a job there is nothing that this node could owe.
       if makesJob, before?.time != time || before?.isDone == true {
-        try await note(Firing(time: time, isDone: false, formerJobTime: formerTime), schedule.name)
+        try await publish(Firing(time: time, isDone: false, formerJobTime: formerTime), schedule.name)
       }
       let outcome = makesJob ? try await makeJob(at: time, schedule, after: formerTime) : .missed
       let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : formerTime)
-      try await note(done, schedule.name)
+      try await publish(done, schedule.name)
       registry.measurements.firings.add(outcome)
       return true
     } catch {
@@ -152,7 +152,7 @@ public actor Scheduler {
   }
 
   /// - Parameter formerTime: the time of the schedule's latest job, to which the overlap policy applies.
-  /// - Throws: an error that may pass; the firing is then tried again.
+  /// - Throws: a transient error; the firing is then tried again.
   private func makeJob(at time: Int64, _ schedule: Schedule, after formerTime: Int64?) async throws -> FiringOutcome {
     if let formerTime, formerTime != time, schedule.overlap != .queue, try await isUnfinished(at: formerTime, schedule)
     {
@@ -188,7 +188,7 @@ public actor Scheduler {
     }
   }
 
-  private func note(_ firing: Firing, _ name: ScheduleName) async throws {
+  private func publish(_ firing: Firing, _ name: ScheduleName) async throws {
     let node = registry.node.member
     try await change(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node) }
   }
@@ -205,13 +205,13 @@ public actor Scheduler {
   }
 }
 
-/// What became of one time of a schedule.
+/// The outcome of one firing of a schedule.
 public enum FiringOutcome: String, CaseIterable, Sendable {
   /// Its job was queued.
   case fired
   /// The job before had not ended (`Schedule.Overlap.skip`).
   case skipped
-  /// No owner was there in time, and it is not caught up. Several in a row count as one.
+  /// The runner had no live owner, and the catch-up policy dropped the firing. Several in a row count as one.
   case missed
   /// The runner does not accept its job.
   case refused

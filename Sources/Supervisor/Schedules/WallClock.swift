@@ -42,11 +42,11 @@ struct WallClock: Sendable {
     let offsets = Set([offset(at: wall - 86_400), offset(at: wall + 86_400)])
     let found = offsets.map { wall - $0 }.filter { offset(at: $0) == wall - $0 }.sorted()
     if !found.isEmpty { return isHourly ? found : [found[0]] }
-    return isHourly ? [] : [leap(before: wall - offsets.min()!)]
+    return isHourly ? [] : [transition(before: wall - offsets.min()!)]
   }
 
   /// Returns the instant at which the offset in effect at `time` began.
-  private func leap(before time: Int64) -> Int64 {
+  private func transition(before time: Int64) -> Int64 {
     var (low, high) = (time - 172_800, time)
     let offset = offset(at: time)
     while high - low > 1 {

@@ -61,7 +61,7 @@ public struct ExportPosition: Hashable, Sendable, CustomStringConvertible {
   public var description: String { ([part.rawValue] + place.map { "\($0)" }).joined(separator: ":") }
 }
 
-/// A job with all that a store has of it.
+/// A job's record together with its output.
 public struct ExportedJob: Hashable, Sendable {
   /// The job and its state.
   public let record: JobRecord
@@ -75,7 +75,7 @@ public struct ExportedJob: Hashable, Sendable {
   }
 }
 
-/// Some jobs of one part.
+/// One page of an export phase.
 public struct ExportPage: Hashable, Sendable {
   /// The jobs in export order; may be empty even if more pages follow.
   public let jobs: [ExportedJob]

@@ -76,7 +76,7 @@ public protocol JobStore: Sendable {
   /// Signalled whenever this node logs an event.
   nonisolated var logSignal: ChangeSignal { get }
 
-  /// Forgets a job that is not running.
+  /// Deletes a job that is not running.
   /// - Throws: `notFound`, `wrongState` when it is running, `unavailable`.
   func delete(_ id: JobID) async throws(JobStoreError)
 

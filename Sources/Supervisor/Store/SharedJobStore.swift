@@ -92,7 +92,7 @@ public enum SharedStoreEvent: Sendable {
   case leaseLost(String)
   /// There is a lease again.
   case leaseRegained
-  /// Jobs of these runners were queued by somebody else than their owner.
+  /// Jobs of these runners were queued by a node other than their owner.
   case queued([RunnerName])
   /// Other nodes have enqueued jobs for a runner of this process. Jobs after the given position must not start until
   /// those are loaded; `arrived` follows.

@@ -69,7 +69,7 @@ actor LeasedOwnership: RunnerOwnership {
 
   private func storeChanged(_ event: SharedStoreEvent) {
     switch event {
-    case .leaseHeld(let end): context.tasks.start { await self.context.processes.expectLife(until: end) }
+    case .leaseHeld(let end): context.tasks.start { await self.context.processes.setKillDeadline(to: end) }
     case .leaseLost(let reason):
       context.lifecycle.suspend(reason)
       view.changed()

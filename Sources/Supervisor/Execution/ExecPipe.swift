@@ -3,7 +3,7 @@ import Glibc
 
 /// Detects when a job's command starts. Only the launcher and the job's process hold the write end of this pipe, which
 /// closes when the process executes the command or exits without doing so.
-final class JobBeginning: @unchecked Sendable {
+final class ExecPipe: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
   private let pipe: PipeStream
