@@ -14,7 +14,7 @@ extension ControlGroups {
 
 /// Where the machine lets the tests make control groups; each test makes its own, and removes it.
 @Suite("Control groups", .timeLimit(.minutes(5)), .enabled(if: ControlGroups.areAvailable, "no writable cgroup v2"))
-struct ControlGroupTests {
+struct ControlGroupsTests {
   private func groups(_ instance: String = String(UInt64.random(in: .min ... .max), radix: 36)) throws -> ControlGroups
   {
     try ControlGroups(instance: instance, controllers: [])
