@@ -1,0 +1,18 @@
+import TestKit
+import Testing
+
+@testable import Supervisor
+
+@Suite(.timeLimit(.minutes(5))) struct ClusterFeedTests {
+  @Test func `only changes after its creation are reported, each once`() async throws {
+    try await TestNode.run { node async throws in
+      try await LoopBody(loop: node.loop).run { [registry = node.registry] _ in
+        let (feed, name) = (ClusterFeed(registry), RunnerName(trusted: "new"))
+        try await registry.register(name, queue: QueueName(trusted: "new"))
+        #expect(await feed.next() == ClusterChange(kind: .runnerRegistered, node: registry.node, runner: name))
+        try await registry.remove(name)
+        #expect(await feed.next()?.kind == .runnerRemoved)
+      }
+    }
+  }
+}

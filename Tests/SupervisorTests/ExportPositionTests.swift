@@ -1,0 +1,10 @@
+import Testing
+
+@testable import Supervisor
+
+struct ExportPositionTests {
+  @Test func `only a known phase followed by numbers is parsed`() {
+    #expect(ExportPosition("ended:5:17") == ExportPosition(.ended, place: [5, 17]))
+    for text in ["", "later", "ended:", "ended:x"] { #expect(ExportPosition(text) == nil) }
+  }
+}

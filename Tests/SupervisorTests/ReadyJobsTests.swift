@@ -1,0 +1,14 @@
+import Testing
+
+@testable import Supervisor
+
+struct ReadyJobsTests {
+  @Test func `higher priorities go first, but aging gives the oldest job its turn`() {
+    var ready = ReadyJobs(aging: 2, perCaller: nil)
+    ready.insert(sampleTicket(1))
+    for position: Int64 in [3, 2] { ready.insert(sampleTicket(position) { $0.priority = 5 }) }
+    let window = BacklogWindow(size: .max)
+    let order = (0..<4).compactMap { _ in ready.takeFirst(upTo: .max, in: window, at: .now) { _ in true }?.position }
+    #expect(order == [2, 1, 3])
+  }
+}

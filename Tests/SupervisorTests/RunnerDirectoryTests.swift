@@ -1,0 +1,19 @@
+import Gossip
+import Testing
+
+@testable import Supervisor
+
+struct RunnerDirectoryTests {
+  @Test func `overrides follow the records of their own kind`() {
+    let directory = RunnerDirectory()
+    func concurrency(after kind: RecordKind, isRemoved: Bool) -> Int? {
+      let body = Array("concurrency=4".utf8)
+      directory.learn(
+        Record(kind: kind, name: "r", version: 1, author: MemberName("n"), isRemoved: isRemoved, body: body))
+      return directory[RunnerName(trusted: "r")].concurrency
+    }
+    #expect(concurrency(after: RunnerDirectory.kind, isRemoved: false) == 4)
+    #expect(concurrency(after: Schedule.kind, isRemoved: true) == 4)
+    #expect(concurrency(after: RunnerDirectory.kind, isRemoved: true) == nil)
+  }
+}

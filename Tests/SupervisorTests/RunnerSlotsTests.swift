@@ -1,0 +1,12 @@
+import Testing
+
+@testable import Supervisor
+
+struct RunnerSlotsTests {
+  @Test func `jobs that run elsewhere occupy slots, and a paused runner takes no jobs`() {
+    var slots = RunnerSlots(concurrency: 5, isOpen: true, isRead: true)
+    (slots.executing, slots.elsewhere, slots.isPaused) = (2, [JobID(trusted: "j")], true)
+    #expect(slots.free == 2)
+    #expect(!slots.takesJobs)
+  }
+}
