@@ -10,9 +10,9 @@ struct Certificate: Sendable {
   init(owning raw: OpaquePointer?) { owned = Owned(raw) { X509_free($0) } }
 
   /// Parses all certificates in a PEM file (RFC 7468) in order, skipping blocks of other kinds.
-  /// - Throws: OpenSSL's error message for a malformed certificate block.
-  static func all(in pem: [UInt8]) throws(UnreadablePEM) -> [Certificate] {
-    try readAll(pem) { PEM_read_bio_X509($0, nil, noPassphrase, nil) }.map(Certificate.init(owning:))
+  /// - Throws: `InvalidPEM` for `part` if there is no certificate or one is malformed.
+  static func all(in pem: [UInt8], _ part: InvalidPEM.Part) throws(InvalidPEM) -> [Certificate] {
+    try readPEMBlocks(pem, part) { PEM_read_bio_X509($0, nil, noPassphrase, nil) }.map(Certificate.init(owning:))
   }
 
   var pem: [UInt8] { written { PEM_write_bio_X509($0, raw) } }
@@ -46,13 +46,12 @@ struct Certificate: Sendable {
   }
 }
 
-/// A PEM parsing failure.
-struct UnreadablePEM: Error { let reason: String }
-
-/// Reads objects until there are no more blocks of their kind.
-func readAll(
-  _ pem: [UInt8], _ next: (OpaquePointer) -> OpaquePointer?
-) throws(UnreadablePEM) -> [OpaquePointer] {
+/// Reads all certificates or revocation lists of a PEM file by calling `next` until it returns `nil`.
+/// - Throws: `InvalidPEM` if there is none or one is malformed.
+func readPEMBlocks(
+  _ pem: [UInt8], _ part: InvalidPEM.Part, _ next: (OpaquePointer) -> OpaquePointer?
+) throws(InvalidPEM) -> [OpaquePointer] {
+  let (kind, label) = part == .revocations ? ("revocation list", "X509 CRL") : ("certificate", "CERTIFICATE")
   OpenSSLErrors.clear()
   let objects = withReader(of: pem) { bio in
     var objects: [OpaquePointer] = []
@@ -60,7 +59,12 @@ func readAll(
     return objects
   }
   let errors = OpenSSLErrors.take()
-  guard errors.contains(ERR_LIB_PEM, PEM_R_NO_START_LINE) else { throw UnreadablePEM(reason: errors.text) }
+  guard errors.contains(ERR_LIB_PEM, PEM_R_NO_START_LINE) else {
+    throw InvalidPEM(part: part, reason: "a \(kind) in it cannot be read: \(errors.text)")
+  }
+  guard !objects.isEmpty else {
+    throw InvalidPEM(part: part, reason: "there is no \(kind) in it (expected PEM: BEGIN \(label))")
+  }
   return objects
 }
 

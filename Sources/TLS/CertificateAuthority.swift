@@ -118,17 +118,10 @@ public struct CertificateAuthority: Sendable {
   private static func isHostName(_ name: String) -> Bool {
     guard (1...253).contains(name.utf8.count) else { return false }
     let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+    let allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_".utf8
     return labels.enumerated().allSatisfy { place, label in
       if place == 0, labels.count > 2, label.elementsEqual("*".utf8) { return true }
-      return (1...63).contains(label.count)
-        && label.allSatisfy { byte in
-          switch byte {
-          case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):
-            true
-          default: false
-          }
-        }
+      return (1...63).contains(label.count) && label.allSatisfy { allowed.contains($0) }
     }
   }
 

@@ -11,11 +11,8 @@ struct OpenSSLErrors {
 
   static func take() -> OpenSSLErrors {
     var codes: [UInt] = []
-    while true {
-      let code = ERR_get_error()
-      if code == 0 { return OpenSSLErrors(codes: codes) }
-      codes.append(code)
-    }
+    while case let code = ERR_get_error(), code != 0 { codes.append(code) }
+    return OpenSSLErrors(codes: codes)
   }
 
   /// The reasons that libssl gave.

@@ -14,16 +14,8 @@ public final class RevocationLists: Sendable {
   /// Parses one or more lists.
   /// - Throws: `InvalidPEM` if there is no list or one is malformed.
   public init(pem: [UInt8]) throws(InvalidPEM) {
-    do throws(UnreadablePEM) {
-      lists = try readAll(pem) { PEM_read_bio_X509_CRL($0, nil, noPassphrase, nil) }.map {
-        Owned($0) { X509_CRL_free($0) }
-      }
-    } catch {
-      throw InvalidPEM(part: .revocations, reason: "a revocation list in it cannot be read: \(error.reason)")
-    }
-    guard !lists.isEmpty else {
-      throw InvalidPEM(part: .revocations, reason: "there is no revocation list in it (expected PEM: BEGIN X509 CRL)")
-    }
+    lists = try readPEMBlocks(pem, .revocations) { PEM_read_bio_X509_CRL($0, nil, noPassphrase, nil) }
+      .map { Owned($0) { X509_CRL_free($0) } }
   }
 
   /// The earliest `nextUpdate` of the lists, in seconds since 1970; `nil` if none has one.

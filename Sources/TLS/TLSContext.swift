@@ -34,11 +34,8 @@ public final class TLSContext: @unchecked Sendable {
     let context = TLSContext(isServer: true, protocols)
     try context.use(identity)
     // Each context has its own ticket keys, so it resumes only sessions that it issued.
-    hero_ssl_keep_no_sessions(context.raw)
     SSL_CTX_set_session_id_context(context.raw, "hero", 4)
     SSL_CTX_set_timeout(context.raw, ticketSeconds)
-    SSL_CTX_set_max_early_data(context.raw, 0)
-    SSL_CTX_set_alpn_select_cb(context.raw, selectProtocol, Unmanaged.passUnretained(context).toOpaque())
     guard let clients else { return context }
     clients.install(in: context.raw)
     for authority in clients.authorities { SSL_CTX_add_client_CA(context.raw, authority.raw) }
@@ -58,29 +55,21 @@ public final class TLSContext: @unchecked Sendable {
     let context = TLSContext(isServer: false, protocols)
     if let identity { try context.use(identity) }
     if let servers { servers.install(in: context.raw) } else { SSL_CTX_set_default_verify_paths(context.raw) }
-    SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER, PeerProof.callback)
-    SSL_CTX_set_alpn_protos(context.raw, context.protocols.baseAddress, UInt32(context.protocols.count))
     return context
   }
 
   /// Creates a TLS 1.3 server context that accepts any of these pre-shared keys. It has no certificate.
   public static func server(keys: [PreSharedKey], protocols: [String]) -> TLSContext {
     let context = TLSContext(isServer: true, protocols, keys: keys)
-    hero_ssl_keep_no_sessions(context.raw)
-    SSL_CTX_set_num_tickets(context.raw, 0)
-    SSL_CTX_set_max_early_data(context.raw, 0)
-    SSL_CTX_set_alpn_select_cb(context.raw, selectProtocol, Unmanaged.passUnretained(context).toOpaque())
     SSL_CTX_set_psk_find_session_callback(context.raw, PreSharedKey.find)
     return context
   }
 
   /// Creates a TLS 1.3 client context that authenticates both ends with a pre-shared key.
   public static func client(key: PreSharedKey, protocols: [String]) -> TLSContext {
+    // A server without the key could present a certificate instead; the empty trust store rejects it.
     let context = TLSContext(isServer: false, protocols, keys: [key])
     SSL_CTX_set_psk_use_session_callback(context.raw, PreSharedKey.use)
-    // A server without the key could present a certificate instead; the empty trust store rejects it.
-    SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER, PeerProof.callback)
-    SSL_CTX_set_alpn_protos(context.raw, context.protocols.baseAddress, UInt32(context.protocols.count))
     return context
   }
 
@@ -91,10 +80,6 @@ public final class TLSContext: @unchecked Sendable {
   ) throws(InvalidPEM) -> TLSContext {
     let context = TLSContext(isServer: true, protocols, isForPeers: true)
     try context.use(identity)
-    hero_ssl_keep_no_sessions(context.raw)
-    SSL_CTX_set_num_tickets(context.raw, 0)
-    SSL_CTX_set_max_early_data(context.raw, 0)
-    SSL_CTX_set_alpn_select_cb(context.raw, selectProtocol, Unmanaged.passUnretained(context).toOpaque())
     peers.install(in: context.raw)
     SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, PeerProof.callback)
     return context
@@ -107,8 +92,6 @@ public final class TLSContext: @unchecked Sendable {
     let context = TLSContext(isServer: false, protocols, isForPeers: true)
     try context.use(identity)
     peers.install(in: context.raw)
-    SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER, PeerProof.callback)
-    SSL_CTX_set_alpn_protos(context.raw, context.protocols.baseAddress, UInt32(context.protocols.count))
     return context
   }
 
@@ -144,6 +127,15 @@ public final class TLSContext: @unchecked Sendable {
     // Peer links are few and busy, so they keep their buffers.
     if !self.isForPeers { hero_ssl_release_buffers(raw) }
     SSL_CTX_set_ex_data(raw, 0, Unmanaged.passUnretained(self).toOpaque())
+    if isServer {
+      hero_ssl_keep_no_sessions(raw)
+      if self.isForPeers { SSL_CTX_set_num_tickets(raw, 0) }
+      SSL_CTX_set_max_early_data(raw, 0)
+      SSL_CTX_set_alpn_select_cb(raw, Self.selectProtocol, Unmanaged.passUnretained(self).toOpaque())
+    } else {
+      SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, PeerProof.callback)
+      SSL_CTX_set_alpn_protos(raw, self.protocols.baseAddress, UInt32(names.count))
+    }
   }
 
   deinit {
@@ -158,31 +150,23 @@ public final class TLSContext: @unchecked Sendable {
   private static let suitesOf13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
   private func use(_ identity: TLSIdentity) throws(InvalidPEM) {
-    let chain = hero_new_chain()
-    defer { hero_free_chain(chain) }
-    for certificate in identity.chain.dropFirst() {
-      X509_up_ref(certificate.raw)
-      hero_chain_append(chain, certificate.raw)
-    }
+    let chain = identity.intermediates()
+    defer { withExtendedLifetime(chain) {} }
     OpenSSLErrors.clear()
-    guard SSL_CTX_use_cert_and_key(raw, identity.certificate.raw, identity.key.raw, chain, 1) == 1 else {
+    guard SSL_CTX_use_cert_and_key(raw, identity.certificate.raw, identity.key.raw, chain.raw, 1) == 1 else {
       // Such as an RSA key of 1024 bits.
       throw InvalidPEM(part: .certificate, reason: "it is too weak or unsuitable for TLS: \(OpenSSLErrors.take().text)")
     }
   }
 
   /// Selects the server's first protocol that the client offers, or fails the handshake (RFC 7301, section 3.2).
-  private static let selectProtocol:
-    @convention(c) (
-      OpaquePointer?, UnsafeMutablePointer<UnsafePointer<UInt8>?>?, UnsafeMutablePointer<UInt8>?,
-      UnsafePointer<UInt8>?, UInt32, UnsafeMutableRawPointer?
-    ) -> Int32 = { _, selected, length, offered, count, argument in
-      let own = Unmanaged<TLSContext>.fromOpaque(argument!).takeUnretainedValue().protocols
-      var choice: UnsafeMutablePointer<UInt8>?
-      let outcome = SSL_select_next_proto(
-        &choice, length, own.baseAddress, UInt32(own.count), offered, count)
-      guard outcome == OPENSSL_NPN_NEGOTIATED else { return SSL_TLSEXT_ERR_ALERT_FATAL }
-      selected!.pointee = UnsafePointer(choice)
-      return SSL_TLSEXT_ERR_OK
-    }
+  private static let selectProtocol: SSL_CTX_alpn_select_cb_func = { _, selected, length, offered, count, argument in
+    let own = Unmanaged<TLSContext>.fromOpaque(argument!).takeUnretainedValue().protocols
+    var choice: UnsafeMutablePointer<UInt8>?
+    let outcome = SSL_select_next_proto(
+      &choice, length, own.baseAddress, UInt32(own.count), offered, count)
+    guard outcome == OPENSSL_NPN_NEGOTIATED else { return SSL_TLSEXT_ERR_ALERT_FATAL }
+    selected!.pointee = UnsafePointer(choice)
+    return SSL_TLSEXT_ERR_OK
+  }
 }

@@ -29,21 +29,26 @@ public final class TLSIdentity: Sendable {
   ///   - key: the leaf's private key in PEM, without a passphrase.
   /// - Throws: `InvalidPEM` if either is unreadable or they do not match.
   public init(certificate: [UInt8], key: [UInt8]) throws(InvalidPEM) {
-    do throws(UnreadablePEM) { chain = try Certificate.all(in: certificate) } catch {
-      throw InvalidPEM(part: .certificate, reason: "a certificate in it cannot be read: \(error.reason)")
-    }
-    guard let first = chain.first else {
-      throw InvalidPEM(part: .certificate, reason: "there is no certificate in it (expected PEM: BEGIN CERTIFICATE)")
-    }
+    chain = try Certificate.all(in: certificate, .certificate)
     self.key = try Self.privateKey(in: key)
     OpenSSLErrors.clear()
-    guard X509_check_private_key(first.raw, self.key.raw) == 1 else {
+    guard X509_check_private_key(chain[0].raw, self.key.raw) == 1 else {
       _ = OpenSSLErrors.take()
-      throw InvalidPEM(part: .key, reason: "it is not the key of the certificate (\(first.subject))")
+      throw InvalidPEM(part: .key, reason: "it is not the key of the certificate (\(chain[0].subject))")
     }
   }
 
-  static func privateKey(in pem: [UInt8]) throws(InvalidPEM) -> Owned {
+  /// Returns the intermediate certificates as a new OpenSSL stack.
+  func intermediates() -> Owned {
+    let stack = Owned(hero_new_chain()) { hero_free_chain($0) }
+    for certificate in chain.dropFirst() {
+      X509_up_ref(certificate.raw)
+      hero_chain_append(stack.raw, certificate.raw)
+    }
+    return stack
+  }
+
+  private static func privateKey(in pem: [UInt8]) throws(InvalidPEM) -> Owned {
     OpenSSLErrors.clear()
     if let key = withReader(of: pem, { PEM_read_bio_PrivateKey($0, nil, noPassphrase, nil) }) {
       return Owned(key) { EVP_PKEY_free($0) }

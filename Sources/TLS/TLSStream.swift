@@ -308,10 +308,7 @@ extension TLSStream {
   public func handshake() async throws(TLSError) {
     let outcome = Promise<TLSError?>(on: tcp.loop)
     handshake { outcome.resolve($0) }
-    guard let error = await outcome.valueUnlessCancelled() else {
-      close()
-      throw .closed
-    }
+    let error: TLSError? = if let result = await outcome.valueUnlessCancelled() { result } else { .closed }
     if let error {
       close()
       throw error

@@ -12,13 +12,7 @@ public final class TrustedAuthorities: Sendable {
   ///   - revocations: their revocation lists. If given, each certificate is checked against its issuer's list, and
   ///     rejected if the issuer has none.
   public convenience init(pem: [UInt8], revocations: [UInt8]? = nil) throws(InvalidPEM) {
-    let authorities: [Certificate]
-    do throws(UnreadablePEM) { authorities = try Certificate.all(in: pem) } catch {
-      throw InvalidPEM(part: .authorities, reason: "a certificate in it cannot be read: \(error.reason)")
-    }
-    guard !authorities.isEmpty else {
-      throw InvalidPEM(part: .authorities, reason: "there is no certificate in it (expected PEM: BEGIN CERTIFICATE)")
-    }
+    let authorities = try Certificate.all(in: pem, .authorities)
     var lists: RevocationLists?
     if let revocations { lists = try RevocationLists(pem: revocations) }
     self.init(authorities, lists)
@@ -37,12 +31,7 @@ public final class TrustedAuthorities: Sendable {
   /// Returns why this trust store would reject `identity`, ignoring dates, or `nil` if it would accept it. A revoked
   /// certificate also yields `nil`, because revocation is not a configuration error.
   public func refusal(of identity: TLSIdentity) -> String? {
-    let chain = Owned(hero_new_chain()) { hero_free_chain($0) }
-    for certificate in identity.chain.dropFirst() {
-      X509_up_ref(certificate.raw)
-      hero_chain_append(chain.raw, certificate.raw)
-    }
-    let verdict = verdict(on: identity.certificate, through: chain, atAnyTime: true)
+    let verdict = verdict(on: identity.certificate, through: identity.intermediates(), atAnyTime: true)
     if verdict == X509_V_OK || verdict == X509_V_ERR_CERT_REVOKED { return nil }
     return String(cString: X509_verify_cert_error_string(Int(verdict)))
   }
