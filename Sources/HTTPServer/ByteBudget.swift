@@ -11,20 +11,14 @@
 /// ```
 public struct ByteBudget: Sendable {
   /// One holder's reservation.
-  public struct Holding: Hashable, Sendable {
+  struct Holding: Hashable, Sendable {
     /// The size of the reservation.
-    public var bytes = 0
+    var bytes = 0
     /// Whether the holder has shown a valid key.
-    public var hasValidKey = false
-
-    /// Describes a reservation; it takes effect only through `ByteBudget.replace`.
-    public init(bytes: Int = 0, hasValidKey: Bool = false) {
-      self.bytes = bytes
-      self.hasValidKey = hasValidKey
-    }
+    var hasValidKey = false
 
     /// The empty, unauthenticated reservation that every holder starts with.
-    public static let none = Holding()
+    static let none = Holding()
   }
 
   /// The maximum number of bytes for all holders combined.
@@ -51,7 +45,7 @@ public struct ByteBudget: Sendable {
   /// Replaces a holder's reservation if the limits allow it.
   /// - Parameter old: what the last successful call gave this holder.
   /// - Returns: whether `new` fits; if not, the holder keeps `old`.
-  public mutating func replace(_ old: Holding, by new: Holding) -> Bool {
+  mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(
       new.bytes >= 0 && old.bytes <= (old.hasValidKey ? known : unauthenticated), "bytes that were never reserved")
     add(old, -1)

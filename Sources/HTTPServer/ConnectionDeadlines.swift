@@ -41,8 +41,8 @@ extension Duration {
 struct ConnectionDeadlines: Sendable {
   enum Event { case idle, head, body, halfClosed, lingering, stalledWrite }
 
-  private enum Reading { case nothing, idle, head, body }
-  private var reading = Reading.nothing
+  /// The timeout that `readDeadline` stands for: `idle`, `head` or `body`.
+  private var reading: Event?
   private var readDeadline = UInt64.max
   private var bodyStart: UInt64 = 0
   private var halfCloseDeadline = UInt64.max
@@ -72,10 +72,7 @@ struct ConnectionDeadlines: Sendable {
     readDeadline = bodyStart + timeout + UInt64(bytes) * 1000 / rate
   }
 
-  mutating func stopReading() {
-    reading = .nothing
-    readDeadline = .max
-  }
+  mutating func stopReading() { reading = nil }
 
   /// Sets when to abandon work for a half-closed peer; `.max` means never.
   mutating func halfClosed(until deadline: UInt64) { halfCloseDeadline = deadline }
@@ -105,12 +102,6 @@ struct ConnectionDeadlines: Sendable {
     }
     if now >= halfCloseDeadline { return .halfClosed }
     if now >= lingerDeadline { return .lingering }
-    guard now >= readDeadline else { return nil }
-    switch reading {
-    case .nothing: return nil
-    case .idle: return .idle
-    case .head: return .head
-    case .body: return .body
-    }
+    return now >= readDeadline ? reading : nil
   }
 }

@@ -27,9 +27,7 @@ struct CrossOrigin: Sendable {
   /// Returns the 204 response to an OPTIONS request, with CORS permissions for a preflight from an allowed origin.
   func answerToOptions(_ headers: HTTPHeaders, origin: String?) -> HTTPResponse {
     var response = HTTPResponse(status: 204, headers: [("Allow", Refusal.servedMethods)])
-    guard headers["access-control-request-method"] != nil, let first = fields(for: origin).first,
-      first.0 == "Access-Control-Allow-Origin"
-    else { return response }
+    guard headers["access-control-request-method"] != nil, let origin, allows(origin) else { return response }
     response.headers += [
       ("Access-Control-Allow-Methods", Refusal.servedMethods),
       ("Access-Control-Allow-Headers", "Content-Type, Authorization"),

@@ -8,7 +8,7 @@ import Logging
 /// The read handler runs on the loop, outside any task; `serve` is the connection's only task. Reading pauses when the
 /// queue is full, and handling pauses while the peer does not read its responses, so memory use is bounded. Buffers
 /// larger than a few KiB count against the server's budgets.
-actor HTTPConnection {
+actor HTTPConnection: ServedConnection {
   private enum State {
     case open
     /// The server is shutting down, so the next response is the last.
@@ -300,6 +300,6 @@ actor HTTPConnection {
     writer.discard()
     reader.close()
     idleServer.resumeAll()
-    server.assumeIsolated { [counters] in $0.remove(.http(self), counters) }
+    server.assumeIsolated { [counters] in $0.remove(self, counters) }
   }
 }

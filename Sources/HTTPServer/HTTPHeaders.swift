@@ -19,16 +19,9 @@ public struct HTTPHeaders: Sendable {
 
   /// Makes header fields from pairs, for tests and for handlers that call other handlers.
   public init(_ fields: [(name: String, value: String)] = []) {
-    var block: [UInt8] = []
+    block = Array(fields.map { "\($0.name): \($0.value)\r\n" }.joined().utf8)
     var nameLengths = NameLengths()
-    for field in fields {
-      nameLengths.insert(field.name.utf8.count)
-      block.append(contentsOf: field.name.utf8)
-      block.append(contentsOf: [58, 32])
-      block.append(contentsOf: field.value.utf8)
-      block.append(contentsOf: [13, 10])
-    }
-    self.block = block
+    for field in fields { nameLengths.insert(field.name.utf8.count) }
     self.nameLengths = nameLengths
   }
 
@@ -80,18 +73,6 @@ public struct HTTPHeaders: Sendable {
         return false
       }
       return same
-    }
-  }
-
-  /// All fields in the order they came, decoded: for logs and tests, not for the request path.
-  public var fields: [(name: String, value: String)] {
-    block.withUnsafeBytes { bytes in
-      var found: [(name: String, value: String)] = []
-      Self.walk(bytes) { field, value in
-        found.append((String(decoding: bytes[field], as: UTF8.self), String(decoding: bytes[value], as: UTF8.self)))
-        return true
-      }
-      return found
     }
   }
 

@@ -44,12 +44,6 @@ public final class HTTPRequest: Sendable {
     return String(target[start..<mark])
   }
 
-  /// What follows the first `?` of the target, if there is one; not percent-decoded.
-  public var query: String? {
-    guard let mark = target.utf8.firstIndex(of: 63) else { return nil }
-    return String(target[target.utf8.index(after: mark)...])
-  }
-
   /// The start of the path: the start of the target, except in the absolute form (`http://node:8082/rpc`).
   private var pathStart: String.Index {
     let bytes = target.utf8

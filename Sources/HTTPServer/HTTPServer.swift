@@ -27,7 +27,7 @@ public actor HTTPServer {
   /// The context for new TLS connections.
   private var tls: TLSContext?
   private let handshakes: TLSHandshakes
-  private var connections: [ObjectIdentifier: ServedConnection] = [:]
+  private var connections: [ObjectIdentifier: any ServedConnection] = [:]
   private var rejections: [ObjectIdentifier: HTTPConnection] = [:]
   /// The number of unix socket connections. They have their own limit, so that an operator can connect when TCP clients
   /// have exhausted theirs, and a local process cannot exhaust the node's descriptors.
@@ -70,8 +70,8 @@ public actor HTTPServer {
     sum.handshakeBudget = handshakes.bytes
     sum.handshakes = handshakes.counters
     for connection in connections.values {
-      sum.add(connection.counters)
-      if connection.isWebSocket { sum.webSockets += 1 }
+      sum.add(connection.countersOnLoop)
+      if connection is WebSocketConnection { sum.webSockets += 1 }
     }
     return sum
   }
@@ -142,8 +142,8 @@ public actor HTTPServer {
     listeners = []
     handshakes.closeAll()
     shutdownDeadline = deadline
-    for connection in connections.values { connection.drain() }
-    for connection in rejections.values { connection.assumeIsolated { $0.abort() } }
+    for connection in connections.values { connection.drainOnLoop() }
+    for connection in rejections.values { connection.abortOnLoop() }
     sweep()
   }
 
@@ -169,8 +169,7 @@ public actor HTTPServer {
       return stream.reset()
     }
     let peer = stream.peerAddress
-    handshakes.begin(stream, tls) { [self] in
-      let stream = $0
+    handshakes.begin(stream, tls) { [self] stream in
       guard let peer else { return stream.close() }
       assumeIsolated { $0.accept(stream, from: .address(peer), setup) }
     } failed: { [logger] error in
@@ -189,7 +188,7 @@ public actor HTTPServer {
     if refusal != nil {
       rejections[ObjectIdentifier(connection)] = connection
     } else {
-      connections[ObjectIdentifier(connection)] = .http(connection)
+      connections[ObjectIdentifier(connection)] = connection
       if case .user = peer { localConnections += 1 }
     }
     if connections.count + rejections.count == 1 { startSweeping(every: timeouts.sweepInterval) }
@@ -204,13 +203,13 @@ public actor HTTPServer {
   /// Counts a WebSocket in the place of the connection that was upgraded.
   func replace(_ connection: HTTPConnection, _ counters: ConnectionCounters, by webSocket: WebSocketConnection) {
     connections[ObjectIdentifier(connection)] = nil
-    connections[ObjectIdentifier(webSocket)] = .webSocket(webSocket)
+    connections[ObjectIdentifier(webSocket)] = webSocket
     totals.add(counters)
   }
 
-  func remove(_ connection: ServedConnection, _ counters: ConnectionCounters) {
-    if connections.removeValue(forKey: connection.id) == nil {
-      rejections.removeValue(forKey: connection.id)
+  func remove(_ connection: any ServedConnection, _ counters: ConnectionCounters) {
+    if connections.removeValue(forKey: ObjectIdentifier(connection)) == nil {
+      rejections.removeValue(forKey: ObjectIdentifier(connection))
     } else if case .user = connection.peer {
       localConnections -= 1
     }
@@ -236,9 +235,9 @@ public actor HTTPServer {
     let isOver = now >= shutdownDeadline
     // The loops iterate over copies, so a connection can safely remove itself when it closes.
     for connection in connections.values {
-      if isOver { connection.abort() } else { connection.sweep(now: now) }
+      if isOver { connection.abortOnLoop() } else { connection.sweepOnLoop(now: now) }
     }
-    for connection in rejections.values { connection.assumeIsolated { $0.sweep(now: now) } }
+    for connection in rejections.values { connection.sweepOnLoop(now: now) }
     warnOfRefusals(now: now)
   }
 

@@ -9,8 +9,7 @@ import Glibc
 public struct HostAuthority: Hashable, Sendable {
   /// The lowercase name without a trailing dot, or a canonical IPv6 address without brackets.
   private let name: ExactText
-  private let isIPv6: Bool
-  private let port: UInt16?
+  private var port: UInt16?
   /// Whether only this machine can be meant: `localhost`, 127.0.0.0/8, `[::1]`.
   let isLoopback: Bool
 
@@ -19,41 +18,31 @@ public struct HostAuthority: Hashable, Sendable {
     let bytes = text.utf8
     // A name has at most 253 characters, and a port 5.
     guard bytes.count <= 262 else { return nil }
-    let host: Substring.UTF8View
     let rest: Substring.UTF8View
     if bytes.first == UInt8(ascii: "[") {
       guard let end = bytes.firstIndex(of: UInt8(ascii: "]")) else { return nil }
-      host = bytes[bytes.index(after: bytes.startIndex)..<end]
+      let host = bytes[bytes.index(after: bytes.startIndex)..<end]
       rest = bytes[bytes.index(after: end)...]
       guard let address = Self.ipv6(String(Substring(host))) else { return nil }
-      isIPv6 = true
       name = ExactText(address)
       isLoopback = address.isExactly("::1")
     } else {
       let end = bytes.firstIndex(of: .colon) ?? bytes.endIndex
-      host = bytes[..<end]
       rest = bytes[end...]
-      guard let name = Self.name(host) else { return nil }
-      isIPv6 = false
+      guard let name = Self.name(bytes[..<end]) else { return nil }
       self.name = ExactText(name)
       isLoopback = name.isExactly("localhost") || Self.isIPv4Loopback(name)
     }
-    guard let colon = rest.first else {
-      port = nil
-      return
-    }
+    guard let colon = rest.first else { return }
     guard colon == .colon, let number = Self.port(rest.dropFirst()) else { return nil }
     port = number
   }
 
-  private init(_ other: HostAuthority, port: UInt16?) {
-    name = other.name
-    isIPv6 = other.isIPv6
-    isLoopback = other.isLoopback
-    self.port = port
+  var withoutPort: HostAuthority {
+    var copy = self
+    copy.port = nil
+    return copy
   }
-
-  var withoutPort: HostAuthority { HostAuthority(self, port: nil) }
 
   private static func name(_ bytes: Substring.UTF8View) -> String? {
     let name = bytes.last == UInt8(ascii: ".") ? bytes.dropLast() : bytes

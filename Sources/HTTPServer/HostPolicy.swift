@@ -5,24 +5,13 @@ import ExactText
 /// A browser sends the name of the page's own site even if that name now resolves to 127.0.0.1 (DNS rebinding), so by
 /// default a loopback listener serves only loopback names.
 struct HostPolicy: Sendable {
-  private enum Rule: Sendable {
-    case all
-    case loopbackNames
-    /// Without a port: any port will do. With a port: that one only.
-    case names(Set<HostAuthority>)
-  }
-
-  private let rule: Rule
+  /// The names served besides loopback names; `nil` for all. A name without a port matches any port.
+  private let names: Set<HostAuthority>?
 
   /// - Parameter allowed: as `HTTPServerConfiguration.allowedHosts`.
   init(allowed: [String], isLoopbackListener: Bool) {
-    if allowed.contains("*") {
-      rule = .all
-    } else if !allowed.isEmpty {
-      rule = .names(Set(allowed.compactMap(HostAuthority.init)))
-    } else {
-      rule = isLoopbackListener ? .loopbackNames : .all
-    }
+    let servesAll = allowed.contains("*") || (allowed.isEmpty && !isLoopbackListener)
+    names = servesAll ? nil : Set(allowed.compactMap(HostAuthority.init))
   }
 
   /// Checks the host that a request is addressed to.
@@ -34,13 +23,9 @@ struct HostPolicy: Sendable {
     if host == nil, !authority.isEmpty { throw Refusal(400, "the host name is malformed") }
     // Loopback names are always safe, because a remote site cannot have one.
     if let host, host.isLoopback { return true }
-    switch rule {
-    case .all: return false
-    case .names(let names):
-      guard let host, names.contains(host) || names.contains(host.withoutPort) else { throw .hostNotServed }
-      return false
-    case .loopbackNames: throw .hostNotServed
-    }
+    guard let names else { return false }
+    guard let host, names.contains(host) || names.contains(host.withoutPort) else { throw .hostNotServed }
+    return false
   }
 
   /// The authority in an absolute-form target (`http://name:port/path`), which overrides `Host` (RFC 9112 §3.2.2);

@@ -2,29 +2,19 @@
 struct Refusal: Error, Equatable {
   let status: Int
   let reason: String
-  /// The value of `Allow`, for 405.
-  var allow: String?
-  /// The value of `Retry-After` in seconds, for 503.
-  var retryAfter: Int?
 
-  init(_ status: Int, _ reason: String, retryAfter: Int? = nil) {
+  init(_ status: Int, _ reason: String) {
     self.status = status
     self.reason = reason
-    self.retryAfter = retryAfter
   }
 
-  static let methodNotAllowed: Refusal = {
-    var refusal = Refusal(405, "this method is not allowed")
-    refusal.allow = servedMethods
-    return refusal
-  }()
-
+  static let methodNotAllowed = Refusal(405, "this method is not allowed")
   static let versionNotSupported = Refusal(505, "only HTTP/1.1 and HTTP/1.0 are supported")
   static let hostNotServed = Refusal(403, "this server does not serve that host name (see api.allowed_hosts)")
   static let userNotServed = Refusal(403, "this socket serves the node's own user and root only")
-  static let tooManyConnections = Refusal(503, "too many connections, try again later", retryAfter: 1)
+  static let tooManyConnections = Refusal(503, "too many connections, try again later")
   static let budgetExhausted = Refusal(
-    503, "the server's buffer budget is exhausted (see api.max_buffered_bytes), try again later", retryAfter: 1)
+    503, "the server's buffer budget is exhausted (see api.max_buffered_bytes), try again later")
   /// - Parameter bytes: the limit for unauthenticated clients.
   static func tooLargeWithoutKey(_ bytes: Int) -> Refusal {
     Refusal(401, "a body of more than \(bytes) bytes needs the header Authorization: Bearer")
@@ -39,8 +29,8 @@ struct Refusal: Error, Equatable {
     } else {
       response = .text(reason + "\n", status: status)
     }
-    if let allow { response.headers.append(("Allow", allow)) }
-    if let retryAfter { response.headers.append(("Retry-After", "\(retryAfter)")) }
+    if status == 405 { response.headers.append(("Allow", Self.servedMethods)) }
+    if status == 503 { response.headers.append(("Retry-After", "1")) }
     // RFC 9110, section 11.6.1: a 401 names the way to authenticate.
     if status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
     // Section 15.5.22, and RFC 6455, section 4.4: a 426 names the protocol and its version.

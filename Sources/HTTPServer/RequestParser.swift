@@ -61,9 +61,8 @@ final class RequestParser {
 
   /// The body of the message that is complete.
   func takeBody() -> [UInt8] {
-    let complete = body
-    body = []
-    return complete
+    defer { body = [] }
+    return body
   }
 
   /// Discards a partial message that will not be served. Do not call `parse` afterwards.
@@ -88,8 +87,9 @@ final class RequestParser {
       }
       phase = .head
     }
-    // llhttp wants an address even for no bytes.
-    let start = bytes.baseAddress?.assumingMemoryBound(to: CChar.self) ?? emptyBytes.address
+    // llhttp needs a valid address even for empty input.
+    let address = bytes.baseAddress ?? UnsafeRawPointer(("" as StaticString).utf8Start)
+    let start = address.assumingMemoryBound(to: CChar.self)
     switch llhttp_execute(raw, start, bytes.count) {
     case HPE_OK:
       return (bytes.count, more(bytes))
@@ -280,12 +280,4 @@ private struct RequestCallbacks: @unchecked Sendable {
       }
     }
   }
-}
-
-/// An address for reads of no bytes.
-private let emptyBytes = EmptyBytes()
-
-private struct EmptyBytes: @unchecked Sendable {
-  // Unchecked: one byte that nobody writes or frees.
-  let address = UnsafePointer(UnsafeMutablePointer<CChar>.allocate(capacity: 1))
 }

@@ -139,8 +139,7 @@ final class RequestReader {
     transport.clearReadTimeout()
     let body = parser.takeBody()
     let bytes = headBytes + body.count
-    var framing = ResponseFraming(closes: !parser.keepsAlive, omitsBody: head.method == .head)
-    framing.isHTTP10 = head.isHTTP10
+    var framing = ResponseFraming(closes: !parser.keepsAlive, omitsBody: head.method == .head, isHTTP10: head.isHTTP10)
     if !setup.crossOrigin.isOff { framing.extraFields = setup.crossOrigin.fields(for: head.origin) }
     if head.method == .options {
       enqueue(.answer(setup.crossOrigin.answerToOptions(head.headers, origin: head.origin), framing))

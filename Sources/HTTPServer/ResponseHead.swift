@@ -30,20 +30,16 @@ extension [UInt8] {
     }
     appendStatusLine(response.status)
     for (name, value) in response.headers { appendField(name, value) }
-    if let tag = response.entityTag {
-      append(revalidationFields)
-      appendField("ETag", tag)
-      appendField(
-        "Content-Security-Policy", response.contentSecurityPolicy ?? "default-src 'none'; frame-ancestors 'none'")
-    } else if let policy = response.contentSecurityPolicy {
-      append(securityFields)
+    // Responses may contain keys and jobs, so only those with an ETag may be cached, subject to revalidation.
+    append(response.entityTag == nil ? "Cache-Control: no-store\r\n" : "Cache-Control: no-cache\r\n")
+    append("X-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer\r\n")
+    if let tag = response.entityTag { appendField("ETag", tag) }
+    if let policy = response.contentSecurityPolicy {
       appendField("Content-Security-Policy", policy)
     } else {
-      append(dataSecurityFields)
+      append("Content-Security-Policy: default-src 'none'; frame-ancestors 'none'\r\n")
     }
-    if !framing.extraFields.isEmpty {
-      for (name, value) in framing.extraFields { appendField(name, value) }
-    }
+    for (name, value) in framing.extraFields { appendField(name, value) }
     if framing.closes {
       append("Connection: close\r\n")
     } else if framing.isHTTP10 {
@@ -128,30 +124,4 @@ private let jsonHead: StaticString = """
   Referrer-Policy: no-referrer\r
   Content-Security-Policy: default-src 'none'; frame-ancestors 'none'\r
   Content-Length:\u{20}
-  """
-
-/// Headers for a response with an `ETag`, which may be cached but must be revalidated before each use.
-private let revalidationFields: StaticString = """
-  Cache-Control: no-cache\r
-  X-Content-Type-Options: nosniff\r
-  Referrer-Policy: no-referrer\r
-
-  """
-
-/// Headers for all other responses: no caching (they may contain keys and jobs), no MIME sniffing and no referrer.
-private let securityFields: StaticString = """
-  Cache-Control: no-store\r
-  X-Content-Type-Options: nosniff\r
-  Referrer-Policy: no-referrer\r
-
-  """
-
-/// `securityFields` plus a policy that stops a browser from loading or running anything, for responses that are not
-/// pages. It is one literal, so that appending it takes one copy.
-private let dataSecurityFields: StaticString = """
-  Cache-Control: no-store\r
-  X-Content-Type-Options: nosniff\r
-  Referrer-Policy: no-referrer\r
-  Content-Security-Policy: default-src 'none'; frame-ancestors 'none'\r
-
   """

@@ -1,52 +1,20 @@
-/// A connection in the protocol that it speaks at present. All calls are made on the loop.
-enum ServedConnection {
-  case http(HTTPConnection)
-  case webSocket(WebSocketConnection)
-
-  var id: ObjectIdentifier {
-    switch self {
-    case .http(let connection): ObjectIdentifier(connection)
-    case .webSocket(let connection): ObjectIdentifier(connection)
-    }
-  }
-
-  var peer: HTTPPeer {
-    switch self {
-    case .http(let connection): connection.peer
-    case .webSocket(let connection): connection.peer
-    }
-  }
-
-  var isWebSocket: Bool { if case .webSocket = self { true } else { false } }
-
-  var counters: ConnectionCounters {
-    switch self {
-    case .http(let connection): connection.assumeIsolated { $0.counters }
-    case .webSocket(let connection): connection.assumeIsolated { $0.counters }
-    }
-  }
+/// A connection as its server sees it, whether it speaks HTTP or WebSocket.
+protocol ServedConnection: Actor {
+  nonisolated var peer: HTTPPeer { get }
+  var counters: ConnectionCounters { get }
 
   /// Finishes the requests in flight, then closes.
-  func drain() {
-    switch self {
-    case .http(let connection): connection.assumeIsolated { $0.drain() }
-    case .webSocket(let connection): connection.assumeIsolated { $0.drain() }
-    }
-  }
-
+  func drain()
   /// Resets the connection.
-  func abort() {
-    switch self {
-    case .http(let connection): connection.assumeIsolated { $0.abort() }
-    case .webSocket(let connection): connection.assumeIsolated { $0.abort() }
-    }
-  }
-
+  func abort()
   /// Handles expired timeouts.
-  func sweep(now: UInt64) {
-    switch self {
-    case .http(let connection): connection.assumeIsolated { $0.sweep(now: now) }
-    case .webSocket(let connection): connection.assumeIsolated { $0.sweep(now: now) }
-    }
-  }
+  func sweep(now: UInt64)
+}
+
+// Synchronous entry points for the server, which runs on the same loop.
+extension ServedConnection {
+  nonisolated var countersOnLoop: ConnectionCounters { assumeIsolated { $0.counters } }
+  nonisolated func drainOnLoop() { assumeIsolated { $0.drain() } }
+  nonisolated func abortOnLoop() { assumeIsolated { $0.abort() } }
+  nonisolated func sweepOnLoop(now: UInt64) { assumeIsolated { $0.sweep(now: now) } }
 }

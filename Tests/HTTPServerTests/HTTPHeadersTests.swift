@@ -27,15 +27,13 @@ struct HTTPHeadersTests {
   }
 
   @Test(
-    "a target falls into path and query",
+    "the path is the target without its authority and query",
     arguments: [
-      ("/", "/", nil), ("/a?b=c?d", "/a", "b=c?d"), ("/a?", "/a", ""), ("http://n:1/a?b", "/a", "b"), ("*", "*", nil),
-      ("/http://x", "/http://x", nil),
-    ] as [(String, String, String?)])
-  func target(target: String, path: String, query: String?) throws {
+      ("/", "/"), ("/a?b=c?d", "/a"), ("/a?", "/a"), ("http://n:1/a?b", "/a"), ("*", "*"), ("/http://x", "/http://x"),
+    ])
+  func target(target: String, path: String) throws {
     let request = HTTPRequest(
       method: .get, target: target, peer: .address(try SocketAddress(host: "127.0.0.1", port: 1)))
     #expect(request.path == path)
-    #expect(request.query == query)
   }
 }

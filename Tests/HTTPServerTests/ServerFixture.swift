@@ -50,7 +50,7 @@ struct ServerFixture {
 
   /// Answers what was asked: `METHOD path?query body`.
   @Sendable static func describe(_ request: HTTPRequest) async -> HTTPResponse {
-    let query = request.query.map { "?\($0)" } ?? ""
+    let query = request.target.drop { $0 != "?" }
     return .text("\(request.method) \(request.path)\(query) \(String(decoding: request.body, as: UTF8.self))")
   }
 

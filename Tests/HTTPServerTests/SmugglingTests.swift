@@ -166,7 +166,7 @@ struct SmugglingTests {
           case .needsMore: if rest.isEmpty { return false }
           case .head(let next): head = next
           case .message:
-            let fields = head!.headers.fields.map { "\($0.name)=\($0.value)" }
+            let fields = String(decoding: head!.headers.block, as: UTF8.self)
             events.append("\(head!.method) \(head!.target) \(fields) \(parser.takeBody()) \(parser.keepsAlive)")
             if rest.isEmpty { return false }
           case .refused(let refusal):

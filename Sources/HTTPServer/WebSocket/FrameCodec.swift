@@ -133,8 +133,7 @@ final class FrameCodec {
       return wslay_frame_send(context, &frame)
     }
     precondition(count == payload.count, "a control frame is too long")
-    let bytes = buffers.pointee.written
-    buffers.pointee.written = []
-    return bytes
+    defer { buffers.pointee.written = [] }
+    return buffers.pointee.written
   }
 }

@@ -42,6 +42,8 @@ public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
 
 /// What makes a WebSocket connection fail: the code of the close frame, and the reason in it.
 struct WebSocketFailure: Error, Equatable {
+  static let budgetExhausted = WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
+
   let code: WebSocketCloseCode
   let reason: String
 

@@ -14,7 +14,7 @@ import Logging
 ///   await connection.finish(message)
 /// }
 /// ```
-public actor WebSocketConnection {
+public actor WebSocketConnection: ServedConnection {
   /// The limit on pong bytes queued for a peer that pings but does not read.
   private static let maxUnreadPongBytes = 16 * 1024
 
@@ -198,7 +198,7 @@ public actor WebSocketConnection {
     {
       return WebSocketFailure(.messageTooBig, "a message of this size needs a key when the connection is opened")
     }
-    return WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
+    return .budgetExhausted
   }
 
   // MARK: Sending
@@ -235,9 +235,7 @@ public actor WebSocketConnection {
       while let fragment = try await rest.next() {
         guard state.canSend else { return false }
         if let capacity, fragment.count > counted {
-          guard capacity.take(fragment.count - counted) else {
-            throw WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
-          }
+          guard capacity.take(fragment.count - counted) else { throw WebSocketFailure.budgetExhausted }
           counted = fragment.count
         }
         transport.write(codec.frame(.continuation, fragment, isFinal: false))
@@ -390,6 +388,6 @@ public actor WebSocketConnection {
     state = .closed
     transport.stream.close()
     endSession()
-    server.assumeIsolated { [counters] in $0.remove(.webSocket(self), counters) }
+    server.assumeIsolated { [counters] in $0.remove(self, counters) }
   }
 }
