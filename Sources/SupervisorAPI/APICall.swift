@@ -88,13 +88,8 @@ public final class APICall: Sendable {
   /// but visible ASCII in a name are percent-encoded (RFC 3986, section 2.1).
   var noteHeaders: [(String, String)] {
     guard let notes = notes.withLock({ $0 }) else { return [] }
-    var headers: [(String, String)] = []
-    func add(_ name: String, _ values: [String]) {
-      if !values.isEmpty { headers.append((name, values.map(Self.encoded).joined(separator: ", "))) }
-    }
-    add("Hero-Unreachable", notes.unreachable.sorted().map(\.rawValue))
-    add("Hero-Ignored", notes.ignored)
-    return headers
+    return [("Hero-Unreachable", notes.unreachable.sorted().map(\.rawValue)), ("Hero-Ignored", notes.ignored)]
+      .compactMap { header, names in names.isEmpty ? nil : (header, names.map(Self.encoded).joined(separator: ", ")) }
   }
 
   private static func encoded(_ name: String) -> String {

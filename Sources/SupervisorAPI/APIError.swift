@@ -22,9 +22,7 @@ extension JSONRPCError {
       self = .invalidParams(
         field: "params.job.executor", expected: "an executor of runner \"\(runner)\" (\(names))")
     case .invalidJob(let field, let reason):
-      self = JSONRPCError(
-        code: ErrorCode.invalidParams, message: "Invalid params: params.job.\(field) \(reason)",
-        data: ["field": .string("params.job.\(field)"), "expected": .string(reason)])
+      self = .invalidField("params.job.\(field)", reason)
     case .draining: self = .unavailable("the node is stopping", retryAfterMilliseconds: 1000)
     case .joining: self = .unavailable("the node is joining its cluster", retryAfterMilliseconds: 500)
     case .nodeNotReached(let node, let reason): self = .unreachable([node], reason, outcome: "not_done")
@@ -44,6 +42,13 @@ extension JSONRPCError {
       self = .conflict("Job \"\(id)\" has the same unique key", data: ["job": .string(id.rawValue)])
     case .store(let error): self.init(error)
     }
+  }
+
+  /// Builds error -32602 from a reason that continues the field's name, such as "must not be empty".
+  static func invalidField(_ field: String, _ reason: String) -> JSONRPCError {
+    JSONRPCError(
+      code: ErrorCode.invalidParams, message: "Invalid params: \(field) \(reason)",
+      data: ["field": .string(field), "expected": .string(reason)])
   }
 
   /// Builds error -32005.

@@ -91,13 +91,9 @@ public struct AuditTrail: Sendable {
   /// known while the job runs, and again only if they fail.
   private static let lasting: Set = ["job.run"]
 
-  /// Whether the method changes something.
-  static func changes(_ method: String) -> Bool { changes[method] != nil }
-
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
-    let places = Self.changes[name]
-    let keepsChanges = places != nil && keeps(name)
+    let keepsChanges = Self.changes[name] != nil && keeps(name)
     return method.witnessed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
         emit(.refusal, name, params, call, keys, code: error?.code)
@@ -129,10 +125,8 @@ public struct AuditTrail: Sendable {
     let subjects = (Self.changes[method] ?? []).compactMap { place in
       Self.text(at: place.path[...], in: params.object).map { AuditEntry.Subject(kind: place.kind, name: $0) }
     }
-    record(
-      AuditEntry(
-        kind: kind, key: keyName(params, call, keys), peer: call.client, method: method, subjects: subjects, code: code)
-    )
+    let key = name(of: Authenticator.given(params.object["secret"]?.stringValue, call).map(keys.keyState))
+    record(AuditEntry(kind: kind, key: key, peer: call.client, method: method, subjects: subjects, code: code))
   }
 
   private static func text(at path: ArraySlice<String>, in object: JSONObject) -> String? {
@@ -152,10 +146,6 @@ public struct AuditTrail: Sendable {
         separator: " ")
     default: value.stringValue
     }
-  }
-
-  private func keyName(_ params: Params, _ call: APICall, _ keys: Authenticator) -> String {
-    name(of: Authenticator.given(params.object["secret"]?.stringValue, call).map(keys.keyState))
   }
 
   private func name(of key: Authenticator.KeyState?) -> String {

@@ -67,10 +67,7 @@ public struct Authenticator: Sendable {
   /// Who may currently call the methods that have no secret in the contract. A key created at run time ends keyless
   /// local access, just as a configured key does.
   public var openMethods: OpenMethods {
-    guard decision == .toThisMachine, created.hasEverHadKeys else { return decision }
-    var openings = OpenMethods.Openings()
-    openings.hasCreatedKeys = true
-    return OpenMethods.decide(.automatic, openings)
+    decision == .toThisMachine && created.hasEverHadKeys ? .closed(reason: "a key was created") : decision
   }
 
   /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.

@@ -21,14 +21,14 @@ extension SupervisorAPI {
         for (index, element) in elements.enumerated() {
           do throws(JSONRPCError) {
             guard case .object(let object) = element else {
-              throw .invalidParams(field: params.field("jobs[\(index)]"), expected: "an object", got: element)
+              throw params.invalid("jobs[\(index)]", expected: "an object", got: element)
             }
             let job = try Params(object, path: params.field("jobs[\(index)]")).asJob().traced(by: call.trace)
             try authorize(job, grant)
             jobs.append(job)
             indices.append(index)
           } catch {
-            answers[index] = .refused(element["id"], error)
+            answers[index] = ["id": element["id"] ?? .null, "error": error.json]
           }
         }
         if answers.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
@@ -42,8 +42,7 @@ extension SupervisorAPI {
           return await registry.submitTogether(accepted, starts: starts)
         }
         for (index, (job, error)) in zip(indices, zip(jobs, errors)) {
-          let id = JSON.string(job.id.rawValue)
-          answers[index] = error.map { .refused(id, JSONRPCError($0)) } ?? ["id": id]
+          answers[index] = .outcome(job.id, error.map { JSONRPCError($0) })
         }
         return .array(answers)
       },
@@ -52,7 +51,7 @@ extension SupervisorAPI {
         var ids: [JobID] = []
         for (index, element) in try params.elements("ids", atMost: Self.maximumJobs).enumerated() {
           guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
-            throw .invalidParams(field: params.field("ids[\(index)]"), expected: "the id of a job", got: element)
+            throw params.invalid("ids[\(index)]", expected: "the id of a job", got: element)
           }
           ids.append(id)
         }
@@ -60,10 +59,7 @@ extension SupervisorAPI {
         if errors.contains(where: { $0?.code == ErrorCode.unauthorized }) {
           audit?.refusedInPart("jobs.start", params, call, authenticator)
         }
-        return .array(
-          zip(ids, errors).map { id, error in
-            error.map { .refused(.string(id.rawValue), $0) } ?? ["id": .string(id.rawValue)]
-          })
+        return .array(zip(ids, errors).map { .outcome($0, $1) })
       },
       // Stop queued jobs first, so that none of them starts in a slot that a stopped job frees.
       "jobs.stop": filterMethod([.queued, .running], of: [.created, .queued, .running]) {
@@ -121,7 +117,7 @@ extension SupervisorAPI {
       }
       if let status = query.status, !possible.contains(status) {
         let names = possible.map(\.rawValue).joined(separator: ", ")
-        throw .invalidParams(field: filter.field("status"), expected: "one of \(names)")
+        throw filter.invalid("status", expected: "one of \(names)")
       }
       (query.limit, query.parts) = (1000, [])
       var ids: [JobID] = []
@@ -131,8 +127,7 @@ extension SupervisorAPI {
       for status in query.status.map({ [$0] }) ?? usual {
         (query.status, query.cursor) = (status, nil)
         repeat {
-          let asked = query
-          let page = try await answering { () async throws(SupervisorError) in try await registry.query(asked) }
+          let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
           call.add(unreachable: page.unreachable)
           ids += page.jobs.map(\.job.id).filter { seen.insert($0).inserted }
           query.cursor = page.next
@@ -144,13 +139,9 @@ extension SupervisorAPI {
       let errors = await attributed(to: grant) {
         await registry.each(chosen) { (id) async throws(SupervisorError) in try await act(id, grant.jobs) }
       }
-      return [
-        "ids": .array(ids.map { .string($0.rawValue) }),
-        "refused": .array(
-          zip(ids, errors).compactMap { id, error in
-            error.map { .refused(.string(id.rawValue), JSONRPCError($0)) }
-          }), "more": .bool(!isAll),
-      ]
+      var refused: [JSON] = []
+      for case (let id, let error?) in zip(ids, errors) { refused.append(.outcome(id, JSONRPCError(error))) }
+      return ["ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isAll)]
     }
   }
 }
@@ -159,15 +150,16 @@ extension Params {
   fileprivate func elements(_ name: String, atMost maximum: Int) throws(JSONRPCError) -> [JSON] {
     let value = try required(name, "an array")
     guard case .array(let elements) = value, elements.count <= maximum else {
-      throw .invalidParams(field: field(name), expected: "an array of at most \(maximum)", got: value)
+      throw invalid(name, expected: "an array of at most \(maximum)", got: value)
     }
     return elements
   }
 }
 
 extension JSON {
-  /// Encodes the failure of one job in a bulk call.
-  fileprivate static func refused(_ id: JSON?, _ error: JSONRPCError) -> JSON {
-    ["id": id ?? .null, "error": error.json]
+  /// Encodes the outcome of one job in a bulk call.
+  fileprivate static func outcome(_ id: JobID, _ error: JSONRPCError?) -> JSON {
+    guard let error else { return ["id": .string(id.rawValue)] }
+    return ["id": .string(id.rawValue), "error": error.json]
   }
 }

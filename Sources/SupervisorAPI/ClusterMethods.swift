@@ -1,7 +1,7 @@
 import JSONRPC
 import Supervisor
 
-// Methods about the cluster: who is in it, and where runners live.
+// Methods that inspect and administer the cluster and its nodes.
 
 extension SupervisorAPI {
   var clusterMethods: [String: Method<APICall>] {
@@ -41,6 +41,10 @@ extension SupervisorAPI {
         let node: NodeName = try params.name("node")
         try await answering { () async throws(SupervisorError) in try await registry.forgetNode(node) }
         return .null
+      },
+      "store.confirm_clock": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        return ["confirmed_seconds": .int(await confirmClock() / 1000)]
       },
       "runner.move": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "name", "node"])

@@ -1,7 +1,7 @@
 import JSONRPC
 import Supervisor
 
-// Methods about a job's history and attempts: `job.get`, `job.history`, `events.list` and `job.retry`.
+// Methods about a job's history and attempts: `job.get`, `job.history` and `events.list`.
 
 extension SupervisorAPI {
   var eventMethods: [String: Method<APICall>] {
@@ -20,15 +20,6 @@ extension SupervisorAPI {
         let details = try await details(params, call).job
         let job = details.record.job
         return .array(details.history.map { .event($0, of: job.id, job.runner, job.options?.trace) })
-      },
-      "job.retry": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], params, call)
-        let id: JobID = try params.name("job_id")
-        if grant.caller != nil { try await requireCaller(of: id, grant) }
-        try await changing(by: grant) { () async throws(SupervisorError) in
-          try await registry.retry(id, of: grant.jobs)
-        }
-        return .null
       },
       "events.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
@@ -76,20 +67,7 @@ extension Params {
     }
     filter.job = try optionalName("job")
     filter.callerID = try optionalString("caller_id")
-    if let kinds = optional("kinds") {
-      let names = JobEvent.Kind.allCases.map(\.name).joined(separator: ", ")
-      guard case .array(let elements) = kinds else {
-        throw .invalidParams(field: field("kinds"), expected: "an array of \(names)", got: kinds)
-      }
-      var wanted: Set<JobEvent.Kind> = []
-      for (index, element) in elements.enumerated() {
-        guard let name = element.stringValue,
-          let kind = JobEvent.Kind.allCases.first(where: { $0.name.isExactly(name) })
-        else { throw .invalidParams(field: field("kinds[\(index)]"), expected: "one of \(names)") }
-        wanted.insert(kind)
-      }
-      filter.kinds = wanted
-    }
+    if let kinds = try choices("kinds", \JobEvent.Kind.name) { filter.kinds = Set(kinds) }
     return filter
   }
 }

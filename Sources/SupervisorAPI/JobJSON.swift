@@ -6,16 +6,12 @@ import Supervisor
 
 extension Params {
   /// Parses a required field as a validated name, such as a `JobID`.
-  func name<N: Name>(_ field: String, as type: N.Type = N.self) throws(JSONRPCError) -> N {
+  func name<N: Name>(_ field: String) throws(JSONRPCError) -> N {
     let text = try string(field)
-    do { return try N(text) } catch {
-      throw JSONRPCError(
-        code: ErrorCode.invalidParams, message: "Invalid params: \(self.field(field)) \(error.reason)",
-        data: ["field": .string(self.field(field)), "expected": .string(error.reason)])
-    }
+    do { return try N(text) } catch { throw .invalidField(self.field(field), error.reason) }
   }
 
-  func optionalName<N: Name>(_ field: String, as type: N.Type = N.self) throws(JSONRPCError) -> N? {
+  func optionalName<N: Name>(_ field: String) throws(JSONRPCError) -> N? {
     optional(field) == nil ? nil : try name(field)
   }
 
@@ -39,7 +35,7 @@ extension Params {
   private func payload(for executor: ExecutorName) throws(JSONRPCError) -> String {
     let payload = try string("payload")
     if executor == .shell, payload.utf8.beginsWithByteOrderMark {
-      throw .invalidParams(field: field("payload"), expected: "a script without a byte order mark before it")
+      throw invalid("payload", expected: "a script without a byte order mark before it")
     }
     return payload
   }
@@ -47,7 +43,7 @@ extension Params {
   /// Parses a string without NUL, which neither a process environment nor a store column can hold.
   private func label(_ name: String) throws(JSONRPCError) -> String {
     let text = try string(name)
-    if text.utf8.contains(0) { throw .invalidParams(field: field(name), expected: "a string without NUL") }
+    if text.utf8.contains(0) { throw invalid(name, expected: "a string without NUL") }
     return text
   }
 
@@ -56,7 +52,7 @@ extension Params {
     let expected = "a number of seconds from 0 to 31536000"
     let value = try required("timeout", expected)
     guard let seconds = value.doubleValue, seconds >= 0, seconds <= 31_536_000 else {
-      throw .invalidParams(field: field("timeout"), expected: expected, got: value)
+      throw invalid("timeout", expected: expected, got: value)
     }
     return seconds
   }
@@ -69,12 +65,8 @@ extension Params {
     var environment: [VariableName: String] = [:]
     environment.reserveCapacity(variables.object.count)
     for (key, value) in variables.object.members {
-      guard let name = try? VariableName(key) else {
-        throw .invalidParams(field: variables.field(key), expected: VariableName.expectation)
-      }
-      guard case .string(let text) = value else {
-        throw .invalidParams(field: variables.field(key), expected: "a string", got: value)
-      }
+      guard let name = try? VariableName(key) else { throw variables.invalid(key, expected: VariableName.expectation) }
+      guard case .string(let text) = value else { throw variables.invalid(key, expected: "a string", got: value) }
       environment[name] = text
     }
     return environment

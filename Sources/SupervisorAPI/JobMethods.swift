@@ -7,16 +7,14 @@ extension SupervisorAPI {
   var jobMethods: [String: Method<APICall>] {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], params, call)
-        let job = try params.job().traced(by: call.trace)
-        try authorize(job, grant)
-        try authenticator.countCall(creating: CollectionOfOne(job))
+        let (job, grant) = try acceptJob(params, call)
         try await changing(by: grant) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
       },
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output by job.logs") {
         (params, call) async throws(JSONRPCError) in
-        let (job, grant) = try acceptRun(params, call)
+        let (job, grant) = try acceptJob(params, call)
+        audit?.accepted("job.run", params, call, authenticator)
         if let seconds = try params.waitSeconds() {
           try await start(job, grant)
           return .result(try await result(job.id, grant, within: seconds))
@@ -26,7 +24,8 @@ extension SupervisorAPI {
       }
       // A notification only starts the job, so that it does not delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
-        let (job, grant) = try acceptRun(params, call)
+        let (job, grant) = try acceptJob(params, call)
+        audit?.accepted("job.run", params, call, authenticator)
         try await start(job, grant)
         return .null
       },
@@ -46,6 +45,9 @@ extension SupervisorAPI {
       },
       "job.stop": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
         try await registry.stop(id, of: scope)
+      },
+      "job.retry": authenticatedJobMethod(enqueues: true) { (id, scope) throws(SupervisorError) in
+        try await registry.retry(id, of: scope)
       },
       "job.delete": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
         try await registry.delete(id, of: scope)
@@ -81,13 +83,12 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Parses, authorizes, rate-limits and audits a `job.run` call.
-  private func acceptRun(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
+  /// Parses, authorizes and rate-limits a call that creates one job.
+  private func acceptJob(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
     let grant = try authenticator.require([.user], params, call)
     let job = try params.job().traced(by: call.trace)
     try authorize(job, grant)
     try authenticator.countCall(creating: CollectionOfOne(job))
-    audit?.accepted("job.run", params, call, authenticator)
     return (job, grant)
   }
 
@@ -108,12 +109,14 @@ extension SupervisorAPI {
   }
 
   /// A method about the job `params.job_id` that takes a secret and answers null.
+  /// - Parameter enqueues: whether `body` enqueues the job, which a bound key may do only for its own caller.
   private func authenticatedJobMethod(
-    _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
+    enqueues: Bool = false, _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let grant = try authenticator.require([.user], params, call)
       let id: JobID = try params.name("job_id")
+      if enqueues, grant.caller != nil { try await requireCaller(of: id, grant) }
       try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs) }
       return .null
     }

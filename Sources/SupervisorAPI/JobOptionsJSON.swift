@@ -25,7 +25,7 @@ extension Params {
     if optional("unique") != nil { options.unique = try params("unique").uniqueKey() }
     if let text = try optionalString("traceparent") {
       guard let trace = TraceContext(text) else {
-        throw .invalidParams(field: field("traceparent"), expected: "a traceparent header value (W3C Trace Context)")
+        throw invalid("traceparent", expected: "a traceparent header value (W3C Trace Context)")
       }
       options.trace = trace
     }
@@ -36,9 +36,7 @@ extension Params {
   /// The field `key` of a limit or a unique key.
   private func key() throws(JSONRPCError) -> ExactText {
     let key = try string("key")
-    guard !key.isEmpty, key.utf8.count <= 256 else {
-      throw .invalidParams(field: field("key"), expected: "a text of 1 to 256 bytes")
-    }
+    guard !key.isEmpty, key.utf8.count <= 256 else { throw invalid("key", expected: "a text of 1 to 256 bytes") }
     return ExactText(key)
   }
 
@@ -110,24 +108,23 @@ extension JobOptions {
 
   /// The options that were set, as `job.get` shows them.
   var members: [(key: String, value: JSON)] {
-    var members: [(key: String, value: JSON)] = []
-    if priority != 0 { members.append(("priority", .int(Int64(priority)))) }
-    if let runAt { members.append(("run_at", .time(runAt))) }
-    if let startBefore { members.append(("start_before", .time(startBefore))) }
-    if !after.isEmpty { members.append(("after", .array(after.map { .string($0.rawValue) }))) }
-    if onFailure != .fail { members.append(("on_failure", .string(onFailure.rawValue))) }
+    var object = JSONObject()
+    if priority != 0 { object["priority"] = .int(Int64(priority)) }
+    if let runAt { object["run_at"] = .time(runAt) }
+    if let startBefore { object["start_before"] = .time(startBefore) }
+    if !after.isEmpty { object["after"] = .array(after.map { .string($0.rawValue) }) }
+    if onFailure != .fail { object["on_failure"] = .string(onFailure.rawValue) }
     if let limit {
       var shown: JSONObject = ["key": .string(limit.key.rawValue), "concurrency": .int(Int64(limit.concurrency))]
       if let rate = limit.rate { shown["rate"] = rate.json }
-      members.append(("limit", .object(shown)))
+      object["limit"] = .object(shown)
     }
     if let unique {
       let states = JobStatus.allCases.filter(unique.states.contains).map { JSON.string($0.rawValue) }
-      members.append(
-        ("unique", ["key": .string(unique.key.rawValue), "while": .array(states), "for": .double(unique.seconds)]))
+      object["unique"] = ["key": .string(unique.key.rawValue), "while": .array(states), "for": .double(unique.seconds)]
     }
-    if let trace { members.append(("traceparent", .string(trace.text))) }
-    return members + retry.members
+    if let trace { object["traceparent"] = .string(trace.text) }
+    return object.members + retry.members
   }
 }
 
@@ -137,25 +134,21 @@ extension StartRate {
 
 extension RetryPolicy {
   var members: [(key: String, value: JSON)] {
-    var members: [(key: String, value: JSON)] = []
-    if let maxAttempts { members.append(("max_attempts", .int(Int64(maxAttempts)))) }
+    var object = JSONObject()
+    if let maxAttempts { object["max_attempts"] = .int(Int64(maxAttempts)) }
     if let conditions {
       let elements: [JSON] = conditions.sorted().map { condition in
         if case .exitStatus(let status) = condition { .int(Int64(status)) } else { .string(condition.text) }
       }
-      members.append(("retry_on", .array(elements)))
+      object["retry_on"] = .array(elements)
     }
     if let backoff {
-      members.append(
-        (
-          "backoff",
-          [
-            "kind": .string(backoff.kind.rawValue), "seconds": .double(backoff.seconds),
-            "factor": .double(backoff.factor), "max_seconds": .double(backoff.maxSeconds),
-            "jitter": .double(backoff.jitter),
-          ]
-        ))
+      object["backoff"] = [
+        "kind": .string(backoff.kind.rawValue), "seconds": .double(backoff.seconds),
+        "factor": .double(backoff.factor), "max_seconds": .double(backoff.maxSeconds),
+        "jitter": .double(backoff.jitter),
+      ]
     }
-    return members
+    return object.members
   }
 }

@@ -92,28 +92,16 @@ struct JobView: Sendable {
 extension Params {
   /// The parameters `view` and `fields`, of which one may be given.
   func jobView() throws(JSONRPCError) -> JobView {
-    let names = JobField.allCases.map(\.rawValue).joined(separator: ", ")
-    guard let fields = optional("fields") else {
+    guard optional("fields") != nil else {
       switch try optionalString("view").map({ ExactText($0) }) {
       case nil, "summary"?: return .summary
       case "full"?: return .full
-      default: throw .invalidParams(field: field("view"), expected: "\"summary\" or \"full\"")
+      default: throw invalid("view", expected: "\"summary\" or \"full\"")
       }
     }
-    guard optional("view") == nil else {
-      throw .invalidParams(field: field("fields"), expected: "no fields beside view")
-    }
-    guard case .array(let elements) = fields else {
-      throw .invalidParams(field: field("fields"), expected: "an array of \(names)", got: fields)
-    }
+    guard optional("view") == nil else { throw invalid("fields", expected: "no fields beside view") }
+    let wanted = Set(try choices("fields", \JobField.rawValue) ?? [])
     // The id is always included.
-    var wanted: Set<JobField> = [.id]
-    for (index, element) in elements.enumerated() {
-      guard let name = element.stringValue, let known = JobField(exactly: name) else {
-        throw .invalidParams(field: field("fields[\(index)]"), expected: "one of \(names)")
-      }
-      wanted.insert(known)
-    }
-    return JobView(fields: JobField.allCases.filter(wanted.contains))
+    return JobView(fields: JobField.allCases.filter { $0 == .id || wanted.contains($0) })
   }
 }

@@ -6,15 +6,13 @@ import Supervisor
 // `job.logs`: reads a range of a job's output, even while the job runs.
 
 extension SupervisorAPI {
+  private enum Stream: String, CaseIterable { case stdout, stderr }
+
   func logs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let grant = try authenticator.admit(.jobReading, params, call)
     try params.refuseOthers(than: ["secret", "job_id", "attempt", "stream", "offset", "limit", "tail", "wait_seconds"])
     let id: JobID = try params.name("job_id")
-    let stream = try params.optionalString("stream") ?? "stdout"
-    let isStdout = stream.isExactly("stdout")
-    guard isStdout || stream.isExactly("stderr") else {
-      throw .invalidParams(field: params.field("stream"), expected: "\"stdout\" or \"stderr\"")
-    }
+    let isStdout = try params.choice("stream", expected: #""stdout" or "stderr""#) != Stream.stderr
     let offset = Int(try params.int("offset", in: 0...(1 << 40), default: 0))
     let limit = Int(try params.int("limit", in: 1...(1 << 20), default: 1 << 18))
     var request = OutputRequest(stdout: isStdout ? offset : nil, stderr: isStdout ? nil : offset, limit: limit)
@@ -23,9 +21,8 @@ extension SupervisorAPI {
     request.waitMilliseconds = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
     try call.reserve(limit)
     defer { call.release(limit) }
-    let asked = request
     let answer = try await answering { () async throws(SupervisorError) in
-      try await registry.output(id, of: grant.jobs, asked)
+      try await registry.output(id, of: grant.jobs, request)
     }
     try authenticator.recheck(params, call)
     let part = isStdout ? answer.stdout : answer.stderr

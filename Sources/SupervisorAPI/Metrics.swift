@@ -30,6 +30,9 @@ public final class Metrics: Sendable {
   /// Label names and values, in output order.
   public typealias Labels = [(String, String)]
 
+  /// One value of a metric with its labels.
+  public typealias Sample = (labels: Labels, value: Double)
+
   /// One metric with its samples.
   public struct Family: Sendable {
     /// The full metric name, such as `hero_runners`.
@@ -39,11 +42,11 @@ public final class Metrics: Sendable {
     /// The text of the `# HELP` line.
     public let help: String
     /// One value per label set; empty for a histogram.
-    public let samples: [(labels: Labels, value: Double)]
+    public let samples: [Sample]
     fileprivate var histograms: [(labels: Labels, reading: Histogram.Reading)] = []
 
     /// Creates a counter or gauge with labeled samples.
-    public init(_ name: String, _ type: String, _ help: String, _ samples: [(labels: Labels, value: Double)]) {
+    public init(_ name: String, _ type: String, _ help: String, _ samples: [Sample]) {
       self.name = name
       self.type = type
       self.help = help
@@ -101,7 +104,7 @@ public final class Metrics: Sendable {
 
   private func jobFamilies() async -> [Family] {
     let starts = await registry.gate.statistics
-    func perReason(_ counts: [String: Int]) -> [(labels: Labels, value: Double)] {
+    func perReason(_ counts: [String: Int]) -> [Sample] {
       counts.sorted { $0.key < $1.key }.map { ([("reason", $0.key)], Double($0.value)) }
     }
     let jobs = registry.measurements

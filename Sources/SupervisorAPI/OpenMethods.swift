@@ -23,8 +23,6 @@ public enum OpenMethods: Hashable, Sendable {
   public struct Openings: Sendable {
     /// The settings that hold a key, such as `auth.user_secrets`. The node's self-generated key does not count.
     public var keySettings: [String] = []
-    /// Whether a key was made at run time.
-    public var hasCreatedKeys = false
     /// Whether `api.allowed_hosts` is set.
     public var hasAllowedHosts = false
     /// Whether `api.cors_origins` is set.
@@ -70,7 +68,6 @@ extension OpenMethods.Openings {
   /// The first reason to require a key, if any.
   fileprivate var reason: String? {
     if let setting = keySettings.first { return "\(setting) is set" }
-    if hasCreatedKeys { return "a key was created" }
     if hasAllowedHosts { return "api.allowed_hosts is set" }
     if hasCORSOrigins { return "api.cors_origins is set" }
     if hasTrustedProxies { return "api.trusted_proxies is set" }

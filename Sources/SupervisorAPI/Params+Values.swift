@@ -5,6 +5,11 @@ import Supervisor
 // Parsers for the kinds of parameter that several methods share. A missing or null field gives `nil` or the default.
 
 extension Params {
+  /// Returns error -32602 for the field `name`.
+  func invalid(_ name: String, expected: String, got value: JSON? = .none) -> JSONRPCError {
+    .invalidParams(field: field(name), expected: expected, got: value)
+  }
+
   func optionalInt(_ name: String, in range: ClosedRange<Int>) throws(JSONRPCError) -> Int? {
     guard optional(name) != nil else { return nil }
     return Int(try int(name, in: Int64(range.lowerBound)...Int64(range.upperBound), default: 0))
@@ -18,7 +23,18 @@ extension Params {
     guard let text = try optionalString(name) else { return nil }
     if let choice = Choice(exactly: text) { return choice }
     let all = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-    throw .invalidParams(field: field(name), expected: expected ?? "one of \(all)")
+    throw invalid(name, expected: expected ?? "one of \(all)")
+  }
+
+  /// Parses an array of cases of an enumeration, each written as `spelling` returns it.
+  func choices<Choice: CaseIterable>(_ name: String, _ spelling: (Choice) -> String) throws(JSONRPCError) -> [Choice]? {
+    guard let value = optional(name) else { return nil }
+    let all = Choice.allCases.map(spelling).joined(separator: ", ")
+    guard case .array(let elements) = value else { throw invalid(name, expected: "an array of \(all)", got: value) }
+    return try elements.indices.map { index throws(JSONRPCError) in
+      if let choice = Choice.allCases.first(where: { elements[index] == .string(spelling($0)) }) { return choice }
+      throw invalid("\(name)[\(index)]", expected: "one of \(all)")
+    }
   }
 
   /// Parses an array whose length is within `count`. `parse` returns `nil` for an invalid element.
@@ -28,16 +44,12 @@ extension Params {
   ) throws(JSONRPCError) -> [Element]? {
     guard let value = optional(name) else { return nil }
     guard case .array(let elements) = value, count.contains(elements.count) else {
-      throw .invalidParams(field: field(name), expected: expected(), got: value)
+      throw invalid(name, expected: expected(), got: value)
     }
-    var list: [Element] = []
-    for element in elements {
-      guard let parsed = parse(element) else {
-        throw .invalidParams(field: field(name), expected: expected(), got: element)
-      }
-      list.append(parsed)
+    return try elements.map { element throws(JSONRPCError) in
+      guard let parsed = parse(element) else { throw invalid(name, expected: expected(), got: element) }
+      return parsed
     }
-    return list
   }
 
   func number(
@@ -46,9 +58,7 @@ extension Params {
     guard let value = optional(name) else { return fallback }
     guard let number = value.doubleValue, range.contains(number) else {
       func text(_ bound: Double) -> String { bound == bound.rounded() ? "\(Int64(bound))" : "\(bound)" }
-      throw .invalidParams(
-        field: field(name), expected: "a number from \(text(range.lowerBound)) to \(text(range.upperBound))", got: value
-      )
+      throw invalid(name, expected: "a number from \(text(range.lowerBound)) to \(text(range.upperBound))", got: value)
     }
     return number
   }
@@ -56,7 +66,7 @@ extension Params {
   func time(_ name: String) throws(JSONRPCError) -> Timestamp? {
     guard let text = try optionalString(name) else { return nil }
     guard let time = Timestamp(rfc3339: text) else {
-      throw .invalidParams(field: field(name), expected: "an RFC 3339 time such as 2026-11-24T02:02:19.123Z")
+      throw invalid(name, expected: "an RFC 3339 time such as 2026-11-24T02:02:19.123Z")
     }
     return time
   }

@@ -17,11 +17,11 @@ extension SupervisorAPI {
       "jobs.query": Method(parameters: ["params"], tooBigHint: "ask for fewer fields") {
         (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
-        let (asked, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
-        try call.reserve(asked.maximumBytes)
-        defer { call.release(asked.maximumBytes) }
-        let page = try await answering { () async throws(SupervisorError) in try await registry.query(asked) }
-        let excess = try call.reserveExcess(of: page, over: asked.maximumBytes)
+        let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
+        try call.reserve(query.maximumBytes)
+        defer { call.release(query.maximumBytes) }
+        let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
+        let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
         defer { call.release(excess) }
         call.add(unreachable: page.unreachable)
         write(page, view, into: &bytes)
@@ -46,14 +46,11 @@ extension SupervisorAPI {
     while true {
       let next = page.cursor(after: ends.count).map(JSON.string) ?? .null
       let tail = Array(#"],"next":\#(next.text)}"#.utf8)
-      if bytes.count + tail.count > limit, ends.count > 1 {
-        ends.removeLast()
-        bytes.removeSubrange(ends.last!...)
-      } else if bytes.count + tail.count > limit, let record = page.jobs.first, !ends.isEmpty {
-        bytes.removeSubrange(start...)
-        view.writeShortened(record, into: &bytes)
-        return bytes.append(contentsOf: tail)
-      } else {
+      if bytes.count + tail.count <= limit || ends.isEmpty { return bytes.append(contentsOf: tail) }
+      ends.removeLast()
+      bytes.removeSubrange((ends.last ?? start)...)
+      if ends.isEmpty {
+        view.writeShortened(page.jobs[0], into: &bytes)
         return bytes.append(contentsOf: tail)
       }
     }

@@ -48,11 +48,8 @@ public struct RequestKeys: KeyJudge {
       guard let error = authenticator.refusal(of: call, withoutKey: Authenticator.missingKey) else {
         return .needsNoKey
       }
-      guard let last = wrong.last else {
-        audit?.refused("a large request", key: nil, call.client)
-        return refuse(error, scan)
-      }
-      audit?.refused("a large request", key: last, call.client)
+      audit?.refused("a large request", key: wrong.last, call.client)
+      guard let last = wrong.last else { return refuse(error, scan) }
       let reasons = wrong.reduce(into: [:]) { $0[$1.reason, default: 0] += 1 }
       let pause = authenticator.guesses.pause(for: call.client, reasons: reasons)
       return refuse(.unauthorized(last.message), scan, after: pause)

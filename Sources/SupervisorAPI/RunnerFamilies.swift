@@ -20,13 +20,11 @@ struct RunnerFamilies {
     let ends: [(String, (EndedJobs) -> Int)] = [
       ("completed", { $0.completed }), ("failed", { $0.failed }), ("timeout", { $0.timeout }),
     ]
-    let ended = named.flatMap { status in
-      ends.map { name, count in
-        (labels: [("runner", status.name.rawValue), ("status", name)], value: Double(count(status.ended)))
-      }
+    var ended: [Metrics.Sample] = named.flatMap { status in
+      ends.map { name, count in ([("runner", status.name.rawValue), ("status", name)], Double(count(status.ended))) }
     }
-    let otherEnds = ends.map { name, count in
-      (labels: [("status", name)], value: Double(others.reduce(0) { $0 + count($1.ended) }))
+    for (name, count) in ends where !others.isEmpty {
+      ended.append(([("status", name)], Double(others.reduce(0) { $0 + count($1.ended) })))
     }
     // Runners that share a queue report the same backlog, so count each queue once.
     let queues = Dictionary(others.map { ($0.queue, $0.queued) }, uniquingKeysWith: { first, _ in first })
@@ -39,16 +37,12 @@ struct RunnerFamilies {
       .init(
         "hero_jobs_running", "gauge", "Jobs that the runner executes now.",
         samples(\.running, others: others.reduce(0) { $0 + $1.running })),
-      .init(
-        "hero_jobs_ended_total", "counter", "Jobs that ended since the node started.",
-        ended + (others.isEmpty ? [] : otherEnds)),
+      .init("hero_jobs_ended_total", "counter", "Jobs that ended since the node started.", ended),
     ]
   }
 
-  private func samples(
-    _ value: (RunnerStatus) -> Int, others sum: Int? = nil
-  ) -> [(labels: Metrics.Labels, value: Double)] {
-    let samples: [(labels: Metrics.Labels, value: Double)] = named.map {
+  private func samples(_ value: (RunnerStatus) -> Int, others sum: Int? = nil) -> [Metrics.Sample] {
+    let samples: [Metrics.Sample] = named.map {
       ([("runner", $0.name.rawValue), ("queue", $0.queue.rawValue)], Double(value($0)))
     }
     guard let sum, !others.isEmpty else { return samples }

@@ -15,8 +15,7 @@ extension SupervisorAPI {
     try grant.require(name)
     let count = Int(try params.int("lines", in: 1...1000, default: 100))
     guard try !params.bool("follow", default: false) else {
-      throw .invalidParams(
-        field: params.field("follow"), expected: "false; use job.subscribe to follow output")
+      throw params.invalid("follow", expected: "false; use job.subscribe to follow output")
     }
     guard await registry.list.contains(name) else { throw .notFound("runner", name.rawValue) }
     let reservation = count * LogLine.limit
@@ -25,8 +24,7 @@ extension SupervisorAPI {
 
     var query = JobQuery(limit: Self.logJobs, maximumBytes: JobListing.pageBytes, parts: [])
     query.runner = name
-    let asked = query
-    let page = try await answering { () async throws(SupervisorError) in try await registry.query(asked) }
+    let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
     call.add(unreachable: page.unreachable)
     var lines: [JSON] = []
     var read = 0

@@ -11,10 +11,9 @@ extension SupervisorAPI {
         (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)
         bytes.append(UInt8(ascii: "["))
-        var isFirst = true
+        let start = bytes.count
         for name in await registry.list where grant.allows(name) {
-          if !isFirst { bytes.append(UInt8(ascii: ",")) }
-          isFirst = false
+          if bytes.count > start { bytes.append(UInt8(ascii: ",")) }
           JSON.write(name.rawValue, into: &bytes)
         }
         bytes.append(UInt8(ascii: "]"))

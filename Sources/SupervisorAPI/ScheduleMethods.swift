@@ -12,8 +12,7 @@ extension SupervisorAPI {
   var scheduleMethods: [String: Method<APICall>] {
     [
       "schedule.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (grant, name) = try changing(params, call)
-        try params.refuseOthers(than: ["secret", "name", "job"] + Schedule.fields)
+        let (grant, name) = try authorizeChange(params, call, fields: ["job"] + Schedule.fields)
         let schedule = try params.schedule(named: name, over: nil)
         try grant.require(schedule.job)
         guard registry.isKnown(schedule.job.runner) else {
@@ -31,8 +30,7 @@ extension SupervisorAPI {
         return .schedule(schedule, last: nil)
       },
       "schedule.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (grant, name) = try changing(params, call)
-        try params.refuseOthers(than: ["secret", "name", "job"] + Schedule.fields)
+        let (grant, name) = try authorizeChange(params, call, fields: ["job"] + Schedule.fields)
         _ = try schedule(name, grant)
         try await change(name) { present throws(JSONRPCError) in
           let schedule = try params.schedule(named: name, over: present)
@@ -48,15 +46,13 @@ extension SupervisorAPI {
       "schedule.pause": pausing(true),
       "schedule.resume": pausing(false),
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (grant, name) = try changing(params, call)
-        try params.refuseOthers(than: ["secret", "name"])
+        let (grant, name) = try authorizeChange(params, call)
         _ = try schedule(name, grant)
         for kind in [Schedule.kind, Schedule.firingKind] { try await removeRecord(kind, name.rawValue) }
         return .null
       },
       "schedule.trigger": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (grant, name) = try changing(params, call)
-        try params.refuseOthers(than: ["secret", "name"])
+        let (grant, name) = try authorizeChange(params, call)
         var schedule = try schedule(name, grant).schedule
         try grant.require(schedule.job)
         try authenticator.countCall(creating: CollectionOfOne(schedule.job))
@@ -93,9 +89,14 @@ extension SupervisorAPI {
     throw .conflict("The id \"\(job.id)\" is reserved for a schedule", data: ["job": .string(job.id.rawValue)])
   }
 
-  private func changing(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Grant, ScheduleName) {
+  /// Checks the key and returns the schedule's name. Rejects parameters other than `secret`, `name` and `fields`.
+  private func authorizeChange(
+    _ params: Params, _ call: APICall, fields: [String] = []
+  ) throws(JSONRPCError) -> (Grant, ScheduleName) {
     let grant = try authenticator.require([.user], params, call)
-    return (grant, try params.name("name"))
+    let name: ScheduleName = try params.name("name")
+    try params.refuseOthers(than: ["secret", "name"] + fields)
+    return (grant, name)
   }
 
   /// Looks up a schedule. One that the key may not see is reported as not found.
@@ -108,8 +109,7 @@ extension SupervisorAPI {
 
   private func pausing(_ isPaused: Bool) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let (grant, name) = try changing(params, call)
-      try params.refuseOthers(than: ["secret", "name"])
+      let (grant, name) = try authorizeChange(params, call)
       let job = try schedule(name, grant).schedule.job
       if !isPaused { try grant.require(job) }
       try await change(name) { present in
@@ -185,7 +185,7 @@ extension Params {
     let zone = try optionalString("time_zone")
     if optional("every_seconds") != nil {
       guard cron == nil, zone == nil else {
-        throw .invalidParams(field: field("every_seconds"), expected: "no cron and no time_zone beside it")
+        throw invalid("every_seconds", expected: "no cron and no time_zone beside it")
       }
       return .every(seconds: try int("every_seconds", in: Schedule.intervals, default: 1))
     }
@@ -194,12 +194,12 @@ extension Params {
     if let present, cron == nil, zone == nil { return present }
     if let cron {
       do throws(CronExpression.Invalid) { known = try CronExpression(cron) } catch {
-        throw .invalidParams(field: field("cron"), expected: "a cron expression: it \(error.reason)")
+        throw invalid("cron", expected: "a cron expression: it \(error.reason)")
       }
     }
-    guard let known else { throw .invalidParams(field: field("cron"), expected: "a cron expression, or every_seconds") }
+    guard let known else { throw invalid("cron", expected: "a cron expression, or every_seconds") }
     guard Schedule.isKnown(zone: zone ?? knownZone) else {
-      throw .invalidParams(field: field("time_zone"), expected: "a zone of the tz database, such as Europe/Berlin")
+      throw invalid("time_zone", expected: "a zone of the tz database, such as Europe/Berlin")
     }
     return .cron(known, zone: zone ?? knownZone)
   }

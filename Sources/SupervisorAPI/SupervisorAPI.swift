@@ -61,14 +61,13 @@ public struct SupervisorAPI: Sendable {
         [document] (_, _, bytes) in bytes += document
       }
     ]
-    let all = [
+    let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, keyMethods, storeMethods, workMethods,
-      discover,
+      queryMethods, clusterMethods, keyMethods, workMethods, discover,
     ]
-    .reduce(into: [:]) { $0.merge($1) { _, _ in preconditionFailure("two methods of one name") } }
+    // This traps if two methods have the same name.
     return Dictionary(
-      uniqueKeysWithValues: all.map { name, method in
+      uniqueKeysWithValues: groups.joined().map { name, method in
         (name, audit?.auditing(method, named: name, authenticator) ?? method)
       })
   }

@@ -33,10 +33,9 @@ extension SupervisorAPI {
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
         let expected = "an array of at most \(Self.maximumLeases) leases"
         guard case .array(let elements) = try params.required("leases", expected), elements.count <= Self.maximumLeases
-        else { throw .invalidParams(field: params.field("leases"), expected: expected) }
-        var leases: [WorkLease] = []
-        for (index, element) in elements.enumerated() {
-          leases.append(try Self.lease(element, params.field("leases[\(index)]"), grant))
+        else { throw params.invalid("leases", expected: expected) }
+        let leases = try elements.indices.map { index throws(JSONRPCError) in
+          try Self.lease(elements[index], params.field("leases[\(index)]"), grant)
         }
         let states = try await renew(leases)
         return .array(zip(elements, states).map { ["lease": $0, "state": .string($1.rawValue)] })
@@ -98,14 +97,12 @@ extension Params {
     let encoding = try optionalString("encoding") ?? "utf-8"
     let isEncoded = encoding.isExactly("base64")
     guard isEncoded || encoding.isExactly("utf-8") else {
-      throw .invalidParams(field: field("encoding"), expected: "\"utf-8\" or \"base64\"")
+      throw invalid("encoding", expected: "\"utf-8\" or \"base64\"")
     }
     func bytes(_ name: String) throws(JSONRPCError) -> [UInt8] {
       let text = try optionalString(name) ?? ""
       guard isEncoded else { return Array(text.utf8) }
-      guard let data = Data(base64Encoded: text) else {
-        throw .invalidParams(field: field(name), expected: "base64 (RFC 4648, section 4)")
-      }
+      guard let data = Data(base64Encoded: text) else { throw invalid(name, expected: "base64 (RFC 4648, section 4)") }
       return Array(data)
     }
     var output = JobOutput(stdout: try bytes("stdout"), stderr: try bytes("stderr"))
@@ -122,7 +119,7 @@ extension Params {
     switch (try optionalString("success"), try optionalString("error")) {
     case (let text?, nil): outcome = WorkOutcome(.success(text))
     case (nil, let text?): outcome = WorkOutcome(.error(text))
-    default: throw .invalidParams(field: field("success"), expected: "either success or error, a string")
+    default: throw invalid("success", expected: "either success or error, a string")
     }
     if optional("exit_status") != nil {
       outcome.exitStatus = try int("exit_status", in: 0...255, default: 0)

@@ -17,7 +17,7 @@ public actor Webhooks {
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let path: String
   private let logger: Logger
-  private var senders: [(name: String, sender: WebhookSender, task: Task<Void, Never>)] = []
+  private var senders: [(sender: WebhookSender, task: Task<Void, Never>)] = []
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
   private var checkpoints: JSONObject = [:]
   private var writer: Task<Void, Never>?
@@ -53,8 +53,7 @@ public actor Webhooks {
         start = page.last
       }
       if let start { checkpoints[hook.name] = .int(start) }
-      let position = start
-      senders.append((hook.name, sender, Task(executorPreference: loop) { await sender.run(from: position) }))
+      senders.append((sender, Task(executorPreference: loop) { [start] in await sender.run(from: start) }))
     }
     // Save before any job can end; otherwise a new webhook would skip the jobs that ended before a crash.
     await save()
@@ -63,7 +62,7 @@ public actor Webhooks {
   /// Stops all senders after a short grace period and flushes the checkpoints.
   public func stop() async {
     await withDiscardingTaskGroup { group in
-      for (_, sender, task) in senders {
+      for (sender, task) in senders {
         group.addTask {
           task.cancel()
           await task.value
@@ -79,7 +78,7 @@ public actor Webhooks {
   public var statuses: [WebhookStatus] {
     get async {
       var statuses: [WebhookStatus] = []
-      for (_, sender, _) in senders { statuses.append(await sender.status) }
+      for (sender, _) in senders { statuses.append(await sender.status) }
       return statuses
     }
   }
@@ -87,7 +86,7 @@ public actor Webhooks {
   /// The delivery metrics for `GET /metrics`; empty without webhooks.
   public var families: [Metrics.Family] {
     get async {
-      var (calls, waiting): ([(Metrics.Labels, Double)], [(Metrics.Labels, Double)]) = ([], [])
+      var (calls, waiting): ([Metrics.Sample], [Metrics.Sample]) = ([], [])
       for hook in await statuses {
         for (outcome, count) in [("delivered", hook.delivered), ("failed", hook.failures), ("given_up", hook.givenUp)] {
           calls.append(([("webhook", hook.name), ("outcome", outcome)], Double(count)))
@@ -96,9 +95,8 @@ public actor Webhooks {
       }
       guard !senders.isEmpty else { return [] }
       return [
-        .init("hero_webhook_messages_total", "counter", "What became of messages to webhooks.", calls.map { ($0, $1) }),
-        .init(
-          "hero_webhook_waiting", "gauge", "Messages that a webhook has not taken yet.", waiting.map { ($0, $1) }),
+        .init("hero_webhook_messages_total", "counter", "What became of messages to webhooks.", calls),
+        .init("hero_webhook_waiting", "gauge", "Messages that a webhook has not taken yet.", waiting),
       ]
     }
   }

@@ -33,7 +33,6 @@ struct OpenMethodsTests {
     let cases: [(String, OpenMethods.Openings)] = try [
       ("auth.admin_secrets is set", Self.openings { $0.keySettings = ["auth.admin_secrets"] }),
       ("auth.user_secrets is set", Self.openings { $0.keySettings = ["auth.user_secrets", "auth.register_secrets"] }),
-      ("a key was created", Self.openings { $0.hasCreatedKeys = true }),
       ("api.allowed_hosts is set", Self.openings { $0.hasAllowedHosts = true }),
       ("api.cors_origins is set", Self.openings { $0.hasCORSOrigins = true }),
       ("api.trusted_proxies is set", Self.openings { $0.hasTrustedProxies = true }),

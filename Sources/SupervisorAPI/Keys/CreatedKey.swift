@@ -72,10 +72,7 @@ extension CreatedKey {
       withUnsafeBytes(of: time.bigEndian) { bytes.append(contentsOf: $0) }
     }
     bytes.append(UInt8(runners?.count ?? 0))
-    for runner in runners ?? [] {
-      bytes.append(UInt8(runner.rawValue.utf8.count))
-      bytes += runner.rawValue.utf8
-    }
+    for runner in runners ?? [] { bytes += [UInt8(runner.rawValue.utf8.count)] + runner.rawValue.utf8 }
     if let caller { bytes += [UInt8(caller.rawValue.utf8.count)] + caller.rawValue.utf8 }
     return bytes
   }

@@ -68,15 +68,9 @@ public final class KeyDirectory: Sendable {
   var counts: (valid: Int, expired: Int, revoked: Int) {
     let now = Timestamp.now
     return keys.withLock { keys in
-      keys.byHash.values.reduce(into: (0, 0, 0)) { counts, entry in
-        if entry.isRevoked {
-          counts.2 += 1
-        } else if entry.key.hasExpired(at: now) {
-          counts.1 += 1
-        } else {
-          counts.0 += 1
-        }
-      }
+      let revoked = keys.byHash.values.count { $0.isRevoked }
+      let expired = keys.byHash.values.count { !$0.isRevoked && $0.key.hasExpired(at: now) }
+      return (keys.byHash.count - expired - revoked, expired, revoked)
     }
   }
 }

@@ -119,33 +119,25 @@ extension Params {
     let scopes = try scopes()
     let runners = try runnerNames()
     if runners != nil, scopes.contains(.admin) {
-      throw .invalidParams(field: field("runners"), expected: "no runners, since the scope admin covers all runners")
+      throw invalid("runners", expected: "no runners, since the scope admin covers all runners")
     }
     let now = Timestamp.now
     let end = try time("expires_at")
-    if let end, end <= now {
-      throw .invalidParams(field: field("expires_at"), expected: "a time in the future")
-    }
+    if let end, end <= now { throw invalid("expires_at", expected: "a time in the future") }
     var key = CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
     key.caller = try optionalName("caller_id")
     guard key.body.count <= Record.maximumBodyBytes else {
-      throw .invalidParams(
-        field: field("caller_id"), expected: "at most \(CreatedKey.maximumRunnerBytes) bytes together with the runners")
+      throw invalid("caller_id", expected: "at most \(CreatedKey.maximumRunnerBytes) bytes together with the runners")
     }
     return key
   }
 
   private func scopes() throws(JSONRPCError) -> Set<Scope> {
     let expected = "a list of \(Scope.allCases.map { "\"\($0.rawValue)\"" }.joined(separator: ", ")), at least one"
-    var scopes: Set<Scope> = []
-    for word in try list("scopes", expected: expected, \.stringValue) ?? [] {
-      guard let scope = Scope(exactly: word) else {
-        throw .invalidParams(field: field("scopes"), expected: expected)
-      }
-      scopes.insert(scope)
-    }
-    guard !scopes.isEmpty else { throw .invalidParams(field: field("scopes"), expected: expected) }
-    return scopes
+    let words = try list("scopes", expected: expected, \.stringValue) ?? []
+    let scopes = words.compactMap { Scope(exactly: $0) }
+    guard !scopes.isEmpty, scopes.count == words.count else { throw invalid("scopes", expected: expected) }
+    return Set(scopes)
   }
 
   private func runnerNames() throws(JSONRPCError) -> [RunnerName]? {
@@ -154,14 +146,14 @@ extension Params {
     var names: Set<RunnerName> = []
     for word in words {
       do { names.insert(try RunnerName(word)) } catch {
-        throw .invalidParams(field: field("runners"), expected: "names of runners; one \(error.reason)")
+        throw invalid("runners", expected: "names of runners; one \(error.reason)")
       }
     }
-    guard !names.isEmpty else { throw .invalidParams(field: field("runners"), expected: expected) }
+    guard !names.isEmpty else { throw invalid("runners", expected: expected) }
     let bytes = names.reduce(0) { $0 + 1 + $1.rawValue.utf8.count }
     guard names.count <= 255, bytes <= CreatedKey.maximumRunnerBytes else {
-      throw .invalidParams(
-        field: field("runners"),
+      throw invalid(
+        "runners",
         expected:
           "at most 255 names, and \(CreatedKey.maximumRunnerBytes) bytes in total, counting one extra byte per name")
     }
