@@ -35,6 +35,8 @@ extension UInt8 {
   static let lineFeed: UInt8 = 10
   static let space: UInt8 = 32
   static let colon: UInt8 = 58
+  static let slash: UInt8 = 47
+  static let questionMark: UInt8 = 63
 
   /// Space or horizontal tab.
   @inline(__always) var isBlank: Bool { self == 32 || self == 9 }
@@ -42,4 +44,6 @@ extension UInt8 {
   @inline(__always) var asciiLowercased: UInt8 { self &- 65 < 26 ? self | 0x20 : self }
 
   @inline(__always) var isASCIILetter: Bool { (self | 0x20) &- 97 < 26 }
+
+  @inline(__always) var isASCIIDigit: Bool { self &- 48 < 10 }
 }

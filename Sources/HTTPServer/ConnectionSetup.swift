@@ -1,7 +1,7 @@
 import EventLoop
 import Logging
 
-/// What all connections of a listener share; constant.
+/// The settings and services that all connections of a listener share.
 final class ConnectionSetup: Sendable {
   let loop: EventLoop
   let configuration: HTTPServerConfiguration

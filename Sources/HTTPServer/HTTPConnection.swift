@@ -28,7 +28,7 @@ actor HTTPConnection: ServedConnection {
   private let reader: RequestReader
   private let writer: ResponseWriter
   /// Where `serve` waits for the next request.
-  private let idleServer: Waiters
+  private let requestWaiters: Waiters
   private var task: Task<Void, Never>?
 
   private var state = State.open
@@ -40,12 +40,12 @@ actor HTTPConnection: ServedConnection {
     self.server = server
     self.setup = setup
     self.peer = peer
-    idleServer = Waiters(on: setup.loop)
+    requestWaiters = Waiters(on: setup.loop)
     let transport = Transport(stream, setup: setup)
     let requestShare = BudgetShare(of: setup.requestBudget)
     let writer = ResponseWriter(transport, share: BudgetShare(of: setup.answerBudget, with: requestShare), setup: setup)
     reader = RequestReader(
-      transport, from: peer, writer: writer, share: requestShare, setup: setup, consumer: idleServer,
+      transport, from: peer, writer: writer, share: requestShare, setup: setup, consumer: requestWaiters,
       onRefusal: { status in server.assumeIsolated { $0.countRefusal(status) } })
     self.transport = transport
     self.writer = writer
@@ -115,7 +115,7 @@ actor HTTPConnection: ServedConnection {
       if state == .lingering { return close() }
       reader.endOfStream()
       peerHasEnded()
-      idleServer.resumeAll()
+      requestWaiters.resumeAll()
     case .failed:
       close()
     }
@@ -157,14 +157,14 @@ actor HTTPConnection: ServedConnection {
       if pause > .zero { try? await setup.loop.sleep(for: pause) }
       return (response, framing)
     case .upgrade where reader.isStopped:
-      // The bytes behind the request exceeded the budget and were dropped, so the WebSocket would lack its beginning.
+      // The bytes after the request exceeded the budget and were dropped, so the WebSocket would lack its beginning.
       return (Refusal.budgetExhausted.response(setup.configuration), ResponseFraming(closes: true))
     case .upgrade(let handshake):
       upgrade(with: handshake)
       return (.empty(101), ResponseFraming(closes: true))
-    case .request(let request, let framing, let showsKey):
+    case .request(let request, let framing, let hasValidKey):
       transport.counters.requests &+= 1
-      writer.beginHandling(requestBytes: entry.bytes, showsKey: showsKey)
+      writer.beginHandling(requestBytes: entry.bytes, hasValidKey: hasValidKey)
       if peerEnded { transport.armHalfCloseTimeout() }
       let response = await setup.handler(request)
       writer.endPhase()
@@ -185,7 +185,7 @@ actor HTTPConnection: ServedConnection {
         return nil
       }
       reader.sendDeferredContinue()
-      await idleServer.wait(while: { !reader.hasWork && state != .closed && !peerEnded })
+      await requestWaiters.wait(while: { !reader.hasWork && state != .closed && !peerEnded })
     }
     return reader.takeWork()
   }
@@ -226,7 +226,7 @@ actor HTTPConnection: ServedConnection {
     } catch {
       guard state != .closed else { return }
       transport.counters.cutOff &+= 1
-      // Budget exhaustion is logged at debug level, because `warnOfRefusals` reports it in aggregate.
+      // Budget exhaustion is logged at debug level, because `logBudgetRefusals` reports it in aggregate.
       let refusal = error as? Refusal
       setup.logger.log(
         level: refusal == nil ? .warning : .debug, "a streamed response was aborted",
@@ -269,7 +269,7 @@ actor HTTPConnection: ServedConnection {
     state = .closed
     reader.stop()
     let webSocket = WebSocketConnection(
-      transport.stream, from: peer, server: server, setup: setup, showsKey: handshake.admission.showsKey)
+      transport.stream, from: peer, server: server, setup: setup, hasValidKey: handshake.admission.hasValidKey)
     server.assumeIsolated { [counters] in $0.replace(self, counters, by: webSocket) }
     webSocket.assumeIsolated {
       $0.start(handshake.admission.session, rest)
@@ -299,7 +299,7 @@ actor HTTPConnection: ServedConnection {
     task?.cancel()
     writer.discard()
     reader.close()
-    idleServer.resumeAll()
+    requestWaiters.resumeAll()
     server.assumeIsolated { [counters] in $0.remove(self, counters) }
   }
 }

@@ -68,7 +68,7 @@ public struct HTTPHeaders: Sendable {
       var same = false
       Self.walk(bytes) { field, value in
         guard bytes.matches("content-type", in: field) else { return true }
-        let end = bytes.firstOffset(of: 59, in: value) ?? value.upperBound
+        let end = bytes.firstOffset(of: UInt8(ascii: ";"), in: value) ?? value.upperBound
         same = bytes.matches(type, in: bytes.trimmed(value.lowerBound..<end))
         return false
       }

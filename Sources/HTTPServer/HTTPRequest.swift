@@ -38,7 +38,7 @@ public final class HTTPRequest: Sendable {
   /// The target without scheme, authority and query; not percent-decoded.
   public var path: String {
     let start = pathStart
-    guard let mark = target.utf8[start...].firstIndex(of: 63) else {
+    guard let mark = target.utf8[start...].firstIndex(of: .questionMark) else {
       return start == target.startIndex ? target : String(target[start...])
     }
     return String(target[start..<mark])
@@ -47,8 +47,8 @@ public final class HTTPRequest: Sendable {
   /// The start of the path: the start of the target, except in the absolute form (`http://node:8082/rpc`).
   private var pathStart: String.Index {
     let bytes = target.utf8
-    guard bytes.first != 47, let colon = bytes.firstIndex(of: 58) else { return target.startIndex }
+    guard bytes.first != .slash, let colon = bytes.firstIndex(of: .colon) else { return target.startIndex }
     let authority = bytes.index(colon, offsetBy: 3, limitedBy: bytes.endIndex) ?? bytes.endIndex
-    return bytes[authority...].firstIndex { $0 == 47 || $0 == 63 } ?? bytes.endIndex
+    return bytes[authority...].firstIndex { $0 == .slash || $0 == .questionMark } ?? bytes.endIndex
   }
 }

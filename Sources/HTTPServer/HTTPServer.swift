@@ -1,4 +1,3 @@
-// The HTTP server: listeners, the connections they brought, and the sweep that ends those that wait too long.
 import EventLoop
 import Logging
 import TLS
@@ -78,7 +77,7 @@ public actor HTTPServer {
 
   /// Starts to accept connections; may be called for several addresses.
   /// - Parameters:
-  ///   - address: port 0 takes a free one.
+  ///   - address: use port 0 to let the system choose a port.
   ///   - tls: makes the listener HTTPS-only. All HTTPS listeners share the most recently set context.
   /// - Returns: the bound address.
   public func listen(on address: SocketAddress, tls: TLSContext? = nil) throws(UVError) -> SocketAddress {
@@ -88,7 +87,7 @@ public actor HTTPServer {
     let listener = try TCPListener.listen(on: loop, address: address) { [self] stream in
       assumeIsolated {
         if isSecure {
-          $0.secure(stream, setup)
+          $0.beginHandshake(stream, setup)
         } else if let peer = stream.peerAddress {
           $0.accept(stream, from: .address(peer), setup)
         } else {
@@ -104,7 +103,7 @@ public actor HTTPServer {
   /// Starts accepting connections on a unix socket with mode 0600. They do not count toward `maxConnections`, so an
   /// operator can connect even when that limit is reached.
   /// - Parameters:
-  ///   - path: of any length; a file that a killed process left there is replaced.
+  ///   - path: the socket's path, of any length. A stale socket file is replaced.
   ///   - users: the user IDs to serve in addition to root; other users get 403.
   /// - Throws: as `LocalListener.listen`.
   public func listen(atSocket path: String, for users: Set<UInt32>) throws(UVError) {
@@ -161,7 +160,7 @@ public actor HTTPServer {
     logger.warning("a connection to the unix socket was refused, its user is not served", metadata: ["uid": "\(uid)"])
   }
 
-  private func secure(_ stream: TCPStream, _ setup: ConnectionSetup) {
+  private func beginHandshake(_ stream: TCPStream, _ setup: ConnectionSetup) {
     let limit = configuration.maxConnections + configuration.maxRejections
     let held = connections.count + rejections.count + handshakes.count
     guard let tls, !isShutDown, held < limit else {
@@ -200,7 +199,7 @@ public actor HTTPServer {
     return connections.count - localConnections >= configuration.maxConnections
   }
 
-  /// Counts a WebSocket in the place of the connection that was upgraded.
+  /// Replaces an upgraded connection with its WebSocket.
   func replace(_ connection: HTTPConnection, _ counters: ConnectionCounters, by webSocket: WebSocketConnection) {
     connections[ObjectIdentifier(connection)] = nil
     connections[ObjectIdentifier(webSocket)] = webSocket
@@ -238,11 +237,11 @@ public actor HTTPServer {
       if isOver { connection.abortOnLoop() } else { connection.sweepOnLoop(now: now) }
     }
     for connection in rejections.values { connection.sweepOnLoop(now: now) }
-    warnOfRefusals(now: now)
+    logBudgetRefusals(now: now)
   }
 
   /// Logs a rate-limited warning if a budget has denied reservations since the last one.
-  private func warnOfRefusals(now: UInt64) {
+  private func logBudgetRefusals(now: UInt64) {
     let (requests, answers) = (requestBudget.now, answerBudget.now)
     let refusals = requests.refusals + answers.refusals
     guard refusals != warned.refusals, now >= warned.next else { return }

@@ -1,10 +1,10 @@
-/// Counters of one server since it was made.
+/// A server's counters since its creation.
 public struct HTTPServerStatistics: Sendable {
   /// Connections open now.
   public var open = 0
   /// How many of the open connections are WebSockets.
   public var webSockets = 0
-  /// WebSocket connections that were cut off since their clients did not read.
+  /// WebSocket connections that were closed because their clients did not read.
   public var unreadWebSockets: UInt64 = 0
   /// Connections accepted, refused ones included.
   public var accepted: UInt64 = 0
@@ -47,6 +47,6 @@ struct ConnectionCounters: Sendable {
   var bytesOut: UInt64 = 0
   var abandoned: UInt64 = 0
   var cutOff: UInt64 = 0
-  /// 1 for a WebSocket that was cut off since its client did not read.
+  /// 1 for a WebSocket that was closed because its client did not read.
   var unread: UInt64 = 0
 }

@@ -8,7 +8,7 @@ struct HeadLines {
     self.bytes = bytes
   }
 
-  /// Empty lines before a request are left over from clients that end a body with CRLF (RFC 9112 §2.2).
+  /// Skips empty lines before a request, which some clients send after a body (RFC 9112 §2.2).
   mutating func skipEmptyLines() {
     while offset + 1 < bytes.count, bytes[offset] == .carriageReturn, bytes[offset + 1] == .lineFeed { offset += 2 }
   }
@@ -27,7 +27,7 @@ struct HeadLines {
     return start..<feed - 1
   }
 
-  /// The name of a field line; a blank before it (folding, RFC 9112 §5.2) or behind it (§5.1) is refused.
+  /// Returns the range of a field's name. Rejects whitespace before it (folding, RFC 9112 §5.2) or after it (§5.1).
   static func name(of line: Range<Int>, in bytes: UnsafeRawBufferPointer) throws(Refusal) -> Range<Int> {
     guard !bytes[line.lowerBound].isBlank else { throw Refusal(400, "folded header fields are not accepted") }
     guard let colon = bytes.firstOffset(of: .colon, in: line), colon > line.lowerBound, !bytes[colon - 1].isBlank

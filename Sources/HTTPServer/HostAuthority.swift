@@ -10,7 +10,7 @@ public struct HostAuthority: Hashable, Sendable {
   /// The lowercase name without a trailing dot, or a canonical IPv6 address without brackets.
   private let name: ExactText
   private var port: UInt16?
-  /// Whether only this machine can be meant: `localhost`, 127.0.0.0/8, `[::1]`.
+  /// Whether the host is a loopback name or address: `localhost`, 127.0.0.0/8, `[::1]`.
   let isLoopback: Bool
 
   /// Parses `host` or `host:port`. Returns `nil` if the text is empty or malformed.
@@ -48,16 +48,16 @@ public struct HostAuthority: Hashable, Sendable {
     let name = bytes.last == UInt8(ascii: ".") ? bytes.dropLast() : bytes
     guard (1...253).contains(name.count) else { return nil }
     let labels = name.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-    guard labels.allSatisfy({ (1...63).contains($0.count) && $0.allSatisfy(isOfName) }) else { return nil }
+    guard labels.allSatisfy({ (1...63).contains($0.count) && $0.allSatisfy(isNameCharacter) }) else { return nil }
     return String(decoding: name.lazy.map(\.asciiLowercased), as: UTF8.self)
   }
 
-  private static func isOfName(_ byte: UInt8) -> Bool {
-    byte.isASCIILetter || byte &- 48 < 10 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
+  private static func isNameCharacter(_ byte: UInt8) -> Bool {
+    byte.isASCIILetter || byte.isASCIIDigit || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
   }
 
   private static func port(_ digits: Substring.UTF8View) -> UInt16? {
-    guard digits.first != UInt8(ascii: "0"), digits.allSatisfy({ $0 &- 48 < 10 }) else { return nil }
+    guard digits.first != UInt8(ascii: "0"), digits.allSatisfy({ $0.isASCIIDigit }) else { return nil }
     return UInt16(Substring(digits))
   }
 

@@ -17,7 +17,7 @@ struct HostPolicy: Sendable {
   /// Checks the host that a request is addressed to.
   /// - Parameter authority: empty when it names no host at all (RFC 9112 §3.2).
   /// - Returns: whether it is a loopback name.
-  /// - Throws: `Refusal`: 403 for a name that is not served, 400 for what cannot be a name.
+  /// - Throws: `Refusal`: 403 for a name that is not served, 400 for a malformed one.
   func check(_ authority: String) throws(Refusal) -> Bool {
     let host = HostAuthority(authority)
     if host == nil, !authority.isEmpty { throw Refusal(400, "the host name is malformed") }
@@ -32,12 +32,12 @@ struct HostPolicy: Sendable {
   /// nil for an origin-form target and for `*`.
   /// - Throws: `Refusal` (400) for a target that is none of the three.
   static func authority(inTarget target: String, method: HTTPMethod) throws(Refusal) -> String? {
-    if target.utf8.first == 47 { return nil }
+    if target.utf8.first == .slash { return nil }
     if target.isExactly("*"), method == .options { return nil }
     for scheme in ["http://", "https://"]
     where target.utf8.prefix(scheme.utf8.count).lazy.map(\.asciiLowercased).elementsEqual(scheme.utf8) {
       let rest = target.utf8.dropFirst(scheme.utf8.count)
-      let authority = String(decoding: rest.prefix { $0 != 47 && $0 != 63 }, as: UTF8.self)
+      let authority = String(decoding: rest.prefix { $0 != .slash && $0 != .questionMark }, as: UTF8.self)
       guard !authority.isEmpty else { break }
       return authority
     }

@@ -14,9 +14,9 @@ final class RequestHead {
   let host: Range<Int>?
   /// The value of `Origin`, which only browsers send.
   let origin: String?
-  /// The name of the first field that only proxies send, cut if it is long.
+  /// The name of the first field that only proxies send, truncated to 32 bytes.
   let proxyField: String?
-  /// Bytes of it that are kept in memory.
+  /// The number of bytes that the head retains.
   var heldBytes: Int { target.utf8.count + headers.block.count }
 
   enum Framing: Equatable {
@@ -28,9 +28,9 @@ final class RequestHead {
   /// Reads a head.
   /// - Parameters:
   ///   - bytes: from the first byte of the message to the end of its empty line.
-  ///   - method: as llhttp named it.
+  ///   - method: the method that llhttp parsed.
   ///   - version: major × 10 + minor, as llhttp read it.
-  /// - Throws: `Refusal` for what must not be served.
+  /// - Throws: `Refusal` if the head is malformed, ambiguous or unsupported.
   init(
     _ bytes: UnsafeRawBufferPointer, method: HTTPMethod, version: Int, maxTargetBytes: Int, wantsOrigin: Bool
   ) throws(Refusal) {
@@ -61,7 +61,7 @@ final class RequestHead {
 }
 
 extension RequestHead {
-  /// Checks a trailer section, from behind the last chunk to the empty line: the same rules for lines as in a head.
+  /// Validates the trailer section after the last chunk, by the same line rules as a head.
   static func checkTrailers(_ bytes: UnsafeRawBufferPointer) throws(Refusal) {
     var lines = HeadLines(bytes)
     while let line = try lines.next() { _ = try HeadLines.name(of: line, in: bytes) }
@@ -87,7 +87,7 @@ extension RequestHead {
 private struct SpecialFields {
   var host: Range<Int>?
   var origin: String?
-  /// The name of the first field of a proxy.
+  /// The name of the first header that reveals a proxy.
   var proxy: Range<Int>?
   var expectation = RequestHead.Expectation.none
   private(set) var nameLengths = HTTPHeaders.NameLengths()
@@ -97,7 +97,7 @@ private struct SpecialFields {
   mutating func note(_ line: Range<Int>, in bytes: UnsafeRawBufferPointer, wantsOrigin: Bool) throws(Refusal) {
     let name = try HeadLines.name(of: line, in: bytes)
     nameLengths.insert(name.count)
-    if proxy == nil, Self.isOfProxy(name, in: bytes) { proxy = name }
+    if proxy == nil, Self.isProxyHeader(name, in: bytes) { proxy = name }
     // Switching on the length skips the comparisons for most fields.
     switch name.count {
     case 4 where bytes.matches("host", in: name):
@@ -119,7 +119,7 @@ private struct SpecialFields {
   }
 
   /// Matches `Via` (RFC 9110 §7.6.3), `Forwarded` (RFC 7239) and its predecessors `X-Forwarded-…` and `X-Real-IP`.
-  private static func isOfProxy(_ name: Range<Int>, in bytes: UnsafeRawBufferPointer) -> Bool {
+  private static func isProxyHeader(_ name: Range<Int>, in bytes: UnsafeRawBufferPointer) -> Bool {
     switch bytes[name.lowerBound].asciiLowercased {
     case UInt8(ascii: "v"): bytes.matches("via", in: name)
     case UInt8(ascii: "f"): bytes.matches("forwarded", in: name)

@@ -1,8 +1,7 @@
-/// Where a request comes from, as far as it can be told from the connection and the head.
+/// Where a request comes from, judged by its connection and headers.
 ///
-/// A page in a browser on this machine cannot choose `Host`, and a proxy in front of the node adds fields of its own
-/// unless it was told not to. A proxy that hides itself and says a loopback name in `Host` cannot be told from a client
-/// on this machine.
+/// A web page cannot choose `Host`, and a proxy normally adds its own headers. A local proxy that adds none and sends
+/// a loopback name in `Host` is indistinguishable from a local client.
 public enum RequestOrigin: Hashable, Sendable {
   /// The peer has a loopback address, `Host` is a loopback name, and there is no proxy header.
   case thisMachine

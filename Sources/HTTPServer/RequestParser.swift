@@ -1,5 +1,5 @@
-// Bytes to requests, over llhttp. llhttp finds the ends of heads and bodies; it is paused at each of them, so that the
-// rules about a request are applied here, between two calls, and not inside callbacks from C.
+// llhttp finds the end of each head and body and is paused there, so that requests are validated between two calls
+// instead of inside C callbacks.
 import CLLHTTP
 import Glibc
 
@@ -15,7 +15,7 @@ final class RequestParser {
   enum Step {
     /// Everything was consumed and the message is not complete.
     case needsMore
-    /// The head is complete: look at it, then call again.
+    /// The head is complete: inspect it, then call `parse` again.
     case head(RequestHead)
     /// The message is complete: `takeBody()` and the head that came before make the request.
     case message
@@ -24,7 +24,7 @@ final class RequestParser {
   }
 
   private(set) var phase = Phase.boundary
-  /// Bytes of the present body so far.
+  /// The number of body bytes received for the current message.
   var bodyCount: Int { body.count }
   /// The bytes buffered for an incomplete message, excluding a head that was already returned.
   var heldBytes: Int { body.count + partialLines.count }
@@ -59,7 +59,7 @@ final class RequestParser {
 
   deinit { raw.deallocate() }
 
-  /// The body of the message that is complete.
+  /// Removes and returns the body of the completed message.
   func takeBody() -> [UInt8] {
     defer { body = [] }
     return body
@@ -92,11 +92,11 @@ final class RequestParser {
     let start = address.assumingMemoryBound(to: CChar.self)
     switch llhttp_execute(raw, start, bytes.count) {
     case HPE_OK:
-      return (bytes.count, more(bytes))
+      return (bytes.count, handlePartial(bytes))
     case HPE_PAUSED:
       let consumed = UnsafePointer(raw.pointee.error_pos)! - start
       llhttp_resume(raw)
-      return (consumed, paused(UnsafeRawBufferPointer(rebasing: bytes[..<consumed])))
+      return (consumed, handlePause(UnsafeRawBufferPointer(rebasing: bytes[..<consumed])))
     case let code:
       return (bytes.count, .refused(refusal(code, bytes)))
     }
@@ -112,7 +112,7 @@ final class RequestParser {
     return true
   }
 
-  private func remember(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer) {
+  private func cache(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer) {
     cachedHead = nil
     guard keepsAlive, !offersUpgrade, case .length = head.framing, head.expectation == .none else { return }
     // No budget counts the cache, which holds the head twice.
@@ -123,7 +123,7 @@ final class RequestParser {
   }
 
   /// Records part of an incomplete message and enforces the size limits.
-  private func more(_ bytes: UnsafeRawBufferPointer) -> Step {
+  private func handlePartial(_ bytes: UnsafeRawBufferPointer) -> Step {
     switch phase {
     case .boundary: break
     case .head, .trailers:
@@ -136,8 +136,8 @@ final class RequestParser {
     return .needsMore
   }
 
-  /// llhttp stopped at the end of a head, of the last chunk, or of a message.
-  private func paused(_ bytes: UnsafeRawBufferPointer) -> Step {
+  /// Handles a pause of llhttp at the end of a head, of the last chunk, or of a message.
+  private func handlePause(_ bytes: UnsafeRawBufferPointer) -> Step {
     do throws(Refusal) {
       switch phase {
       case .boundary: return .needsMore
@@ -145,7 +145,7 @@ final class RequestParser {
         let isWhole = partialLines.isEmpty
         let head = try readLines(bytes) { lines throws(Refusal) in try self.head(lines) }
         try begin(head)
-        if isWhole { remember(head, bytes) }
+        if isWhole { cache(head, bytes) }
         return .head(head)
       case .body:
         wireBytesOfBody += bytes.count

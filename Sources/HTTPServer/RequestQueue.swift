@@ -1,8 +1,8 @@
 /// The bounded FIFO of pending work on one connection.
 struct RequestQueue: Sendable {
   enum Work: Sendable {
-    /// A request for the handler. `showsKey` is true if the server has already verified its key.
-    case request(HTTPRequest, ResponseFraming, showsKey: Bool)
+    /// A request for the handler. `hasValidKey` is true if the server has already verified its key.
+    case request(HTTPRequest, ResponseFraming, hasValidKey: Bool)
     // The rare cases are large; `indirect` keeps them from enlarging every entry.
     /// A response to send after a delay, without calling the handler.
     indirect case answer(HTTPResponse, ResponseFraming, after: Duration = .zero)

@@ -35,7 +35,7 @@ final class RequestReader {
   private var wantsContinue = false
 
   /// Whether the current or most recent request has a valid key; `nil` until first needed.
-  private var showsKey: Bool?
+  private var hasValidKey: Bool?
   /// The reservation for buffered requests. `hasReservation` tells whether it is in use.
   private let requestShare: BudgetShare
   private var hasReservation = false
@@ -114,7 +114,7 @@ final class RequestReader {
           admitted = head.heldBytes <= setup.configuration.uncountedBytes ? head : nil
         }
         current = (head, head.heldBytes)
-        showsKey = nil
+        hasValidKey = nil
         if case .length(let length) = head.framing, exceedsUnauthenticatedBudget(Int(length)) {
           return refuse(overBudget: Int(length))
         }
@@ -163,14 +163,14 @@ final class RequestReader {
     guard request.body.count > setup.configuration.unauthenticatedRequestBytes,
       let judge = setup.configuration.keyJudge,
       !isAuthenticated()
-    else { return enqueue(.request(request, framing, showsKey: showsKey ?? false), bytes) }
+    else { return enqueue(.request(request, framing, hasValidKey: hasValidKey ?? false), bytes) }
     switch judge.judge(request) {
-    case .needsNoKey: enqueue(.request(request, framing, showsKey: false), bytes)
+    case .needsNoKey: enqueue(.request(request, framing, hasValidKey: false), bytes)
     case .refused(let response, let pause): enqueue(.answer(response, framing, after: pause))
-    case .showsKey:
-      showsKey = true
+    case .hasValidKey:
+      hasValidKey = true
       guard updateReservation(besides: bytes) else { return refuse(.budgetExhausted) }
-      enqueue(.request(request, framing, showsKey: true), bytes)
+      enqueue(.request(request, framing, hasValidKey: true), bytes)
     }
   }
 
@@ -287,11 +287,11 @@ final class RequestReader {
 
   private func isAuthenticated() -> Bool {
     guard let judge = setup.configuration.keyJudge else { return true }
-    if let showsKey { return showsKey }
+    if let hasValidKey { return hasValidKey }
     guard let head = current?.head else { return false }
-    let shows = judge.showsKey(head.headers)
-    showsKey = shows
-    return shows
+    let isValid = judge.hasValidKey(head.headers)
+    hasValidKey = isValid
+    return isValid
   }
 
   /// Whether the sender is unauthenticated and `bytes` exceeds the entire budget for such clients.

@@ -6,7 +6,7 @@ struct ResponseFraming: Sendable {
   var closes: Bool
   /// True for HEAD, whose response states the body's length but omits the body.
   var omitsBody = false
-  /// An HTTP/1.0 client keeps the connection only if it is told so.
+  /// Whether the client uses HTTP/1.0, which needs an explicit `Connection: keep-alive`.
   var isHTTP10 = false
   /// The CORS headers.
   var extraFields: [(String, String)] = []

@@ -31,10 +31,10 @@ final class ResponseWriter {
   /// Whether the buffer is too large to wait for further responses.
   var isFull: Bool { output.count >= Self.coalescingBytes }
 
-  func beginHandling(requestBytes: Int, showsKey: Bool) {
+  func beginHandling(requestBytes: Int, hasValidKey: Bool) {
     phase = .handling(requestBytes: requestBytes)
     // Reserving zero bytes cannot fail.
-    _ = share.hold(0, hasValidKey: showsKey || setup.trustsAllClients)
+    _ = share.hold(0, hasValidKey: hasValidKey || setup.trustsAllClients)
   }
 
   func beginStreaming() { phase = .streaming }
@@ -47,7 +47,7 @@ final class ResponseWriter {
     let counted = bytes > setup.configuration.uncountedBytes ? bytes : 0
     if share.hold(counted) { return true }
     // The request may carry a valid key even though its path requires none.
-    guard setup.configuration.keyJudge?.showsKey(request.headers) == true else { return false }
+    guard setup.configuration.keyJudge?.hasValidKey(request.headers) == true else { return false }
     return share.hold(counted, hasValidKey: true)
   }
 

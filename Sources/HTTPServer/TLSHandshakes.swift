@@ -43,7 +43,7 @@ final class TLSHandshakes {
   /// The memory reserved for handshakes in progress.
   var bytes: ByteBudget { budget.now }
 
-  /// Connections whose handshake is under way, or has failed just now.
+  /// The number of connections whose handshake is in progress, or that linger after a failed one.
   var count: Int { entries.count }
 
   /// Starts a handshake, evicting the oldest ones if the budget is full.
@@ -104,8 +104,8 @@ final class TLSHandshakes {
     failed(error)
   }
 
-  /// Closes so that the peer can read the alert, or the answer: closing at once would send a reset if the peer is still
-  /// sending, and a reset may overtake it (as `HTTPConnection.finish`).
+  /// Half-closes and keeps reading, so that the peer receives the alert or response. Closing at once would send a
+  /// reset if the peer is still sending, and the reset could discard it.
   private func linger(_ id: UInt64, _ error: TLSError) {
     switch error {
     case .transport, .truncated: return remove(id)

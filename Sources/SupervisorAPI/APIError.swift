@@ -107,7 +107,7 @@ extension SupervisorAPI {
 }
 
 /// Runs `body` and converts a domain error to a JSON-RPC error.
-func answering<Value>(
+func mapErrors<Value>(
   _ body: () async throws(SupervisorError) -> Value
 ) async throws(JSONRPCError) -> Value {
   do { return try await body() } catch { throw JSONRPCError(error) }

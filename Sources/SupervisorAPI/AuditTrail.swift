@@ -89,15 +89,15 @@ public struct AuditTrail: Sendable {
 
   /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
   /// known while the job runs, and again only if they fail.
-  private static let lasting: Set = ["job.run"]
+  private static let longRunning: Set = ["job.run"]
 
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
-    let keepsChanges = Self.changes[name] != nil && keeps(name)
+    let recordsChanges = Self.changes[name] != nil && keeps(name)
     return method.witnessed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
         emit(.refusal, name, params, call, keys, code: error?.code)
-      } else if keepsChanges, error != nil || !Self.lasting.contains(name) {
+      } else if recordsChanges, error != nil || !Self.longRunning.contains(name) {
         emit(.change, name, params, call, keys, code: error?.code)
       }
     }
@@ -125,7 +125,7 @@ public struct AuditTrail: Sendable {
     let subjects = (Self.changes[method] ?? []).compactMap { place in
       Self.text(at: place.path[...], in: params.object).map { AuditEntry.Subject(kind: place.kind, name: $0) }
     }
-    let key = name(of: Authenticator.given(params.object["secret"]?.stringValue, call).map(keys.keyState))
+    let key = name(of: Authenticator.presentedKey(params.object["secret"]?.stringValue, call).map(keys.keyState))
     record(AuditEntry(kind: kind, key: key, peer: call.client, method: method, subjects: subjects, code: code))
   }
 

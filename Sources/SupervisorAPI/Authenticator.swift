@@ -77,7 +77,7 @@ public struct Authenticator: Sendable {
   func require(_ scopes: [Scope], _ params: Params, _ call: APICall, fields: [String]? = nil) throws(JSONRPCError)
     -> Grant
   {
-    guard let given = Self.given(try params.optionalString("secret"), call) else {
+    guard let given = Self.presentedKey(try params.optionalString("secret"), call) else {
       throw .unauthorized(Self.missingKey)
     }
     let grant = try check(given, scopes, call)
@@ -105,7 +105,9 @@ public struct Authenticator: Sendable {
   /// Checks the key of a call again after it has waited.
   /// - Throws: -32001 if the key has been revoked or has expired meanwhile.
   func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
-    guard created.hasEverHadKeys, let given = Self.given(try params.optionalString("secret"), call) else { return }
+    guard created.hasEverHadKeys, let given = Self.presentedKey(try params.optionalString("secret"), call) else {
+      return
+    }
     let keyState = keyState(of: given)
     if !keyState.isValid { throw .unauthorized(keyState.message) }
   }
@@ -127,7 +129,8 @@ public struct Authenticator: Sendable {
   /// - Throws: -32001 if the key is invalid, or is missing but required.
   func holder(secret: String?, _ call: APICall) throws(JSONRPCError) -> Holder {
     let grant = try admit(Scope.allCases, secret: secret, call)
-    guard let given = Self.given(secret, call), case .valid(let scopes, _, let label) = keyState(of: given) else {
+    guard let given = Self.presentedKey(secret, call), case .valid(let scopes, _, let label) = keyState(of: given)
+    else {
       return Holder()
     }
     switch label {
@@ -139,14 +142,14 @@ public struct Authenticator: Sendable {
   private func admit(
     _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
-    if let given = Self.given(secret, call) { return try check(given, scopes, call, isNew: isNew) }
+    if let given = Self.presentedKey(secret, call) { return try check(given, scopes, call, isNew: isNew) }
     let message = "a key is needed (Authorization: Bearer, or the parameter secret of a call)"
     if let refusal = refusal(of: call, withoutKey: message) { throw refusal }
     return .everything
   }
 
-  /// The key that a call shows: its secret, or else its bearer key.
-  static func given(_ secret: String?, _ call: APICall) -> String? {
+  /// Returns the key that a call presents: its `secret` parameter, or else its bearer key.
+  static func presentedKey(_ secret: String?, _ call: APICall) -> String? {
     secret.flatMap { $0.isEmpty ? nil : $0 } ?? call.bearer
   }
 
@@ -253,7 +256,7 @@ public struct Authenticator: Sendable {
   }
 
   /// Whether this is a key of any scope.
-  func knows(_ secret: String) -> Bool { keyState(of: secret).isValid }
+  func isValidKey(_ secret: String) -> Bool { keyState(of: secret).isValid }
 
   /// Delays the response to a request with invalid keys if its address has sent too many of them.
   func delayResponse(_ call: APICall) async {

@@ -5,15 +5,15 @@ import Supervisor
 
 extension SupervisorAPI {
   /// The result of a job, if it ends in time.
-  /// - Parameter seconds: how long to wait at most; `nil` for as long as it takes.
-  /// - Throws: -32011 with the job's state when the time is over. The job goes on.
+  /// - Parameter seconds: how long to wait at most; `nil` for no limit.
+  /// - Throws: -32011 with the job's state on timeout. The job keeps running.
   func result(_ id: JobID, _ grant: Grant, within seconds: Int64?) async throws(JSONRPCError) -> JobResult {
     let scope = grant.jobs
     func result() async throws(JSONRPCError) -> JobResult {
-      try await answering { () async throws(SupervisorError) in try await registry.result(id, of: scope) }
+      try await mapErrors { () async throws(SupervisorError) in try await registry.result(id, of: scope) }
     }
     guard let seconds else { return try await result() }
-    let found = try await answering { () async throws(SupervisorError) in
+    let found = try await mapErrors { () async throws(SupervisorError) in
       try await registry.result(id, of: scope, within: .seconds(seconds))
     }
     if let found { return found }
@@ -30,7 +30,7 @@ extension SupervisorAPI {
     try await changing(by: grant) { () async throws(SupervisorError) in
       try await registry.create(job)
       do throws(SupervisorError) { try await registry.start(job.id, of: grant.jobs) } catch {
-        // It may have ended by now.
+        // A repeated call may find that the job has already ended.
         guard case .store(.wrongState(_, let status)) = error, status.isFinal else { throw error }
       }
     }

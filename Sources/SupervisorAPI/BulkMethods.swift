@@ -96,7 +96,7 @@ extension SupervisorAPI {
     return errors
   }
 
-  /// A method that does something to all jobs that match a filter.
+  /// Builds a method that applies `act` to all jobs that match a filter.
   /// - Parameters:
   ///   - usual: the states to select, in processing order, if the filter names none.
   ///   - possible: the states that a filter may name.
@@ -123,16 +123,16 @@ extension SupervisorAPI {
       var ids: [JobID] = []
       // A job that starts during the search can appear under two states.
       var seen: Set<JobID> = []
-      var isAll = true
+      var isComplete = true
       for status in query.status.map({ [$0] }) ?? usual {
         (query.status, query.cursor) = (status, nil)
         repeat {
-          let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
+          let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
           call.add(unreachable: page.unreachable)
           ids += page.jobs.map(\.job.id).filter { seen.insert($0).inserted }
           query.cursor = page.next
         } while query.cursor != nil && ids.count < Self.maximumJobs
-        if query.cursor != nil || ids.count > Self.maximumJobs { isAll = false }
+        if query.cursor != nil || ids.count > Self.maximumJobs { isComplete = false }
       }
       ids = Array(ids.prefix(Self.maximumJobs))
       let chosen = isDryRun ? [] : ids
@@ -141,7 +141,7 @@ extension SupervisorAPI {
       }
       var refused: [JSON] = []
       for case (let id, let error?) in zip(ids, errors) { refused.append(.outcome(id, JSONRPCError(error))) }
-      return ["ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isAll)]
+      return ["ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isComplete)]
     }
   }
 }

@@ -17,7 +17,7 @@ extension SupervisorAPI {
       "node.history": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
         let node: NodeName? = try params.optionalName("node")
-        let (minutes, unreachable) = try await answering { () async throws(SupervisorError) in
+        let (minutes, unreachable) = try await mapErrors { () async throws(SupervisorError) in
           try await registry.history(of: node)
         }
         call.add(unreachable: unreachable)
@@ -33,13 +33,13 @@ extension SupervisorAPI {
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "node", "undo"])
         let node: NodeName = try params.name("node")
         let undo = try params.bool("undo", default: false)
-        try await answering { () async throws(SupervisorError) in try await registry.drainNode(node, undo: undo) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.drainNode(node, undo: undo) }
         return .null
       },
       "cluster.forget": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "node"])
         let node: NodeName = try params.name("node")
-        try await answering { () async throws(SupervisorError) in try await registry.forgetNode(node) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.forgetNode(node) }
         return .null
       },
       "store.confirm_clock": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -50,7 +50,7 @@ extension SupervisorAPI {
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
-        try await answering { () async throws(SupervisorError) in try await registry.move(name, to: node) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.move(name, to: node) }
         return .null
       },
     ]

@@ -32,7 +32,7 @@ extension SupervisorAPI {
         let reservation = limit * 1024
         try call.reserve(reservation)
         defer { call.release(reservation) }
-        let page = try await answering { () async throws(SupervisorError) in
+        let page = try await mapErrors { () async throws(SupervisorError) in
           try await registry.events(after: cursor, filter, limit: limit, waiting: time)
         }
         try authenticator.recheck(params, call)
@@ -51,7 +51,7 @@ extension SupervisorAPI {
   private func details(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> (job: JobDetails, Grant) {
     let grant = try authenticator.admit(.jobReading, params, call)
     let id: JobID = try params.name("job_id")
-    let job = try await answering { () async throws(SupervisorError) in try await registry.details(id, of: grant.jobs) }
+    let job = try await mapErrors { () async throws(SupervisorError) in try await registry.details(id, of: grant.jobs) }
     return (job, grant)
   }
 }

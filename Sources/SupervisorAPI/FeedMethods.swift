@@ -26,13 +26,13 @@ extension SupervisorAPI {
       (params, call) async throws(JSONRPCError) in
       let grant = try authenticator.admit(.jobReading, params, call, isNew: false)
       let id: JobID = try params.name("job_id")
-      let feed = try await answering { () async throws(SupervisorError) in
+      let feed = try await mapErrors { () async throws(SupervisorError) in
         try await JobFeed(registry, id, of: grant.jobs)
       }
       let outputs = PendingOutput(job: id)
       return { () async throws(JSONRPCError) in
         if let event = outputs.next() { return event }
-        while let update = try await answering({ () async throws(SupervisorError) in try await feed.next() }) {
+        while let update = try await mapErrors({ () async throws(SupervisorError) in try await feed.next() }) {
           switch update {
           case .event(let event): return .event(event)
           case .output(let part): if let event = outputs.next(after: part) { return event }
@@ -84,7 +84,7 @@ private actor EventFeed {
   }
 
   private func page(waiting time: Duration, limit: Int) async throws(JSONRPCError) -> RunnerRegistry.EventPage {
-    let page = try await answering { () async throws(SupervisorError) in
+    let page = try await mapErrors { () async throws(SupervisorError) in
       try await registry.events(after: cursor, filter, limit: limit, waiting: time)
     }
     if let oldest = page.oldest { throw .cursorExpired(oldest) }

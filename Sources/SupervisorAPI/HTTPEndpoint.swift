@@ -49,18 +49,18 @@ public struct HTTPEndpoint: Sendable {
     case (.get, "/ready"), (.head, "/ready"): await readiness()
     case (.get, "/metrics"), (.head, "/metrics"): await exposition(request)
     case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(document)
-    case (.get, "/"), (.head, "/"): dashboard.answer(to: request, members: members) ?? Self.nothing
+    case (.get, "/"), (.head, "/"): dashboard.answer(to: request, members: members) ?? Self.notFound
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
     case (_, "/rpc"): Self.wrongMethod(allowed: "POST")
     case (_, "/ws"): Self.webSocketOnly
     case (_, "/health"), (_, "/ready"), (_, "/metrics"), (_, "/openrpc.json"): Self.wrongMethod(allowed: "GET, HEAD")
-    case (.get, _), (.head, _): dashboard.answer(to: request, members: members) ?? Self.nothing
+    case (.get, _), (.head, _): dashboard.answer(to: request, members: members) ?? Self.notFound
     case _ where dashboard.isServed(request.path): Self.wrongMethod(allowed: "GET, HEAD")
-    default: Self.nothing
+    default: Self.notFound
     }
   }
 
-  private static let nothing = HTTPResponse.text(
+  private static let notFound = HTTPResponse.text(
     "there is nothing at this path; JSON-RPC is answered at / by POST\n", status: 404)
 
   /// Builds a 405 response, which must list the allowed methods (RFC 9110, section 15.5.6).
@@ -119,7 +119,9 @@ public struct HTTPEndpoint: Sendable {
     var response = HTTPResponse.json(answer.bytes)
     if let rest = answer.rest {
       response.rest = HTTPResponse.Rest(end: rest.end) {
-        do throws(JSONRPCError) { return try await rest.next() } catch { throw CutOff(description: error.message) }
+        do throws(JSONRPCError) { return try await rest.next() } catch {
+          throw StreamAborted(description: error.message)
+        }
       }
     }
     let notes = call.noteHeaders
@@ -174,6 +176,6 @@ public struct HTTPEndpoint: Sendable {
 }
 
 /// Why a streamed response was aborted, for the log.
-private struct CutOff: Error, CustomStringConvertible {
+private struct StreamAborted: Error, CustomStringConvertible {
   let description: String
 }

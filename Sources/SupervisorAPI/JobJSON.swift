@@ -19,7 +19,7 @@ extension Params {
   /// Our extensions (`JobOptions`) are optional.
   func job() throws(JSONRPCError) -> Job { try params("job").asJob() }
 
-  /// These fields as a job.
+  /// Parses this object as a job.
   func asJob() throws(JSONRPCError) -> Job {
     _ = try string("created_at")
     _ = try string("updated_at")
@@ -145,7 +145,7 @@ extension JSON {
 
   static func time(_ time: Timestamp?) -> JSON { time.map { .string($0.description) } ?? .null }
 
-  /// Whole seconds as an integer, as clients write them.
+  /// Encodes whole seconds as an integer, which is how clients send them.
   private static func number(_ seconds: Double) -> JSON {
     seconds == seconds.rounded() ? .int(Int64(seconds)) : .double(seconds)
   }

@@ -31,7 +31,7 @@ actor JobListing {
   func next() async throws(JSONRPCError) -> [UInt8]? {
     guard !isComplete else { return nil }
     let (asked, nodes) = (query, self.nodes)
-    let page = try await answering { () async throws(SupervisorError) in try await registry.query(asked, of: nodes) }
+    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(asked, of: nodes) }
     if nodes == nil {
       call.add(unreachable: page.unreachable)
       self.nodes = page.nodes

@@ -32,10 +32,10 @@ extension SupervisorAPI {
       "job.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], params, call)
         let id: JobID = try params.name("job_id")
-        let isAtOnce = try params.bool("now", default: false)
+        let startsNow = try params.bool("now", default: false)
         if grant.caller != nil { try await requireCaller(of: id, grant) }
         try await changing(by: grant) { () async throws(SupervisorError) in
-          if isAtOnce {
+          if startsNow {
             try await registry.startNow(id, of: grant.jobs)
           } else {
             try await registry.start(id, of: grant.jobs)
@@ -95,7 +95,7 @@ extension SupervisorAPI {
   /// Throws unless an existing job belongs to the caller to which the key is bound. This reads the whole job, so skip
   /// it for unbound keys.
   func requireCaller(of id: JobID, _ grant: Grant) async throws(JSONRPCError) {
-    let details = try await answering { () async throws(SupervisorError) in
+    let details = try await mapErrors { () async throws(SupervisorError) in
       try await registry.details(id, of: grant.jobs)
     }
     try grant.require(callerID: details.record.job.callerID)
@@ -103,12 +103,12 @@ extension SupervisorAPI {
 
   /// Returns a job's state. A job that the key may not see is reported as not found.
   func summary(_ id: JobID, _ grant: Grant) async throws(JSONRPCError) -> JobSummary {
-    let job = try await answering { () async throws(SupervisorError) in try await registry.summary(id) }
+    let job = try await mapErrors { () async throws(SupervisorError) in try await registry.summary(id) }
     guard grant.allows(job.runner) else { throw .notFound("job", id.rawValue) }
     return job
   }
 
-  /// A method about the job `params.job_id` that takes a secret and answers null.
+  /// Builds a method that requires a key, applies `body` to the job `params.job_id`, and returns null.
   /// - Parameter enqueues: whether `body` enqueues the job, which a bound key may do only for its own caller.
   private func authenticatedJobMethod(
     enqueues: Bool = false, _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void

@@ -45,7 +45,7 @@ struct JobView: Sendable {
   static let summary = JobView(fields: JobField.allCases.filter(\.part.isEmpty))
   static let full = JobView(fields: JobField.allCases)
 
-  /// What a store has to read.
+  /// The parts of each record that the store must load.
   var parts: JobParts { fields.reduce(into: []) { $0.formUnion($1.part) } }
 
   /// `writeShortened` keeps fields of up to this many bytes.
@@ -68,7 +68,7 @@ struct JobView: Sendable {
     bytes.append(UInt8(ascii: "}"))
   }
 
-  /// - Parameter omits: whether to leave out a field that takes so many bytes.
+  /// - Parameter omits: whether to leave out a field, given its encoded size in bytes.
   private func write(_ record: JobRecord, into bytes: inout [UInt8], omits: (JobField, Int) -> Bool) {
     var separator = UInt8(ascii: "{")
     for field in fields {
@@ -90,7 +90,7 @@ struct JobView: Sendable {
 }
 
 extension Params {
-  /// The parameters `view` and `fields`, of which one may be given.
+  /// Parses the mutually exclusive parameters `view` and `fields`.
   func jobView() throws(JSONRPCError) -> JobView {
     guard optional("fields") != nil else {
       switch try optionalString("view").map({ ExactText($0) }) {

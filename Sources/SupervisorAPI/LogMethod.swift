@@ -21,7 +21,7 @@ extension SupervisorAPI {
     request.waitMilliseconds = Int(try params.int("wait_seconds", in: 0...60, default: 0)) * 1000
     try call.reserve(limit)
     defer { call.release(limit) }
-    let answer = try await answering { () async throws(SupervisorError) in
+    let answer = try await mapErrors { () async throws(SupervisorError) in
       try await registry.output(id, of: grant.jobs, request)
     }
     try authenticator.recheck(params, call)

@@ -13,6 +13,7 @@ public struct MemberSite: Hashable, Sendable {
     isSecure = address.utf8.starts(with: secure.utf8)
     host = isSecure ? String(Substring(address.utf8.dropFirst(secure.utf8.count))) : address
     let parts = host.utf8.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
+    // A host name consists of ASCII letters, digits, "-" and ".".
     let isName = parts[0].allSatisfy { ($0 | 0x20) &- 97 < 26 || $0 &- 48 < 10 || $0 == 45 || $0 == 46 }
     guard parts.count == 2, !parts[0].isEmpty, isName, UInt16(Substring(parts[1])) != nil else { return nil }
   }

@@ -8,7 +8,7 @@ final class ProxiedRequests: Sendable {
   private struct State {
     var count = 0
     var omitted = 0
-    var nextLine = ContinuousClock.now
+    var nextLogTime = ContinuousClock.now
   }
 
   private let state = Mutex(State())
@@ -23,12 +23,12 @@ final class ProxiedRequests: Sendable {
     let omitted: Int? = state.withLock { state in
       state.count += 1
       let now = ContinuousClock.now
-      guard now >= state.nextLine else {
+      guard now >= state.nextLogTime else {
         state.omitted += 1
         return nil
       }
       defer { state.omitted = 0 }
-      state.nextLine = now + .seconds(60)
+      state.nextLogTime = now + .seconds(60)
       return state.omitted
     }
     guard let omitted else { return }

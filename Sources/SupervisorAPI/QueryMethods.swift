@@ -20,7 +20,7 @@ extension SupervisorAPI {
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
         try call.reserve(query.maximumBytes)
         defer { call.release(query.maximumBytes) }
-        let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
+        let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
         let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
         defer { call.release(excess) }
         call.add(unreachable: page.unreachable)
@@ -59,7 +59,7 @@ extension SupervisorAPI {
 
 extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
-    // A filter with a typing error would match everything.
+    // A filter with a misspelled name would match everything.
     try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields"])
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))

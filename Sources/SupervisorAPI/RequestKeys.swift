@@ -21,8 +21,8 @@ public struct RequestKeys: KeyJudge {
   }
 
   /// Returns whether the `Authorization` header has a valid key of any scope.
-  public func showsKey(_ headers: HTTPHeaders) -> Bool {
-    HTTPEndpoint.bearer(headers).map(authenticator.knows) ?? false
+  public func hasValidKey(_ headers: HTTPHeaders) -> Bool {
+    HTTPEndpoint.bearer(headers).map(authenticator.isValidKey) ?? false
   }
 
   /// Scans the body for a valid key and decides whether the request may be parsed.
@@ -32,7 +32,7 @@ public struct RequestKeys: KeyJudge {
     return judge(request.body, APICall(request))
   }
 
-  /// Judges a large JSON-RPC body whose sender has not yet presented a valid key.
+  /// Authenticates a large JSON-RPC body whose sender has not yet presented a valid key.
   func judge(_ text: [UInt8], _ call: APICall) -> KeyJudgement {
     var wrong: [Authenticator.KeyState] = []
     if let bearer = call.bearer { wrong.append(authenticator.keyState(of: bearer)) }
@@ -42,7 +42,7 @@ public struct RequestKeys: KeyJudge {
       return keyState.isValid
     }
     switch scan.finding {
-    case .key: return .showsKey
+    case .key: return .hasValidKey
     case .duplicate(let error): return refuse(.parseError(error), scan)
     case .unknownKeys, .none:
       guard let error = authenticator.refusal(of: call, withoutKey: Authenticator.missingKey) else {

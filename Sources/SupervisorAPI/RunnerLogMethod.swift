@@ -1,7 +1,7 @@
 import JSONRPC
 import Supervisor
 
-// `get_runner_logs`: what the jobs of a runner wrote last.
+// `get_runner_logs`: the most recent output lines of a runner's jobs.
 
 extension SupervisorAPI {
   /// How many of the newest jobs are searched.
@@ -24,7 +24,7 @@ extension SupervisorAPI {
 
     var query = JobQuery(limit: Self.logJobs, maximumBytes: JobListing.pageBytes, parts: [])
     query.runner = name
-    let page = try await answering { () async throws(SupervisorError) in try await registry.query(query) }
+    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
     call.add(unreachable: page.unreachable)
     var lines: [JSON] = []
     var read = 0

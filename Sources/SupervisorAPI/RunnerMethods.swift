@@ -24,16 +24,16 @@ extension SupervisorAPI {
         let queue: QueueName = try params.name("queue")
         try grant.require(name)
         try grant.require(queue)
-        let isAdjusted = RunnerOverrides.fields.contains { params.object[$0] != nil }
+        let hasOverrides = RunnerOverrides.fields.contains { params.object[$0] != nil }
         // Validate first, so that invalid settings do not leave a runner registered.
-        if isAdjusted { _ = try params.runnerOverrides(over: registry.overrides[name]) }
-        try await answering { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
-        if isAdjusted {
+        if hasOverrides { _ = try params.runnerOverrides(over: registry.overrides[name]) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
+        if hasOverrides {
           try await updateOverrides(of: name) { present throws(JSONRPCError) in
             try params.runnerOverrides(over: present)
           }
         }
-        ignore(params, but: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
+        reportIgnoredFields(params, except: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null
       },
       "remove_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
@@ -91,7 +91,7 @@ extension SupervisorAPI {
     return runners
   }
 
-  /// A method about the runner named `actor_id`.
+  /// Builds a method that calls `body` with the runner named by `actor_id` and the parameter `force`.
   private func runnerMethod(
     scopes: [Scope], parameters: [String] = ["actor_id"],
     _ body: @escaping @Sendable (RunnerName, Bool) async throws(SupervisorError) -> JSON

@@ -30,12 +30,12 @@ extension SupervisorAPI {
         }
         return try await settings(of: name)
       },
-      "runner.pause": pausing(true),
-      "runner.resume": pausing(false),
+      "runner.pause": pauseMethod(isPaused: true),
+      "runner.resume": pauseMethod(isPaused: false),
     ]
   }
 
-  private func pausing(_ isPaused: Bool) -> Method<APICall> {
+  private func pauseMethod(isPaused: Bool) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let name = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
@@ -60,7 +60,7 @@ extension SupervisorAPI {
   }
 
   private func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
-    let settings = try await answering { () async throws(SupervisorError) in try await registry.settings(of: name) }
+    let settings = try await mapErrors { () async throws(SupervisorError) in try await registry.settings(of: name) }
     return .runnerSettings(settings, of: name)
   }
 
@@ -85,7 +85,7 @@ extension SupervisorAPI {
   }
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
-  func ignore(_ params: Params, but known: [String], _ call: APICall) {
+  func reportIgnoredFields(_ params: Params, except known: [String], _ call: APICall) {
     let ignored = params.object.keys.filter { !known.containsExactly($0) }.prefix(20).map { $0.shortened(toBytes: 64) }
     guard !ignored.isEmpty else { return }
     call.add(ignored: ignored)

@@ -43,8 +43,8 @@ extension SupervisorAPI {
         let entry = try schedule(name, grant)
         return .schedule(entry.schedule, last: entry.last)
       },
-      "schedule.pause": pausing(true),
-      "schedule.resume": pausing(false),
+      "schedule.pause": pauseMethod(isPaused: true),
+      "schedule.resume": pauseMethod(isPaused: false),
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call)
         _ = try schedule(name, grant)
@@ -107,7 +107,7 @@ extension SupervisorAPI {
     return entry
   }
 
-  private func pausing(_ isPaused: Bool) -> Method<APICall> {
+  private func pauseMethod(isPaused: Bool) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let (grant, name) = try authorizeChange(params, call)
       let job = try schedule(name, grant).schedule.job

@@ -4,7 +4,7 @@ import Foundation
 import JSONRPC
 import Supervisor
 
-// Workers on other machines: they fetch jobs of a runner, renew their leases, and say how the jobs ended.
+// Methods for remote workers, which fetch a runner's jobs, renew their leases, and report the results.
 
 extension SupervisorAPI {
   private static let maximumLeases = 1000
@@ -16,7 +16,7 @@ extension SupervisorAPI {
           .working, params, call, fields: ["secret", "runner", "worker", "executors", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
-        let jobs = try await answering { () async throws(SupervisorError) in try await registry.fetch(request) }
+        let jobs = try await mapErrors { () async throws(SupervisorError) in try await registry.fetch(request) }
         do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
           for job in jobs { try? await registry.giveBack(job.lease) }
           throw error
@@ -46,7 +46,7 @@ extension SupervisorAPI {
           fields: ["secret", "lease", "number", "encoding", "stdout", "stderr", "stdout_dropped", "stderr_dropped"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let piece = try params.outputPiece()
-        let isKept = try await answering { () async throws(SupervisorError) in try await registry.keep(piece, of: lease)
+        let isKept = try await mapErrors { () async throws(SupervisorError) in try await registry.keep(piece, of: lease)
         }
         return .bool(isKept)
       },
@@ -55,13 +55,13 @@ extension SupervisorAPI {
           .working, params, call, fields: ["secret", "lease", "success", "error", "exit_status", "cause"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let outcome = try params.workOutcome()
-        try await answering { () async throws(SupervisorError) in try await registry.finish(lease, outcome) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.finish(lease, outcome) }
         return .null
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
-        try await answering { () async throws(SupervisorError) in try await registry.giveBack(lease) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.giveBack(lease) }
         return .null
       },
     ]

@@ -15,7 +15,7 @@ struct Certificate: Sendable {
     try readPEMBlocks(pem, part) { PEM_read_bio_X509($0, nil, noPassphrase, nil) }.map(Certificate.init(owning:))
   }
 
-  var pem: [UInt8] { written { PEM_write_bio_X509($0, raw) } }
+  var pem: [UInt8] { bytesWritten { PEM_write_bio_X509($0, raw) } }
 
   /// The end of the validity period, in seconds since 1970.
   var notAfter: Int64 { seconds(X509_get0_notAfter(raw)) }
@@ -30,7 +30,7 @@ struct Certificate: Sendable {
   var alternativeNames: String {
     let place = X509_get_ext_by_NID(raw, NID_subject_alt_name, -1)
     guard place >= 0, let entry = X509_get_ext(raw, place) else { return "" }
-    return shown(written { X509V3_EXT_print($0, entry, 0, 0) })
+    return printableText(bytesWritten { X509V3_EXT_print($0, entry, 0, 0) })
   }
 
   /// Returns whether a subject alternative name equals this DNS name. Wildcards do not match.
@@ -42,7 +42,7 @@ struct Certificate: Sendable {
   }
 
   private static func text(of name: OpaquePointer?) -> String {
-    shown(written { hero_print_name($0, name) })
+    printableText(bytesWritten { hero_print_name($0, name) })
   }
 }
 
@@ -73,16 +73,16 @@ let noPassphrase: @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, Un
   _, _, _, _ in -1
 }
 
-/// A time of OpenSSL in seconds since 1970.
+/// Converts an OpenSSL time to seconds since 1970.
 func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64 {
   var parts = tm()
   guard ASN1_TIME_to_tm(time, &parts) == 1 else { return 0 }
   return Int64(timegm(&parts))
 }
 
-/// Calls a body with a certificate's serial number.
+/// Calls `body` with a certificate's serial number.
 /// - Parameter text: the number in hexadecimal digits.
-/// - Returns: `nil` when the text is no number.
+/// - Returns: `nil` if the text is not a hexadecimal number.
 func withSerialNumber<Value>(_ text: String, _ body: (UnsafeMutablePointer<ASN1_INTEGER>?) -> Value) -> Value? {
   var number: OpaquePointer?
   guard BN_hex2bn(&number, text) > 0 else { return nil }
@@ -96,5 +96,5 @@ func withSerialNumber<Value>(_ text: String, _ body: (UnsafeMutablePointer<ASN1_
 func dateText(_ seconds: Int64) -> String {
   let time = ASN1_TIME_set(nil, time_t(seconds))
   defer { ASN1_STRING_free(time) }
-  return shown(written { ASN1_TIME_print_ex($0, time, UInt(ASN1_DTFLGS_ISO8601)) })
+  return printableText(bytesWritten { ASN1_TIME_print_ex($0, time, UInt(ASN1_DTFLGS_ISO8601)) })
 }

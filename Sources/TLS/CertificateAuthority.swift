@@ -32,7 +32,7 @@ public struct CertificateAuthority: Sendable {
 
   /// How far the clock of another machine may be behind that of this one, in seconds.
   private static let clockSkew = 3600
-  private static let secondsOfDay = 86_400
+  private static let secondsPerDay = 86_400
 
   /// Creates an authority with a new key and a self-signed certificate.
   /// - Parameters:
@@ -40,7 +40,7 @@ public struct CertificateAuthority: Sendable {
   ///   - days: how long it is valid.
   public init(named name: String, days: Int) {
     let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
-    let certificate = Self.draft(subject: name, key: key, seconds: days * Self.secondsOfDay)
+    let certificate = Self.draft(subject: name, key: key, seconds: days * Self.secondsPerDay)
     X509_set_issuer_name(certificate.raw, X509_get_subject_name(certificate.raw))
     Self.add(
       [
@@ -79,7 +79,7 @@ public struct CertificateAuthority: Sendable {
   ///   - days: how long it is valid, but never longer than the authority.
   /// - Throws: `Refusal` if a name or address in `purpose` is invalid, or if the authority has expired.
   public func issue(_ name: String, for purpose: Purpose, days: Int) throws(Refusal) -> Issued {
-    try issue(name, for: purpose, seconds: days * Self.secondsOfDay)
+    try issue(name, for: purpose, seconds: days * Self.secondsPerDay)
   }
 
   /// Like `issue(_:for:days:)`, with the validity period in seconds.
@@ -93,14 +93,13 @@ public struct CertificateAuthority: Sendable {
     X509_set_issuer_name(certificate.raw, X509_get_subject_name(self.certificate.raw))
     var entries = [
       (NID_basic_constraints, "critical,CA:FALSE"), (NID_key_usage, "critical,digitalSignature"),
-      (NID_ext_key_usage, "clientAuth"), (NID_subject_key_identifier, "hash"),
-      (NID_authority_key_identifier, "keyid"),
+      (NID_ext_key_usage, purpose == .client ? "clientAuth" : "serverAuth,clientAuth"),
+      (NID_subject_key_identifier, "hash"), (NID_authority_key_identifier, "keyid"),
     ]
     if case .node(let names, let addresses) = purpose {
       for name in names where !Self.isHostName(name) {
         throw Refusal(description: "\"\(name)\" is not the name of a host")
       }
-      entries[2].1 = "serverAuth,clientAuth"
       let all = names.map { "DNS:\($0)" } + addresses.map { "IP:\($0)" }
       entries.append((NID_subject_alt_name, all.joined(separator: ",")))
     }
@@ -159,7 +158,7 @@ public struct CertificateAuthority: Sendable {
   }
 
   private static func pem(of key: Owned) -> [UInt8] {
-    written { PEM_write_bio_PrivateKey($0, key.raw, nil, nil, 0, nil, nil) }
+    bytesWritten { PEM_write_bio_PrivateKey($0, key.raw, nil, nil, 0, nil, nil) }
   }
 
   private static func serial(of certificate: Certificate) -> String {
@@ -195,7 +194,7 @@ public struct CertificateAuthority: Sendable {
     for serial in serials where Self.revoke(serial, in: list, at: now) { added += 1 }
     X509_CRL_sort(list.raw)
     precondition(X509_CRL_sign(list.raw, key.raw, EVP_sha256()) > 0, "ECDSA failed")
-    return (written { PEM_write_bio_X509_CRL($0, list.raw) }, added)
+    return (bytesWritten { PEM_write_bio_X509_CRL($0, list.raw) }, added)
   }
 
   private static func copy(of previous: [UInt8]?) throws(InvalidPEM) -> Owned {

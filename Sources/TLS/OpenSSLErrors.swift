@@ -2,8 +2,8 @@ import COpenSSL
 
 /// The contents of this thread's OpenSSL error queue, oldest first. The first entry is usually the cause.
 ///
-/// The queue is emptied by whoever makes a call that may fail, before it (`clear`) and after it (`take`): an error that
-/// stays there would be attributed to the next call, perhaps on another connection (SSL_get_error(3)).
+/// Empty the queue before (`clear`) and after (`take`) each call that may fail. Otherwise a leftover
+/// error would be attributed to the next call, perhaps on another connection (SSL_get_error(3)).
 struct OpenSSLErrors {
   private let codes: [UInt]
 

@@ -2,7 +2,7 @@ import COpenSSL
 
 /// Owns an OpenSSL object and frees it on deallocation.
 final class Owned: @unchecked Sendable {
-  // @unchecked: whoever makes an object fills it in before others see it, and nobody changes it afterwards; OpenSSL's
+  // @unchecked: an object is fully initialized before it is shared and is never changed afterwards; OpenSSL's
   // reference counts are atomic.
 
   let raw: OpaquePointer
@@ -18,7 +18,7 @@ final class Owned: @unchecked Sendable {
   deinit { free(raw) }
 }
 
-/// Runs a body with a BIO that reads from bytes.
+/// Calls `body` with a memory BIO that reads from `bytes`.
 func withReader<Result>(of bytes: [UInt8], _ body: (OpaquePointer) -> Result) -> Result {
   bytes.withUnsafeBytes { raw in
     let bio = Owned(BIO_new_mem_buf(raw.baseAddress ?? UnsafeRawPointer(bitPattern: 1), Int32(raw.count))) {
@@ -29,7 +29,7 @@ func withReader<Result>(of bytes: [UInt8], _ body: (OpaquePointer) -> Result) ->
 }
 
 /// Returns the bytes that `body` writes to a memory BIO.
-func written(by body: (OpaquePointer) -> Void) -> [UInt8] {
+func bytesWritten(by body: (OpaquePointer) -> Void) -> [UInt8] {
   let bio = Owned(BIO_new(BIO_s_mem())) { BIO_free($0) }
   body(bio.raw)
   var start: UnsafeMutablePointer<CChar>?
@@ -38,7 +38,7 @@ func written(by body: (OpaquePointer) -> Void) -> [UInt8] {
 }
 
 /// Sanitizes untrusted certificate text for display: one line of printable ASCII, truncated after 300 bytes.
-func shown(_ bytes: [UInt8]) -> String {
+func printableText(_ bytes: [UInt8]) -> String {
   let printable = bytes.prefix(300).map { $0 >= 0x20 && $0 < 0x7F ? $0 : UInt8(ascii: "?") }
   return String(decoding: printable, as: UTF8.self) + (bytes.count > 300 ? "..." : "")
 }

@@ -38,23 +38,23 @@ public struct PreSharedKey: Sendable {
   /// server has no certificate to fall back on.
   static let find: SSL_psk_find_session_cb_func = { ssl, identity, count, session in
     session!.pointee = nil
-    guard let ssl, let context = TLSContext.of(ssl), let proof = PeerProof.of(ssl) else { return 0 }
+    guard let ssl, let context = TLSContext.of(ssl), let verification = PeerVerification.of(ssl) else { return 0 }
     let wanted = Array(UnsafeBufferPointer(start: identity, count: count))
     guard let key = context.keys.first(where: { $0.identity == wanted }) else { return 1 }
     session!.pointee = key.session(for: ssl)
-    proof.keyIdentity = key.identity
+    verification.keyIdentity = key.identity
     return session!.pointee == nil ? 0 : 1
   }
 
   /// SSL_CTX_set_psk_use_session_callback(3).
   static let use: SSL_psk_use_session_cb_func = { ssl, _, identity, count, session in
     guard let ssl, let context = TLSContext.of(ssl), let key = context.keys.first,
-      let made = key.session(for: ssl), let proof = PeerProof.of(ssl)
+      let made = key.session(for: ssl), let verification = PeerVerification.of(ssl)
     else { return 0 }
     identity!.pointee = UnsafePointer(context.identity.baseAddress)
     count!.pointee = context.identity.count
     session!.pointee = made
-    proof.keyIdentity = key.identity
+    verification.keyIdentity = key.identity
     return 1
   }
 }

@@ -14,7 +14,7 @@ public enum SHA256 {
     let isHashed =
       bytes.withContiguousStorageIfAvailable { hash(UnsafeRawBufferPointer($0)) }
       ?? Array(bytes).withUnsafeBytes { hash($0) }
-    precondition(isHashed, "OpenSSL has SHA-256")
+    precondition(isHashed, "SHA-256 failed")
     return digest
   }
 }

@@ -40,7 +40,7 @@ public final class TLSContext: @unchecked Sendable {
     clients.install(in: context.raw)
     for authority in clients.authorities { SSL_CTX_add_client_CA(context.raw, authority.raw) }
     SSL_CTX_set_verify(
-      context.raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, PeerProof.callback)
+      context.raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, PeerVerification.callback)
     return context
   }
 
@@ -81,7 +81,7 @@ public final class TLSContext: @unchecked Sendable {
     let context = TLSContext(isServer: true, protocols, isForPeers: true)
     try context.use(identity)
     peers.install(in: context.raw)
-    SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, PeerProof.callback)
+    SSL_CTX_set_verify(context.raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, PeerVerification.callback)
     return context
   }
 
@@ -133,7 +133,7 @@ public final class TLSContext: @unchecked Sendable {
       SSL_CTX_set_max_early_data(raw, 0)
       SSL_CTX_set_alpn_select_cb(raw, Self.selectProtocol, Unmanaged.passUnretained(self).toOpaque())
     } else {
-      SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, PeerProof.callback)
+      SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, PeerVerification.callback)
       SSL_CTX_set_alpn_protos(raw, self.protocols.baseAddress, UInt32(names.count))
     }
   }

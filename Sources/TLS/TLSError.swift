@@ -13,11 +13,11 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
   case plainHTTP
   /// The received data is not TLS.
   case notTLS
-  /// The two have no version, suite, curve or application protocol in common.
+  /// The two ends have no version, suite, curve or application protocol in common.
   case incompatible(reason: String)
   /// The peer broke the protocol.
   case violation(reason: String)
-  /// The connection ended without the peer's close_notify: something may be missing.
+  /// The connection ended without the peer's close_notify: data may have been lost.
   case truncated
   /// No handshake within the time allowed.
   case timedOut
@@ -104,8 +104,8 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
 
 extension TLSError {
   /// Classifies the failure of a libssl call.
-  init(_ errors: OpenSSLErrors, _ proof: PeerProof) {
-    if let distrust = proof.distrust {
+  init(_ errors: OpenSSLErrors, _ verification: PeerVerification) {
+    if let distrust = verification.distrust {
       self = .untrusted(distrust)
       return
     }

@@ -13,8 +13,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// Retained because OpenSSL's callbacks use it.
   private let context: TLSContext
   private let ssl: OpaquePointer
-  private let sealed = SealedBytes()
-  private let proof: PeerProof
+  private let ciphertext = CiphertextBuffers()
+  private let verification: PeerVerification
 
   /// Gets the outcome of the handshake; `nil` before and after it.
   private var onHandshake: ((TLSError?) -> Void)?
@@ -36,7 +36,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// A peer that triggers more replies than this without reading is disconnected, to bound the write queue.
   private static let maxUnreadReplyBytes = 65_536
 
-  /// The most that one record holds (RFC 8446, section 5.1).
+  /// The maximum plaintext size of a record (RFC 8446, section 5.1).
   private static let recordBytes = 16_384
   /// The memory that OpenSSL needs for a handshake: a record buffer per direction, a message buffer, and its state.
   public static let handshakeBytes = 3 * recordBytes
@@ -68,7 +68,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   /// Wraps a connection as the client of a peer link. With certificates, the caller must check the server's name.
   public convenience init(connecting tcp: TCPStream, _ context: TLSContext) {
-    precondition(!context.isServer && context.isForPeers, "a client without a name to verify is a peer")
+    precondition(!context.isServer && context.isForPeers, "only a peer link may skip host name verification")
     self.init(tcp, context, wanted: "")
     SSL_set_connect_state(ssl)
   }
@@ -78,10 +78,10 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     self.tcp = tcp
     self.context = context
     self.ssl = ssl
-    proof = PeerProof(wanted: wanted)
-    let bio = sealed.makeBIO()
+    verification = PeerVerification(wanted: wanted)
+    let bio = ciphertext.makeBIO()
     SSL_set_bio(ssl, bio, bio)
-    proof.attach(to: ssl)
+    verification.attach(to: ssl)
   }
 
   deinit { SSL_free(ssl) }
@@ -92,7 +92,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// - Parameter done: receives `nil` on success, or the error; called once, unless the stream is deallocated. After an
   ///   error the caller must close the TCP connection.
   public func handshake(_ done: @escaping (TLSError?) -> Void) {
-    precondition(onHandshake == nil && !isOpen, "a handshake is made once")
+    precondition(onHandshake == nil && !isOpen, "the handshake was already started")
     onHandshake = done
     tcp.startReading { [self] in received($0) }
     // A server waits for the client's first bytes, because OpenSSL allocates about 40 KiB on the first step.
@@ -109,10 +109,10 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
       let isAwaited = isReading
       endHandshake(nil)
       // Honor a `startReading` call made during the handshake.
-      if isAwaited { tcp.loop.execute { self.readFurther() } }
+      if isAwaited { tcp.loop.execute { self.resumeReading() } }
       return
     }
-    if SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ { fail(TLSError(.take(), proof)) }
+    if SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ { fail(TLSError(.take(), verification)) }
   }
 
   private func endHandshake(_ error: TLSError?) {
@@ -122,7 +122,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   }
 
   /// The identity of the pre-shared key that authenticated the connection; `nil` if certificates did.
-  public var keyIdentity: [UInt8]? { isResumed ? proof.keyIdentity : nil }
+  public var keyIdentity: [UInt8]? { isResumed ? verification.keyIdentity : nil }
 
   /// The peer's certificate; `nil` before the handshake completes, after a failure, or if it presented none.
   public var peerCertificate: PeerCertificate? { isOpen ? PeerCertificate(of: ssl) : nil }
@@ -134,7 +134,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   private func received(_ event: ByteStream.ReadEvent) {
     switch event {
-    case .bytes(let bytes): sealed.lend(bytes) { if onHandshake != nil { advance() } else { open() } }
+    case .bytes(let bytes): ciphertext.lend(bytes) { if onHandshake != nil { advance() } else { decrypt() } }
     case .end: if !peerEnded { fail(.truncated) }
     case .failed(let error): fail(.transport(error))
     }
@@ -148,11 +148,11 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     isReading = true
     guard isOpen else { return }
     // Deliver buffered input first, but never synchronously.
-    if sealed.isEmpty { readFurther() } else { tcp.loop.execute { self.readFurther() } }
+    if ciphertext.isEmpty { resumeReading() } else { tcp.loop.execute { self.resumeReading() } }
   }
 
-  private func readFurther() {
-    if !sealed.isEmpty { open() }
+  private func resumeReading() {
+    if !ciphertext.isEmpty { decrypt() }
     guard isReading, isOpen, !peerEnded, !isClosed else { return }
     tcp.startReading { [self] in received($0) }
   }
@@ -164,8 +164,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   }
 
   /// Decrypts and delivers the available input until the reader pauses.
-  private func open() {
-    // It has room for a whole record (RFC 8446, section 5.1).
+  private func decrypt() {
+    // The work buffer can hold a whole record (RFC 8446, section 5.1).
     let buffer = tcp.loop.workBuffer
     while isReading, isOpen, !peerEnded, !isClosed {
       var count = 0
@@ -174,7 +174,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
       if result == 1 {
         handler?(.bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count])))
         // Skip a read that would find nothing: OpenSSL consumes exactly one whole record at a time.
-        if sealed.isEmpty && SSL_pending(ssl) == 0 {
+        if ciphertext.isEmpty && SSL_pending(ssl) == 0 {
           holdsPartialRecord = false
           return flushReplies()
         }
@@ -189,7 +189,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
         stopReading()
         flushReplies()
         handler?(.end)
-      default: fail(TLSError(.take(), proof))
+      default: fail(TLSError(.take(), verification))
       }
     }
   }
@@ -205,7 +205,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   }
 
   /// The memory held for unread input. A partial record counts in full, as OpenSSL allocates a full-size buffer.
-  public var undeliveredBytes: Int { isClosed ? 0 : sealed.keptBytes + (holdsPartialRecord ? Self.recordBytes : 0) }
+  public var undeliveredBytes: Int { isClosed ? 0 : ciphertext.keptBytes + (holdsPartialRecord ? Self.recordBytes : 0) }
 
   // MARK: Writing
 
@@ -214,18 +214,18 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   public private(set) var writtenBytes = 0
   public var peerAddress: SocketAddress? { tcp.peerAddress }
   public var peerHasEnded: Bool { tcp.peerHasEnded }
-  /// This end, `nil` when it is closed.
+  /// The local address; `nil` once the stream is closed.
   public var localAddress: SocketAddress? { tcp.localAddress }
 
   public func write(_ bytes: [UInt8]) {
     tcp.loop.preconditionCurrent()
     guard isOpen, !isClosed, !bytes.isEmpty else { return }
-    sealed.reserve(for: bytes.count)
+    ciphertext.reserve(for: bytes.count)
     OpenSSLErrors.clear()
     var count = 0
     // The BIO accepts any amount, so this either writes everything or fails for good.
     guard SSL_write_ex(ssl, bytes, bytes.count, &count) == 1 else {
-      let error = TLSError(.take(), proof)
+      let error = TLSError(.take(), verification)
       // Report later: the caller of `write` does not expect a reentrant callback.
       return tcp.loop.execute { self.fail(error) }
     }
@@ -236,7 +236,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// - Returns: the number of bytes written.
   @discardableResult
   private func flush() -> Int {
-    let count = sealed.send { tcp.write($0) }
+    let count = ciphertext.send { tcp.write($0) }
     writtenBytes += count
     return count
   }

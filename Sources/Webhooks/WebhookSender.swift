@@ -34,7 +34,7 @@ actor WebhookSender {
   private var ready = Deque<Delivery>()
   /// Deliveries in flight or in backoff, by log position.
   private var tasks: [Int64: Task<Void, Never>] = [:]
-  private var calls = 0
+  private var requestsInFlight = 0
   private var isStopping = false
   /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
@@ -43,7 +43,7 @@ actor WebhookSender {
   private let changes: Waiters
 
   private static let maximumUndelivered = 1000
-  private static let maximumCalls = 8
+  private static let maximumRequests = 8
   private static let pageSize = 200
   /// A message is dropped after this many attempts: about a day with `Backoff`, regardless of wall-clock jumps.
   private static let maximumAttempts = 300
@@ -117,8 +117,8 @@ actor WebhookSender {
   }
 
   private func sendNext() {
-    while calls < Self.maximumCalls, !isStopping, let next = ready.popFirst() {
-      calls += 1
+    while requestsInFlight < Self.maximumRequests, !isStopping, let next = ready.popFirst() {
+      requestsInFlight += 1
       tasks[next.event.position] = Task(executorPreference: loop) { await self.attempt(next) }
     }
   }
@@ -127,7 +127,7 @@ actor WebhookSender {
 
   private func attempt(_ delivery: Delivery) async {
     let (event, problem) = (delivery.event, await send(delivery.message))
-    calls -= 1
+    requestsInFlight -= 1
     sendNext()
     if Task.isCancelled { return }
     guard let problem else {

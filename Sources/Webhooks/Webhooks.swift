@@ -31,7 +31,7 @@ public actor Webhooks {
   }
 
   /// Starts delivering from the saved checkpoints. A new webhook receives only future events.
-  /// - Parameter node: whose log is read.
+  /// - Parameter node: the node whose event log is read.
   /// - Throws: `Unavailable` without libcurl.
   public func start(_ hooks: [Webhook], _ store: any JobStore, node: NodeName) async throws(Unavailable) {
     var error = [CChar](repeating: 0, count: 256)
@@ -95,8 +95,8 @@ public actor Webhooks {
       }
       guard !senders.isEmpty else { return [] }
       return [
-        .init("hero_webhook_messages_total", "counter", "What became of messages to webhooks.", calls),
-        .init("hero_webhook_waiting", "gauge", "Messages that a webhook has not taken yet.", waiting),
+        .init("hero_webhook_messages_total", "counter", "Webhook messages, by outcome.", calls),
+        .init("hero_webhook_waiting", "gauge", "Messages not yet delivered to a webhook.", waiting),
       ]
     }
   }

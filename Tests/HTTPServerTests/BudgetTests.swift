@@ -9,10 +9,10 @@ import Testing
 struct BudgetTests {
   /// Knows the header `Authorization: Bearer K`, and bodies that begin with `K`; refuses bodies that begin with `X`.
   private struct Judge: KeyJudge {
-    func showsKey(_ headers: HTTPHeaders) -> Bool { headers["authorization"] == "Bearer K" }
+    func hasValidKey(_ headers: HTTPHeaders) -> Bool { headers["authorization"] == "Bearer K" }
     func judge(_ request: HTTPRequest) -> KeyJudgement {
       switch request.body.first {
-      case UInt8(ascii: "K"): .showsKey
+      case UInt8(ascii: "K"): .hasValidKey
       case UInt8(ascii: "X"): .refused(.text("no key", status: 200))
       default: .needsNoKey
       }

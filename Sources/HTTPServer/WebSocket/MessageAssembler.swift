@@ -6,7 +6,7 @@ struct MessageAssembler {
     /// To be answered by a pong with the same bytes.
     case ping([UInt8])
     case pong
-    /// The client sends nothing more; `nil` when it gives no code.
+    /// A close frame, with its code if it has one.
     case close(WebSocketCloseCode?)
   }
 
@@ -14,7 +14,7 @@ struct MessageAssembler {
   private let limit: Int
   /// The message being assembled.
   private var message: (isText: Bool, bytes: [UInt8])?
-  /// How much of it is known to be UTF-8.
+  /// The length of the message's prefix that has been validated as UTF-8.
   private var validBytes = 0
   private var control: [UInt8] = []
   private var isAtStartOfFrame = true
@@ -22,7 +22,7 @@ struct MessageAssembler {
   /// - Parameter limit: the largest message, in bytes.
   init(limit: Int) { self.limit = limit }
 
-  /// Bytes of the message that is not complete; `nil` when there is none.
+  /// The size of the partly received message; `nil` when there is none.
   var bytesOfMessage: Int? { message?.bytes.count }
 
   /// Takes the next part of a frame.
@@ -88,7 +88,7 @@ struct MessageAssembler {
   /// Validates the newly received bytes, so that invalid UTF-8 is rejected early.
   private mutating func checkText(isWhole: Bool) throws(WebSocketFailure) {
     let rest = message!.bytes[validBytes...]
-    let begun = isWhole ? 0 : rest.bytesOfBegunCharacter
+    let begun = isWhole ? 0 : rest.incompleteSuffixLength
     guard rest.dropLast(begun).isUTF8, begun == 0 || rest.suffix(begun).mayBeginCharacter else {
       throw WebSocketFailure(.invalidPayload, "a text is not UTF-8")
     }
@@ -106,7 +106,7 @@ extension ArraySlice<UInt8> {
   }
 
   /// The length of an incomplete UTF-8 sequence at the end, or 0 if there is none.
-  fileprivate var bytesOfBegunCharacter: Int {
+  fileprivate var incompleteSuffixLength: Int {
     for count in 1...3 where count <= self.count {
       let byte = self[endIndex - count]
       if byte & 0xC0 != 0x80 { return Self.lengthOfCharacter(byte) > count ? count : 0 }

@@ -40,7 +40,7 @@ public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
   }
 }
 
-/// What makes a WebSocket connection fail: the code of the close frame, and the reason in it.
+/// A fatal error of a WebSocket connection, with the code and reason for its close frame.
 struct WebSocketFailure: Error, Equatable {
   static let budgetExhausted = WebSocketFailure(.tryAgainLater, "the server's buffer budget is exhausted")
 

@@ -46,7 +46,7 @@ public actor WebSocketConnection: ServedConnection {
 
   var counters: ConnectionCounters { transport.counters }
 
-  init(_ stream: any DuplexStream, from peer: HTTPPeer, server: HTTPServer, setup: ConnectionSetup, showsKey: Bool) {
+  init(_ stream: any DuplexStream, from peer: HTTPPeer, server: HTTPServer, setup: ConnectionSetup, hasValidKey: Bool) {
     transport = Transport(stream, setup: setup)
     self.peer = peer
     self.server = server
@@ -55,7 +55,7 @@ public actor WebSocketConnection: ServedConnection {
     requestShare = BudgetShare(of: setup.requestBudget)
     unreadShare = BudgetShare(of: setup.answerBudget, with: requestShare)
     // Nothing is reserved yet, so this cannot exceed the budget.
-    if showsKey || setup.trustsAllClients { unreadShare.markAuthenticated() }
+    if hasValidKey || setup.trustsAllClients { unreadShare.markAuthenticated() }
     receivers = Waiters(on: setup.loop)
     senders = Waiters(on: setup.loop)
     heartbeat = Heartbeat(interval: setup.timeouts.ping, now: setup.loop.nowMilliseconds)
@@ -224,12 +224,12 @@ public actor WebSocketConnection: ServedConnection {
     }
     transport.write(codec.frame(isText ? .text : .binary, message, isFinal: rest == nil))
     guard await awaitDrain(capacity) else { return false }
-    if let rest { return await send(rest, behind: message.count, capacity) }
+    if let rest { return await send(rest, after: message.count, capacity) }
     return true
   }
 
   /// Streams fragments, producing each once the previous one has drained. The largest size stays reserved to the end.
-  private func send(_ rest: HTTPResponse.Rest, behind first: Int, _ capacity: BudgetShare?) async -> Bool {
+  private func send(_ rest: HTTPResponse.Rest, after first: Int, _ capacity: BudgetShare?) async -> Bool {
     var counted = min(first, capacity?.bytes ?? 0)
     do {
       while let fragment = try await rest.next() {

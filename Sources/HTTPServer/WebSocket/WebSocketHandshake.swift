@@ -9,7 +9,7 @@ public struct WebSocketAdmission: Sendable {
   /// The subprotocol chosen from the client's `Sec-WebSocket-Protocol` offer, if any.
   public let subprotocol: String?
   /// Whether the client has shown a valid key.
-  public let showsKey: Bool
+  public let hasValidKey: Bool
   /// The hosts, as `name:port`, that are accepted in `Origin` in addition to the request's own `Host`.
   public let hosts: [String]
   /// The function that serves the connection after the upgrade.
@@ -17,10 +17,10 @@ public struct WebSocketAdmission: Sendable {
 
   /// Creates an admission, by default for an unauthenticated client with no subprotocol.
   public init(
-    subprotocol: String? = nil, showsKey: Bool = false, hosts: [String] = [], session: @escaping Session
+    subprotocol: String? = nil, hasValidKey: Bool = false, hosts: [String] = [], session: @escaping Session
   ) {
     self.subprotocol = subprotocol
-    self.showsKey = showsKey
+    self.hasValidKey = hasValidKey
     self.hosts = hosts
     self.session = session
   }
@@ -32,12 +32,12 @@ struct WebSocketHandshake: Sendable {
   /// The serialized 101 response.
   let response: [UInt8]
 
-  /// Whether a request wants a WebSocket. Other offers to upgrade, as to HTTP/2, are ignored (RFC 9110, section 7.8).
+  /// Whether a request wants a WebSocket. Other upgrades, such as to HTTP/2, are ignored (RFC 9110, section 7.8).
   static func isWanted(by headers: HTTPHeaders) -> Bool { headers.hasToken("websocket", in: "upgrade") }
 
   /// Validates an upgrade request and builds the response.
   /// - Parameters:
-  ///   - request: whose `Upgrade` names a WebSocket, and whose `Host` is served.
+  ///   - request: a WebSocket upgrade request that has passed the host check.
   ///   - admission: the application's settings for this connection.
   ///   - crossOrigin: the allowed origins.
   /// - Throws: `Refusal`: 426 for an unsupported protocol version, 403 for a forbidden origin, otherwise 400.
@@ -73,7 +73,7 @@ struct WebSocketHandshake: Sendable {
     let bytes = text.utf8
     return bytes.count == 24 && bytes.suffix(2).elementsEqual("==".utf8)
       && bytes.dropLast(2).allSatisfy {
-        $0.isASCIILetter || $0 &- 48 < 10 || $0 == UInt8(ascii: "+") || $0 == UInt8(ascii: "/")
+        $0.isASCIILetter || $0.isASCIIDigit || $0 == UInt8(ascii: "+") || $0 == UInt8(ascii: "/")
       }
   }
 
@@ -81,7 +81,7 @@ struct WebSocketHandshake: Sendable {
   static func accept(_ key: String) -> String {
     let text = Array((key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").utf8)
     var digest = [UInt8](repeating: 0, count: Int(SHA_DIGEST_LENGTH))
-    precondition(EVP_Digest(text, text.count, &digest, nil, EVP_sha1(), nil) == 1, "OpenSSL has SHA-1")
+    precondition(EVP_Digest(text, text.count, &digest, nil, EVP_sha1(), nil) == 1, "SHA-1 failed")
     // Four characters for each three bytes, and a NUL.
     var encoded = [UInt8](repeating: 0, count: 29)
     let count = EVP_EncodeBlock(&encoded, digest, Int32(digest.count))

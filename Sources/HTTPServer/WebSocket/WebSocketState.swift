@@ -1,4 +1,4 @@
-/// How far a WebSocket connection has come in the closing handshake.
+/// The progress of a WebSocket connection through the closing handshake.
 enum WebSocketState: Equatable {
   case open
   /// Receiving has ended. The close frame follows once the earlier messages are handled.

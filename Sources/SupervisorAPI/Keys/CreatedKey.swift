@@ -3,7 +3,7 @@ import Gossip
 import Supervisor
 import TLS
 
-/// A key's name, by which logs and operators know it.
+/// The name that identifies a key in logs and commands.
 public struct KeyName: Name {
   public let rawValue: String
   public init(trusted: String) { rawValue = trusted }
@@ -29,7 +29,7 @@ struct CreatedKey: Hashable, Sendable {
   let runners: [RunnerName]?
   let createdAt: Timestamp
   let expiresAt: Timestamp?
-  /// The only `caller_id` that its jobs may have, so that the limits of a caller are those of the key; `nil` for any.
+  /// The `caller_id` that the key's jobs must have, which subjects the key to that caller's limits; `nil` for any.
   var caller: CallerName?
 
   /// When the record, even of a revocation, may be purged: by then the key has expired on every node despite clock
@@ -40,7 +40,7 @@ struct CreatedKey: Hashable, Sendable {
     guard let end = forgottenAt else { return true }
     return other.forgottenAt.map { $0 <= end } ?? false
   }
-  /// In milliseconds: a week.
+  /// How long the record of an expired key is kept: one week, in milliseconds.
   private static let keptAfterExpiry: Int64 = 7 * 24 * 3_600_000
 
   /// The retention rule: a record, revoked or not, is kept until `forgottenAt`, or forever if the key never expires.

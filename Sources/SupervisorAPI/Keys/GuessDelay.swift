@@ -23,10 +23,10 @@ public final class GuessDelay: Sendable {
 
   fileprivate struct State {
     /// The theoretical arrival time of each source (GCRA).
-    var debts: [Source: ContinuousClock.Instant] = [:]
+    var arrivalTimes: [Source: ContinuousClock.Instant] = [:]
     var refused: [String: Int] = [:]
     var delayed = 0
-    var nextCleaning = ContinuousClock.now
+    var nextEviction = ContinuousClock.now
   }
 
   /// How many invalid keys an address may present before delays begin.
@@ -58,9 +58,9 @@ public final class GuessDelay: Sendable {
     return state.withLock { state in
       state.refused.merge(reasons, uniquingKeysWith: +)
       let entry = state.entry(of: source, at: now)
-      let debt = max(state.debts[entry] ?? now, now) + Self.interval * count
-      state.debts[entry] = min(debt, now + Self.interval * burst + Self.longest)
-      let pause = min(debt - now - Self.interval * burst, Self.longest)
+      let arrival = max(state.arrivalTimes[entry] ?? now, now) + Self.interval * count
+      state.arrivalTimes[entry] = min(arrival, now + Self.interval * burst + Self.longest)
+      let pause = min(arrival - now - Self.interval * burst, Self.longest)
       if pause > .zero { state.delayed += 1 }
       return max(pause, .zero)
     }
@@ -72,8 +72,8 @@ public final class GuessDelay: Sendable {
     if pause > .zero { try? await loop.sleep(for: pause) }
   }
 
-  /// How many addresses it remembers.
-  var addresses: Int { state.withLock { $0.debts.count } }
+  /// The number of tracked addresses.
+  var addresses: Int { state.withLock { $0.arrivalTimes.count } }
 
   var families: [Metrics.Family] {
     let (refused, delayed) = state.withLock { ($0.refused, $0.delayed) }
@@ -93,14 +93,14 @@ extension GuessDelay.State {
   fileprivate mutating func entry(
     of source: GuessDelay.Source, at now: ContinuousClock.Instant
   ) -> GuessDelay.Source {
-    if debts[source] != nil || debts.count < GuessDelay.maximumAddresses { return source }
+    if arrivalTimes[source] != nil || arrivalTimes.count < GuessDelay.maximumAddresses { return source }
     // Evict expired entries at most once per interval, so that a flood of addresses cannot force a full scan per
     // rejection.
-    if now >= nextCleaning {
-      debts = debts.filter { $0.value > now }
-      nextCleaning = now + GuessDelay.interval
+    if now >= nextEviction {
+      arrivalTimes = arrivalTimes.filter { $0.value > now }
+      nextEviction = now + GuessDelay.interval
     }
-    return debts.count < GuessDelay.maximumAddresses ? source : .overflow
+    return arrivalTimes.count < GuessDelay.maximumAddresses ? source : .overflow
   }
 }
 

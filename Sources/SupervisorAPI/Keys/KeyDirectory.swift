@@ -25,7 +25,7 @@ public final class KeyDirectory: Sendable {
     var hasRecords = false
   }
 
-  // A lock, because requests are judged in whatever task they run in; it is never contended on one loop.
+  // Any task may look up a key, hence the lock. It is never contended on one loop.
   private let keys = Mutex(Keys())
 
   /// Creates an empty directory, which `learn` fills.

@@ -5,7 +5,7 @@ import JSONRPC
 import Supervisor
 
 // Keys at run time: `key.create`, `key.list`, `key.revoke`. They are records, so every node knows them within a second.
-// And `key.current`, for clients that show their user only what the key allows.
+// `key.current` describes the caller's own key, so that a client can hide the actions that it does not allow.
 
 extension SupervisorAPI {
   /// The maximum number of valid keys, chosen to exceed the number of people and programs that use one cluster.

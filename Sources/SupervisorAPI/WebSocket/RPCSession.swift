@@ -89,7 +89,7 @@ actor RPCSession {
     messages += 1
     let opener = Subscriptions.Opener(subscriptions, message: messages)
     let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
-    if await isServed(message, call) {
+    if await authenticate(message, call) {
       let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity)
       if !call.wrongKeys.isEmpty { await service.authenticator.delayResponse(call) }
       if let answer {
@@ -103,11 +103,11 @@ actor RPCSession {
   }
 
   /// Authenticates a large message before parsing. Sends any error response and returns `false` if it is rejected.
-  private func isServed(_ message: WebSocketMessage, _ call: APICall) async -> Bool {
+  private func authenticate(_ message: WebSocketMessage, _ call: APICall) async -> Bool {
     guard await connection.needsKey(message) else { return true }
     switch service.keys.judge(message.bytes, call) {
     case .needsNoKey: return true
-    case .showsKey:
+    case .hasValidKey:
       message.capacity.markAuthenticated()
       return true
     case .refused(let response, let pause):

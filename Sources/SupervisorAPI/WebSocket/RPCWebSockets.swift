@@ -15,7 +15,7 @@ public struct RPCWebSockets: Sendable {
   /// - Parameters:
   ///   - loop: the HTTP server's event loop.
   ///   - dispatcher: the dispatcher that also serves HTTP.
-  ///   - keys: judges large messages whose sender has shown no key.
+  ///   - keys: authenticates large messages whose sender has not presented a key yet.
   ///   - members: returns the members whose dashboards may fail over to this node.
   public init(
     loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, keys: RequestKeys,
@@ -34,11 +34,11 @@ public struct RPCWebSockets: Sendable {
     guard ["/", "/rpc", "/ws"].contains(ExactText(request.path)) else { return nil }
     let offers = SubprotocolOffers(request.headers)
     let bearer = HTTPEndpoint.bearer(request.headers) ?? offers.key
-    let showsKey = bearer.map(authenticator.knows) ?? false
+    let hasValidKey = bearer.map(authenticator.isValidKey) ?? false
     // Browsers never attach a key automatically, so a request with a valid key is not a cross-site forgery.
     return WebSocketAdmission(
-      subprotocol: offers.hasRPC ? SubprotocolOffers.rpc : nil, showsKey: showsKey,
-      hosts: showsKey && request.headers["origin"] != nil ? members().map(\.host) : []
+      subprotocol: offers.hasRPC ? SubprotocolOffers.rpc : nil, hasValidKey: hasValidKey,
+      hosts: hasValidKey && request.headers["origin"] != nil ? members().map(\.host) : []
     ) { connection in
       await RPCSession(self, connection, opening: request, bearer: bearer).run()
     }

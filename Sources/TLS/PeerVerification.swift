@@ -3,7 +3,7 @@ import COpenSSL
 /// Records how a peer authenticated: which pre-shared key it used, or why its certificate was rejected.
 ///
 /// OpenSSL discards a rejected certificate, but an operator needs its names, so they are captured during verification.
-final class PeerProof {
+final class PeerVerification {
   /// On a client, the name or address that the server's certificate must match.
   let wanted: String
   /// The first verification failure.
@@ -18,8 +18,8 @@ final class PeerProof {
     SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque())
   }
 
-  static func of(_ ssl: OpaquePointer) -> PeerProof? {
-    SSL_get_ex_data(ssl, 0).map { Unmanaged<PeerProof>.fromOpaque($0).takeUnretainedValue() }
+  static func of(_ ssl: OpaquePointer) -> PeerVerification? {
+    SSL_get_ex_data(ssl, 0).map { Unmanaged<PeerVerification>.fromOpaque($0).takeUnretainedValue() }
   }
 
   /// The SSL_CTX_set_verify(3) callback. It records failures and keeps OpenSSL's verdict, except on CRL dates.
@@ -27,7 +27,7 @@ final class PeerProof {
     let verdict = RevocationLists.ignoreDates(verdict, context)
     guard verdict == 0, let ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx())
     else { return verdict }
-    PeerProof.of(OpaquePointer(ssl))?.refused(context)
+    PeerVerification.of(OpaquePointer(ssl))?.refused(context)
     return verdict
   }
 

@@ -4,7 +4,7 @@ import COpenSSL
 ///
 /// Input is borrowed for the duration of one call. Unlike OpenSSL's memory BIO, this does not buffer input that is
 /// consumed immediately, and keeps at most a small output buffer while idle.
-final class SealedBytes {
+final class CiphertextBuffers {
   /// Valid while `lend` runs.
   private var lent = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Input left unread because the reader paused.
@@ -59,18 +59,19 @@ final class SealedBytes {
 
   // Safe to share: the method table is filled once and never written again.
   nonisolated(unsafe) private static let method: OpaquePointer = {
-    guard let method = BIO_meth_new(BIO_get_new_index() | Int32(BIO_TYPE_SOURCE_SINK), "sealed bytes") else {
+    guard let method = BIO_meth_new(BIO_get_new_index() | Int32(BIO_TYPE_SOURCE_SINK), "ciphertext buffers") else {
       preconditionFailure("OpenSSL is out of memory")
     }
     BIO_meth_set_read_ex(method) { bio, target, capacity, count in
-      count!.pointee = SealedBytes.of(bio).read(into: UnsafeMutableRawBufferPointer(start: target, count: capacity))
+      count!.pointee = CiphertextBuffers.of(bio).read(
+        into: UnsafeMutableRawBufferPointer(start: target, count: capacity))
       BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY)
       if count!.pointee > 0 { return 1 }
       BIO_set_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY)
       return 0
     }
     BIO_meth_set_write_ex(method) { bio, bytes, size, count in
-      SealedBytes.of(bio).output += UnsafeRawBufferPointer(start: bytes, count: size)
+      CiphertextBuffers.of(bio).output += UnsafeRawBufferPointer(start: bytes, count: size)
       count!.pointee = size
       return 1
     }
@@ -79,8 +80,8 @@ final class SealedBytes {
     return method
   }()
 
-  private static func of(_ bio: OpaquePointer?) -> SealedBytes {
-    Unmanaged<SealedBytes>.fromOpaque(BIO_get_data(bio)!).takeUnretainedValue()
+  private static func of(_ bio: OpaquePointer?) -> CiphertextBuffers {
+    Unmanaged<CiphertextBuffers>.fromOpaque(BIO_get_data(bio)!).takeUnretainedValue()
   }
 
   private func read(into target: UnsafeMutableRawBufferPointer) -> Int {
