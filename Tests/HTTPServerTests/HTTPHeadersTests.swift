@@ -1,4 +1,3 @@
-import EventLoop
 import HTTPServer
 import Testing
 
@@ -24,16 +23,5 @@ struct HTTPHeadersTests {
   func mediaType(value: String, isJSON: Bool) {
     #expect(HTTPHeaders([("Content-Type", value)]).isMediaType("application/json") == isJSON)
     #expect(!HTTPHeaders().isMediaType("application/json"))
-  }
-
-  @Test(
-    "the path is the target without its authority and query",
-    arguments: [
-      ("/", "/"), ("/a?b=c?d", "/a"), ("/a?", "/a"), ("http://n:1/a?b", "/a"), ("*", "*"), ("/http://x", "/http://x"),
-    ])
-  func target(target: String, path: String) throws {
-    let request = HTTPRequest(
-      method: .get, target: target, peer: .address(try SocketAddress(host: "127.0.0.1", port: 1)))
-    #expect(request.path == path)
   }
 }

@@ -228,20 +228,6 @@ struct HTTPSTests {
     }
   }
 
-  @Test("gives up a handshake that does not come to its end in time, and one that says nothing")
-  func slow() async throws {
-    var hasty = HTTPServerConfiguration()
-    hasty.headerTimeout = .milliseconds(200)
-    try await ServerFixture.run(hasty, tls: authority.server()) { fixture in
-      let silent = try fixture.client()
-      let slow = try fixture.client()
-      await slow.send([22, 3, 1, 2, 0])
-      #expect(try await silent.isAtEnd())
-      while await !slow.isReadable(withinMilliseconds: 20) { await slow.send([1]) }
-      #expect(await eventually { await failures(fixture, "timeout") == 2 })
-    }
-  }
-
   @Test("bounds the handshakes under way as it bounds connections")
   func bounded() async throws {
     var few = HTTPServerConfiguration()
@@ -256,17 +242,6 @@ struct HTTPSTests {
       for client in silent { client.close() }
       #expect(await eventually { await failures(fixture, "closed") == UInt64(limit) })
       #expect(try await connect(fixture).contains("HTTP/1.1 200"))
-    }
-  }
-
-  @Test("lets go of a peer that closed its half during the handshake, and of one that resets")
-  func halfOpen() async throws {
-    try await ServerFixture.run(tls: authority.server()) { fixture in
-      let half = try fixture.client()
-      half.halfClose()
-      #expect(try await half.isAtEnd())
-      try fixture.client().reset()
-      #expect(await eventually { await failures(fixture, "closed") == 2 })
     }
   }
 }

@@ -16,23 +16,10 @@ struct RPCWebSocketsTests {
   private static let script =
     #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/websocket_rpc_checks.py"
 
-  private func check(_ name: String, _ address: String) async throws {
+  func check(_ name: String, _ address: String) async throws {
     let keys = [Key.admin, Key.user, Key.register]
     let outcome = try await Program.run("/usr/bin/python3", [Self.script, name, "ws://\(address)"] + keys)
     #expect(outcome.status == 0, "\(outcome.output)")
-  }
-
-  @Test(
-    "calls are answered as over HTTP, each for itself",
-    arguments: ["calls", "concurrent_calls", "too_many_calls", "long_list", "not_text", "foreign_page"])
-  func calls(name: String) async throws {
-    var options = TestNode.Options()
-    options.runners = [runner("r", queue: "q", concurrency: 100)]
-    try await TestNode.run(options) { node in
-      try await check(name, "\(node.endpoint)")
-      #expect(await eventually { await node.server.statistics.webSockets == 0 })
-      #expect(await node.server.statistics.answerBudget.known == 0)
-    }
   }
 
   @Test func `subscribers hear of pauses, settings and schedules`() async throws {

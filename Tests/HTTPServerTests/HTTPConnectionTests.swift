@@ -5,7 +5,7 @@ import TestKit
 import Testing
 
 @Suite(.timeLimit(.minutes(5)))
-struct KeepAliveTests {
+struct HTTPConnectionTests {
   @Test("a connection serves one request after another")
   func keepAlive() async throws {
     try await ServerFixture.run { fixture in
