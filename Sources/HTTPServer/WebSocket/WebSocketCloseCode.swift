@@ -27,7 +27,8 @@ public struct WebSocketCloseCode: RawRepresentable, Hashable, Sendable {
 
   /// Encodes the payload of a close frame (RFC 6455, section 5.5.1).
   func payload(reason: String) -> [UInt8] {
-    [UInt8(rawValue >> 8), UInt8(rawValue & 0xFF)] + reason.shortened(toBytes: 123).utf8
+    // A control frame holds 125 bytes: 2 for the code, and 3 for the ellipsis that ends a shortened reason.
+    [UInt8(rawValue >> 8), UInt8(rawValue & 0xFF)] + reason.shortened(toBytes: 120).utf8
   }
 
   /// Whether the code is valid in a close frame. 1004 to 1006 and 1015 are reserved, and codes below 3000 must be
