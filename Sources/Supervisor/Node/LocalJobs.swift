@@ -1,17 +1,12 @@
 import EventLoop
 
 /// Carries out calls about the jobs in this node's store, by passing each to the runner that is responsible.
-actor LocalJobs {
-  let context: RunnerContext
-  let local: LocalNode
-  let view: ClusterView
+actor LocalJobs: NodeActor {
+  nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ ownership: any RunnerOwnership) {
-    self.context = context
-    self.local = local
-    self.view = view
+  init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
+    self.services = services
     self.ownership = ownership
   }
 

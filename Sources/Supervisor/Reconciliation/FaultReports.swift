@@ -13,19 +13,13 @@ public struct ReportedFault: Sendable {
 
 /// Network faults between live members. Each node reports its own observations to the peers that it can call, so an
 /// operator can see all faults on any node.
-actor FaultReports {
-  private let context: RunnerContext
-  private let view: ClusterView
-  private let peers: Peers
+actor FaultReports: NodeActor {
+  nonisolated let services: NodeServices
   /// The latest report of each member.
   private(set) var reports: [NodeName: (faults: [PathFault], at: ContinuousClock.Instant)] = [:]
-  private nonisolated var node: NodeName { context.node }
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ view: ClusterView, _ peers: Peers) {
-    self.context = context
-    self.view = view
-    self.peers = peers
+  init(_ services: NodeServices) {
+    self.services = services
   }
 
   /// Reports this node's faults to its peers. Called when they change, and periodically while they last.

@@ -6,13 +6,9 @@ import Logging
 
 /// The one loop that reconciles what this node hosts with what it should own: it applies cluster events to the view,
 /// computes `PlacementAction`s from it, and carries them out.
-actor PlacementLoop {
-  private let context: RunnerContext
-  private let local: LocalNode
-  private let view: ClusterView
-  private let peers: Peers
+actor PlacementLoop: NodeActor {
+  nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
-  private let schedule: ReconciliationSchedule
   private let hosting: RunnerHosting
   private var task: Task<Void, Never>?
   private let started = ContinuousClock.now
@@ -22,18 +18,10 @@ actor PlacementLoop {
   private var hasWaitedForConfigured = false
   /// Runners for which calls await a new owner, each with the node last expected to adopt it.
   private(set) var wanted: [RunnerName: NodeName] = [:]
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ peers: Peers, _ ownership: any RunnerOwnership,
-    _ schedule: ReconciliationSchedule, _ hosting: RunnerHosting
-  ) {
-    self.context = context
-    self.local = local
-    self.view = view
-    self.peers = peers
+  init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting) {
+    self.services = services
     self.ownership = ownership
-    self.schedule = schedule
     self.hosting = hosting
   }
 
@@ -83,7 +71,7 @@ actor PlacementLoop {
     metWhenJoining = Set(members.map(\.name))
     await hosting.reclaim()
     guard context.lifecycle.phase == .joining else { return }
-    await open(at: await cluster.member(context.node.member)?.profile.address.rawValue ?? "")
+    await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
   }
 
   /// Lets the node take calls, and starts the loop.
@@ -120,7 +108,7 @@ actor PlacementLoop {
     let before = claim.runnerName.flatMap(view.claim)
     view.learn(claim)
     guard context.lifecycle.phase != .joining else { return }
-    let isMine = claim.owner == context.node.member && claim.state != .removed
+    let isMine = claim.owner == node.member && claim.state != .removed
     if !isMine { Task(executorPreference: context.loop) { await self.hosting.yield(claim) } }
     if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch { schedule.request(isUrgent: false) }
   }
@@ -189,7 +177,7 @@ actor PlacementLoop {
     case .adopted:
       // An owner may have returned since the runners were chosen.
       try await hostInBatches(entries) { view.ownership.isOrphan($0.name) }
-      let adopted = entries.filter { view.claim(of: $0.name)?.owner == context.node.member }
+      let adopted = entries.filter { view.claim(of: $0.name)?.owner == node.member }
       if !adopted.isEmpty { report("runners adopted", adopted, count: adopted.count) }
     case .vacant(let count):
       try await hostInBatches(entries) { _ in true }
@@ -224,7 +212,7 @@ actor PlacementLoop {
     guard let queue = view.claim(of: name).map(\.queueName),
       let successor = view.ownership.owner(of: queue) ?? view.ownership.place(queue),
       // The expected owner changes once the previous owner's death is known.
-      wanted.updateValue(successor, forKey: name) != successor, successor != context.node
+      wanted.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
     context.tasks.start { try? await self.peers.ask(successor, within: .seconds(1), "") { try await $0.want(name) } }
   }

@@ -6,30 +6,17 @@ import Logging
 
 /// Changes which runners this node owns, and announces each change to the cluster as a claim. Operators and the
 /// `PlacementLoop` decide on the changes.
-actor RunnerHosting {
-  private let context: RunnerContext
-  private let local: LocalNode
-  private let view: ClusterView
-  private let peers: Peers
+actor RunnerHosting: NodeActor {
+  nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
-  private let schedule: ReconciliationSchedule
   /// Runners whose registration is in progress, and the calls that wait for it.
   private var registering: Set<RunnerName> = []
   private let registrations: Waiters
-  private nonisolated var node: NodeName { context.node }
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ local: LocalNode, _ view: ClusterView, _ peers: Peers, _ ownership: any RunnerOwnership,
-    _ schedule: ReconciliationSchedule
-  ) {
-    self.context = context
-    self.local = local
-    self.view = view
-    self.peers = peers
+  init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
+    self.services = services
     self.ownership = ownership
-    self.schedule = schedule
-    registrations = Waiters(on: context.loop)
+    registrations = Waiters(on: services.context.loop)
   }
 
   // MARK: Claims

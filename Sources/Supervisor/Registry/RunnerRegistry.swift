@@ -47,21 +47,22 @@ public actor RunnerRegistry {
     schedule = ReconciliationSchedule(on: context.loop)
     watches = EventWatches(on: context.loop)
     local = LocalNode(context, configured: configured)
+    let services = NodeServices(context: context, local: local, view: view, peers: peers, schedule: schedule)
     switch context.store {
-    case let store as any SharedJobStore: ownership = LeasedOwnership(context, store, local, view, peers, schedule)
-    case let store as any EmbeddedJobStore: ownership = GossipOwnership(context, store, local, view, peers)
+    case let store as any SharedJobStore: ownership = LeasedOwnership(services, store)
+    case let store as any EmbeddedJobStore: ownership = GossipOwnership(services, store)
     default: preconditionFailure("a node's store is either shared or embedded")
     }
-    let jobs = LocalJobs(context, local, view, ownership)
-    hosting = RunnerHosting(context, local, view, peers, ownership, schedule)
-    placement = PlacementLoop(context, local, view, peers, ownership, schedule, hosting)
-    faultReports = FaultReports(context, view, peers)
+    let jobs = LocalJobs(services, ownership)
+    hosting = RunnerHosting(services, ownership)
+    placement = PlacementLoop(services, ownership, hosting)
+    faultReports = FaultReports(services)
     supervisor = NodeSupervisor(local, jobs, ownership, hosting, placement, faultReports, actorSystem: system)
-    router = Router(context, view, peers, placement, supervisor, isClustered: isClustered)
+    router = Router(services, placement, supervisor, isClustered: isClustered)
     if let store = context.store as? any SharedJobStore {
-      routing = SharedRouting(context, store, local, view, placement, router, jobs)
+      routing = SharedRouting(services, store, placement, router, jobs)
     } else {
-      routing = EmbeddedRouting(context, view, router, jobs)
+      routing = EmbeddedRouting(services, router, jobs)
     }
   }
 

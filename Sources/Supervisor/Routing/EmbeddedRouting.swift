@@ -4,19 +4,15 @@ import Gossip
 
 /// Routes calls about jobs when each node has its own store: a new job goes to its runner's owner, and an existing one
 /// is searched for among all nodes.
-actor EmbeddedRouting: JobRouting {
-  private let context: RunnerContext
-  private let view: ClusterView
+actor EmbeddedRouting: NodeActor, JobRouting {
+  nonisolated let services: NodeServices
   private let router: Router
   private let jobs: LocalJobs
   /// Where jobs of other nodes were found.
   private var locations = LocationCache()
-  private nonisolated var node: NodeName { context.node }
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ view: ClusterView, _ router: Router, _ jobs: LocalJobs) {
-    self.context = context
-    self.view = view
+  init(_ services: NodeServices, _ router: Router, _ jobs: LocalJobs) {
+    self.services = services
     self.router = router
     self.jobs = jobs
   }

@@ -4,24 +4,15 @@ import EventLoop
 import Gossip
 
 /// Sends calls to a node, to the owner of a runner or to many nodes. This node is called like any other.
-actor Router {
-  private let context: RunnerContext
-  private let view: ClusterView
-  private let peers: Peers
+actor Router: NodeActor {
+  nonisolated let services: NodeServices
   private let placement: PlacementLoop
   private let supervisor: NodeSupervisor
   /// Whether other nodes may exist.
   let isClustered: Bool
-  private nonisolated var node: NodeName { context.node }
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ view: ClusterView, _ peers: Peers, _ placement: PlacementLoop,
-    _ supervisor: NodeSupervisor, isClustered: Bool
-  ) {
-    self.context = context
-    self.view = view
-    self.peers = peers
+  init(_ services: NodeServices, _ placement: PlacementLoop, _ supervisor: NodeSupervisor, isClustered: Bool) {
+    self.services = services
     self.placement = placement
     self.supervisor = supervisor
     self.isClustered = isClustered

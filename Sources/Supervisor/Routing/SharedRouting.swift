@@ -6,25 +6,19 @@ import Logging
 /// Routes calls about jobs when all nodes share a store. Reads go to the store, and changes to the runner's owner.
 ///
 /// If the owner is unreachable, this node writes a new job to the store itself, and the store notifies the owner.
-actor SharedRouting: JobRouting {
-  private let context: RunnerContext
+actor SharedRouting: NodeActor, JobRouting {
+  nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  private let local: LocalNode
-  private let view: ClusterView
   private let placement: PlacementLoop
   private let router: Router
   private let jobs: LocalJobs
-  private nonisolated var node: NodeName { context.node }
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
   init(
-    _ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode, _ view: ClusterView,
-    _ placement: PlacementLoop, _ router: Router, _ jobs: LocalJobs
+    _ services: NodeServices, _ shared: any SharedJobStore, _ placement: PlacementLoop, _ router: Router,
+    _ jobs: LocalJobs
   ) {
-    self.context = context
+    self.services = services
     self.shared = shared
-    self.local = local
-    self.view = view
     self.placement = placement
     self.router = router
     self.jobs = jobs

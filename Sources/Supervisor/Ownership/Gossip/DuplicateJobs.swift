@@ -11,25 +11,20 @@ import Logging
 /// job wins: the copy is deleted, and its waiters look the job up again.
 ///
 /// Copies that are both still waiting are reconciled during transfer (`JobReceiver`).
-actor DuplicateJobs {
-  private let context: RunnerContext
+actor DuplicateJobs: NodeActor {
+  nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
-  private let view: ClusterView
-  private let peers: Peers
   /// When each absent member went away.
   private var awaySince: [MemberName: Timestamp] = [:]
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ store: any EmbeddedJobStore, _ view: ClusterView, _ peers: Peers) {
-    self.context = context
+  init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
+    self.services = services
     self.store = store
-    self.view = view
-    self.peers = peers
   }
 
   /// Tracks when a member goes away, and checks for duplicate jobs when it returns.
   func memberChanged(_ member: Member) {
-    guard member.name != context.node.member else { return }
+    guard member.name != node.member else { return }
     if !member.isPresent {
       let members = view.ownership.members
       awaySince = awaySince.filter { members[$0.key] != nil }

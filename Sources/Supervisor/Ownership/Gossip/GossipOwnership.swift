@@ -5,26 +5,21 @@ import Logging
 
 /// Ownership with a store for each node. The highest claim in gossip wins, and waiting jobs follow their runner by the
 /// two-phase protocol of `JobTransfer.swift`.
-final class GossipOwnership: RunnerOwnership {
-  private let context: RunnerContext
+final class GossipOwnership: NodeComponent, RunnerOwnership {
+  let services: NodeServices
   private let store: any EmbeddedJobStore
-  private let local: LocalNode
-  private let view: ClusterView
   private let staged: StagedJobs
   private let duplicates: DuplicateJobs
   let giver: JobGiver
   let receiver: JobReceiver
 
-  init(_ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers)
-  {
-    self.context = context
+  init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
+    self.services = services
     self.store = store
-    self.local = local
-    self.view = view
-    staged = StagedJobs(context, store)
-    duplicates = DuplicateJobs(context, store, view, peers)
-    giver = JobGiver(context, store, local, view, peers, staged)
-    receiver = JobReceiver(context, store, local, view, peers, staged, giver)
+    staged = StagedJobs(services.context, store)
+    duplicates = DuplicateJobs(services, store)
+    giver = JobGiver(services, store, staged)
+    receiver = JobReceiver(services, store, staged, giver)
   }
 
   // MARK: Lifecycle
@@ -122,7 +117,7 @@ final class GossipOwnership: RunnerOwnership {
   func newOwner(of name: RunnerName) async -> NodeName? { await giver.newOwner(of: name) }
 
   func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
-    if staged.assumeIsolated({ $0.contains(id) }) { throw .moving(id, to: context.node) }
+    if staged.assumeIsolated({ $0.contains(id) }) { throw .moving(id, to: node) }
     if let receiver = giver.assumeIsolated({ $0.receiver(of: id) }) { throw .moving(id, to: receiver) }
   }
 

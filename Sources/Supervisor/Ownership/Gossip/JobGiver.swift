@@ -15,12 +15,9 @@ struct ReleasedRunner: Sendable {
 
 /// The giver's side of `JobTransfer.swift`. When a runner changes owner, its running jobs finish here and the new owner
 /// pulls the waiting ones. This node commits the change of owner before the first job moves.
-actor JobGiver {
-  private let context: RunnerContext
+actor JobGiver: NodeActor {
+  nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
-  private let local: LocalNode
-  private let view: ClusterView
-  private let peers: Peers
   private let staged: StagedJobs
   private let retries: TransferRetries
   private var released: [RunnerName: ReleasedRunner] = [:]
@@ -30,20 +27,13 @@ actor JobGiver {
   /// Counts the changes that a transfer may wait for.
   private var changeCount: UInt64 = 0
   private let changes: Waiters
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
-    _ staged: StagedJobs
-  ) {
-    self.context = context
+  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs) {
+    self.services = services
     self.store = store
-    self.local = local
-    self.view = view
-    self.peers = peers
     self.staged = staged
-    retries = TransferRetries(context)
-    changes = Waiters(on: context.loop)
+    retries = TransferRetries(services.context)
+    changes = Waiters(on: services.context.loop)
   }
 
   /// The limits of one transfer batch, in jobs and in bytes.
@@ -134,7 +124,7 @@ actor JobGiver {
   func expectJob(of name: RunnerName) async throws(SupervisorError) -> Bool {
     guard await local.runners[name] == nil, released[name] == nil else { return false }
     if view.isRemoved(name) { return true }
-    guard let claim = view.claim(of: name), claim.ownerName != context.node else { throw .runnerNotFound(name) }
+    guard let claim = view.claim(of: name), claim.ownerName != node else { throw .runnerNotFound(name) }
     let entry = RegisteredRunner(releasedTo: claim, name)
     try await storing(await store.save(entry))
     if await local.runners[name] == nil, released[name] == nil { await begin(ReleasedRunner(entry: entry)) }
@@ -170,7 +160,7 @@ actor JobGiver {
           try? await store.forgetReleased(name)
           return changed()
         }
-        let (owner, epoch, node) = (former.newOwner, former.entry.epoch, context.node)
+        let (owner, epoch) = (former.newOwner, former.entry.epoch)
         try await peers.ask(owner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: epoch, from: node)
         }
@@ -255,7 +245,7 @@ actor JobGiver {
   }
 
   private func notReleased(_ name: RunnerName) -> SupervisorError {
-    .nodeUnavailable(context.node, "it does not yet know the new owner of runner \(name)")
+    .nodeUnavailable(node, "it does not yet know the new owner of runner \(name)")
   }
 
   private func firstRecords(of ids: [JobID], _ former: ReleasedRunner) async -> [JobRecord] {

@@ -4,12 +4,9 @@ import Logging
 
 /// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes one
 /// that still waits there, and jobs that still run there occupy slots here.
-actor JobReceiver {
-  private let context: RunnerContext
+actor JobReceiver: NodeActor {
+  nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
-  private let local: LocalNode
-  private let view: ClusterView
-  private let peers: Peers
   private let staged: StagedJobs
   /// Passes on jobs whose runner has left this node again.
   private let forwarder: JobGiver
@@ -17,22 +14,15 @@ actor JobReceiver {
   private let tasks: BackgroundTasks
   private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
   private let pullEnds: Waiters
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ store: any EmbeddedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
-    _ staged: StagedJobs, _ forwarder: JobGiver
-  ) {
-    self.context = context
+  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver) {
+    self.services = services
     self.store = store
-    self.local = local
-    self.view = view
-    self.peers = peers
     self.staged = staged
     self.forwarder = forwarder
-    retries = TransferRetries(context)
-    tasks = BackgroundTasks(on: context.loop)
-    pullEnds = Waiters(on: context.loop)
+    retries = TransferRetries(services.context)
+    tasks = BackgroundTasks(on: services.context.loop)
+    pullEnds = Waiters(on: services.context.loop)
   }
 
   /// How long a live but unreachable giver may block local jobs from starting.
@@ -91,7 +81,7 @@ actor JobReceiver {
 
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
     let (giver, queue) = (transfer.giver, runner.queue)
-    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: context.node)
+    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = Duration.milliseconds(20)
     var deadline: ContinuousClock.Instant?
     while await local.runners[runner.name] === runner, !Task.isCancelled {

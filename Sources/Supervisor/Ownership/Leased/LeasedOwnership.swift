@@ -5,31 +5,21 @@ import Logging
 
 /// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only while
 /// it holds a lease, and a runner is taken without its owner's consent only after that lease was ended.
-actor LeasedOwnership: RunnerOwnership {
-  private let context: RunnerContext
+actor LeasedOwnership: NodeActor, RunnerOwnership {
+  nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  private let local: LocalNode
-  private let view: ClusterView
-  private let schedule: ReconciliationSchedule
   private let backlogs: SharedBacklogs
   let leases: PeerLeases
   /// Released runners, until their running jobs have finished here.
   private var released: [RunnerName: (runner: Runner, owner: NodeName, epoch: UInt64)] = [:]
   private let tasks: BackgroundTasks
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode, _ view: ClusterView, _ peers: Peers,
-    _ schedule: ReconciliationSchedule
-  ) {
-    self.context = context
+  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+    self.services = services
     self.shared = shared
-    self.local = local
-    self.view = view
-    self.schedule = schedule
-    backlogs = SharedBacklogs(context, shared, local)
-    leases = PeerLeases(context, shared, view, peers, schedule)
-    tasks = BackgroundTasks(on: context.loop)
+    backlogs = SharedBacklogs(services, shared)
+    leases = PeerLeases(services, shared)
+    tasks = BackgroundTasks(on: services.context.loop)
   }
 
   /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
@@ -89,7 +79,7 @@ actor LeasedOwnership: RunnerOwnership {
   private func stopAtOnce(_ reason: String) async {
     await backlogs.cancelWaits()
     for runner in await local.detachAll() {
-      track(runner, owner: context.node, epoch: runner.epoch)
+      track(runner, owner: node, epoch: runner.epoch)
       await runner.killAll(reason)
     }
     for runner in await context.held.runners { await runner.killAll(reason) }
@@ -131,7 +121,7 @@ actor LeasedOwnership: RunnerOwnership {
     var fresh: [RunnerName] = []
     for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
       // Another node may have owned the runner in the meantime without this node noticing.
-      _ = await local.detach(entry.name, for: context.node, epoch: entry.epoch)
+      _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
       released[entry.name] = nil
       fresh.append(entry.name)
       let settings = local.settings(for: entry.name, queue: entry.queue)
@@ -197,7 +187,7 @@ actor LeasedOwnership: RunnerOwnership {
     }
     for runner in hosted {
       // This is a prediction: the actual owner is known only once it claims the runner.
-      let successor = view.ownership.place(runner.settings.queue, besides: context.node) ?? context.node
+      let successor = view.ownership.place(runner.settings.queue, besides: node) ?? node
       await release(runner.name, to: successor, epoch: runner.epoch)
     }
     context.logger.warning(

@@ -8,23 +8,13 @@ import Logging
 ///
 /// A lease is ended for one of three reasons: its holder reports that it has stopped, the holder is absent and has not
 /// renewed for a full lease period, or its process is certainly gone.
-actor PeerLeases {
-  private let context: RunnerContext
+actor PeerLeases: NodeActor {
+  nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  private let view: ClusterView
-  private let peers: Peers
-  private let schedule: ReconciliationSchedule
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(
-    _ context: RunnerContext, _ shared: any SharedJobStore, _ view: ClusterView, _ peers: Peers,
-    _ schedule: ReconciliationSchedule
-  ) {
-    self.context = context
+  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+    self.services = services
     self.shared = shared
-    self.view = view
-    self.peers = peers
-    self.schedule = schedule
   }
 
   // MARK: This node's lease
@@ -96,7 +86,7 @@ actor PeerLeases {
   /// The leases are read before the probe, and only those whose port has been open, so the lease of a process that has
   /// just started is never ended.
   func endLease(of member: Member) async {
-    guard context.lifecycle.phase == .open, member.name != context.node.member else { return }
+    guard context.lifecycle.phase == .open, member.name != node.member else { return }
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await storing(await shared.leases(of: name, at: member.profile.address.rawValue))

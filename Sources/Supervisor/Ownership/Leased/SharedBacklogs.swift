@@ -2,18 +2,15 @@ import EventLoop
 import Logging
 
 /// Keeps the queues of this node's runners in step with a shared store, which other nodes write to as well.
-actor SharedBacklogs {
-  private let context: RunnerContext
+actor SharedBacklogs: NodeActor {
+  nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  private let local: LocalNode
   /// Waits for the end of jobs that run elsewhere and take slots here.
   private var elsewhere: [JobID: Task<Void, Never>] = [:]
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ shared: any SharedJobStore, _ local: LocalNode) {
-    self.context = context
+  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+    self.services = services
     self.shared = shared
-    self.local = local
   }
 
   /// The number of waiting jobs per store read.
@@ -72,7 +69,7 @@ actor SharedBacklogs {
 
   /// No node transfers jobs to itself, so its own name stands for the store.
   private nonisolated func arrival(of name: RunnerName) -> Backlog.Transfer {
-    Backlog.Transfer(runner: name, giver: context.node)
+    Backlog.Transfer(runner: name, giver: node)
   }
 
   /// Stops waiting for jobs that run elsewhere.
