@@ -35,8 +35,7 @@ extension LocalJobs {
 
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
     if await work(lease)?.close(lease, by: .released) == true { return }
-    let record = try await record(lease.job)
-    try refuseIfContinued(record, lease)
+    try refuseIfContinued(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 

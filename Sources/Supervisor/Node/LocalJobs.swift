@@ -34,10 +34,9 @@ actor LocalJobs: NodeActor {
 
   private func start(_ job: Job) async throws(SupervisorError) {
     try context.lifecycle.refuseIfStopping()
-    do throws(SupervisorError) { try await local.runner(job.runner).start(job.id) } catch .store(
-      .wrongState(_, let status))
-      where status.isFinal
-    {
+    do throws(SupervisorError) {
+      try await local.runner(job.runner).start(job.id)
+    } catch .store(.wrongState(_, let status)) where status.isFinal {
       // An earlier call, whose response was lost, already started the job.
     }
   }

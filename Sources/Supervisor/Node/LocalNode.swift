@@ -124,9 +124,7 @@ actor LocalNode {
   func add(
     _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isRead: Bool = true
   ) async -> Runner {
-    let queue =
-      queues[settings.queue]
-      ?? JobQueue(name: settings.queue, context: context)
+    let queue = queues[settings.queue] ?? JobQueue(name: settings.queue, context: context)
     queues[settings.queue] = queue
     let runner = Runner(
       settingsHere(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
@@ -184,10 +182,8 @@ actor LocalNode {
     query.status = status
     while true {
       let page = try await storing(await context.store.query(query))
-      await withDiscardingTaskGroup { group in
-        // One that has meanwhile ended stays as it is.
-        for record in page.jobs { group.addTask { try? await runner.stop(record.job.id, reason: reason) } }
-      }
+      // A job that has ended meanwhile stays as it is.
+      _ = await page.jobs.concurrentMap { try? await runner.stop($0.job.id, reason: reason) }
       guard let next = page.next else { return }
       query.cursor = next
     }
@@ -255,8 +251,6 @@ actor LocalNode {
   func drain(for time: Duration) async {
     context.lifecycle.enter(.stopping)
     for queue in queues.values { await queue.drain() }
-    await withDiscardingTaskGroup { group in
-      for runner in await context.held.runners { group.addTask { await runner.drain(for: time) } }
-    }
+    _ = await context.held.runners.concurrentMap { await $0.drain(for: time) }
   }
 }

@@ -7,8 +7,12 @@ extension NodeName {
   public var member: MemberName { MemberName(rawValue) }
 }
 
+extension MemberName {
+  var nodeName: NodeName { NodeName(trusted: rawValue) }
+}
+
 extension Member {
-  var nodeName: NodeName { NodeName(trusted: name.rawValue) }
+  var nodeName: NodeName { name.nodeName }
 }
 
 extension RunnerClaim {
@@ -24,7 +28,7 @@ extension RunnerClaim {
 
   /// The runner's name; `nil` if a peer sent an invalid one.
   var runnerName: RunnerName? { try? RunnerName(runner) }
-  var ownerName: NodeName { NodeName(trusted: owner.rawValue) }
+  var ownerName: NodeName { owner.nodeName }
   var queueName: QueueName { QueueName(trusted: queue) }
 }
 

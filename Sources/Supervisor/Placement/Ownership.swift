@@ -47,7 +47,7 @@ struct Ownership: Sendable {
 
   /// Applies a claim. Ignores claims with an invalid runner or queue name.
   mutating func learn(_ claim: RunnerClaim, at now: ContinuousClock.Instant) {
-    guard let name = try? RunnerName(claim.runner), (try? QueueName(claim.queue)) != nil else { return }
+    guard let name = claim.runnerName, (try? QueueName(claim.queue)) != nil else { return }
     sortedNames = nil
     if let before = claims[name] { count(before, by: -1) }
     if claim.state != .removed { count(claim, by: 1) }
@@ -156,8 +156,7 @@ struct Ownership: Sendable {
 
   /// The combined constraints of a queue's runners; `nil` if there are none.
   private func demand(of queue: QueueName) -> NodeDemand? {
-    guard let all = queueDemands[queue] else { return nil }
-    return all.values.reduce(into: NodeDemand()) { $0.add($1) }
+    queueDemands[queue]?.values.reduce(into: NodeDemand()) { $0.add($1) }
   }
 
   /// Returns the nodes that meet a queue's requirements and, among those, match the most preferences.
@@ -189,12 +188,8 @@ struct Ownership: Sendable {
     // If no node meets the requirements, any node may hold the backlog.
     let able = fitting(all, queue)
     let candidates = able.isEmpty ? all : able
-    if let preferred = preferences[queue]?.member, candidates.contains(preferred) {
-      return NodeName(trusted: preferred.rawValue)
-    }
-    return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue)).map {
-      NodeName(trusted: $0.rawValue)
-    }
+    if let preferred = preferences[queue], candidates.contains(preferred.member) { return preferred }
+    return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue))?.nodeName
   }
 
   /// Narrows the candidates to one zone by rendezvous hashing. Every zone gets an equal share of queues regardless of
@@ -210,9 +205,7 @@ struct Ownership: Sendable {
   func owner(of queue: QueueName) -> NodeName? {
     let owners = callable(holders[queue]?.keys.filter(takesRunners) ?? [])
     let able = fitting(owners, queue)
-    return Rendezvous.winner(of: queue.rawValue, among: able.isEmpty ? owners : able).map {
-      NodeName(trusted: $0.rawValue)
-    }
+    return Rendezvous.winner(of: queue.rawValue, among: able.isEmpty ? owners : able)?.nodeName
   }
 
   /// Returns the orphaned runners that this node should adopt, each with its next epoch.

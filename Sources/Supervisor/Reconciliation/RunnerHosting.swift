@@ -95,8 +95,7 @@ actor RunnerHosting: NodeActor {
   /// - Throws: `queueConflict` if it is registered with another queue.
   nonisolated func isRegistered(_ name: RunnerName, _ queue: QueueName) throws(SupervisorError) -> Bool {
     guard let claim = view.claim(of: name) else { return false }
-    let present = claim.queueName
-    guard present == queue else { throw .queueConflict(name, present) }
+    guard claim.queueName == queue else { throw .queueConflict(name, claim.queueName) }
     return true
   }
 
@@ -120,10 +119,9 @@ actor RunnerHosting: NodeActor {
   }
 
   func remove(_ name: RunnerName) async throws(SupervisorError) {
-    guard let claim = view.claim(of: name), await local.beginRemoval(name) else { throw .runnerNotFound(name) }
+    guard var tombstone = view.claim(of: name), await local.beginRemoval(name) else { throw .runnerNotFound(name) }
     defer { local.endRemoval(name) }
     try await local.forget(name)
-    var tombstone = claim
     tombstone.owner = node.member
     tombstone.epoch += 1
     tombstone.revision = RunnerClaim.newRevision

@@ -1,3 +1,5 @@
+import EventLoop
+
 // Bulk operations. Jobs are batched by owner. If an owner has lost the runner or is unreachable, its jobs are retried
 // individually, as single calls.
 
@@ -33,17 +35,11 @@ extension RunnerRegistry {
         rest.append(place)
       }
     }
-    await withTaskGroup(of: [(Int, SupervisorError?)].self) { group in
-      for (owner, places) in places {
-        group.addTask { await self.carryOut(step, with: jobs, places, at: owner) }
-      }
-      for await answers in group {
-        for (place, error) in answers {
-          switch error {
-          case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(place)
-          default: errors[place] = error
-          }
-        }
+    let batches = await Array(places).concurrentMap { await self.carryOut(step, with: jobs, $0.value, at: $0.key) }
+    for (place, error) in batches.joined() {
+      switch error {
+      case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(place)
+      default: errors[place] = error
       }
     }
     let missing = rest.sorted()

@@ -1,3 +1,4 @@
+import Cluster
 import EventLoop
 
 // Calls about one job. `JobRouting` finds the node that carries them out.
@@ -84,7 +85,7 @@ extension RunnerRegistry {
   public func output(
     _ id: JobID, of scope: JobScope = .all, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
-    try await routing.askHolder(of: id, within: .milliseconds(request.waitMilliseconds) + .seconds(10)) {
+    try await routing.askHolder(of: id, within: .milliseconds(request.waitMilliseconds) + ClusterSystem.defaultLimit) {
       try await $0.output(id, of: scope, request)
     }
   }

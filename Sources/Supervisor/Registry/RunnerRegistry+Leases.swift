@@ -1,3 +1,5 @@
+import Cluster
+
 // Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
 
 extension RunnerRegistry {
@@ -11,7 +13,7 @@ extension RunnerRegistry {
       asked.waitMilliseconds = Int(rest / .milliseconds(1))
       let request = asked
       do throws(SupervisorError) {
-        return try await router.askOwner(of: request.runner, within: rest + .seconds(10)) {
+        return try await router.askOwner(of: request.runner, within: rest + ClusterSystem.defaultLimit) {
           try await $0.fetch(request)
         }
       } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {
@@ -35,29 +37,26 @@ extension RunnerRegistry {
   /// - Returns: `false` if the piece would exceed the node's output limit.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
-    do throws(SupervisorError) {
-      return try await routing.askHolder(of: lease.job) { try await $0.keep(piece, of: lease) }
-    } catch .store(.notFound) {
-      throw .leaseOver(lease.job)
-    }
+    try await askHolder(of: lease) { try await $0.keep(piece, of: lease) }
   }
 
   /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
   /// - Throws: `leaseOver` if the worker no longer holds the job; the outcome is discarded.
   public func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    do throws(SupervisorError) {
-      try await routing.askHolder(of: lease.job) { try await $0.finish(lease, outcome) }
-    } catch .store(.notFound) {
-      throw .leaseOver(lease.job)
-    }
+    try await askHolder(of: lease) { try await $0.finish(lease, outcome) }
   }
 
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
-    do throws(SupervisorError) {
-      try await routing.askHolder(of: lease.job) { try await $0.giveBack(lease) }
-    } catch .store(.notFound) {
+    try await askHolder(of: lease) { try await $0.giveBack(lease) }
+  }
+
+  /// Calls the node that holds a leased job. The lease of a job that no longer exists is over.
+  private func askHolder<Value: Sendable>(
+    of lease: WorkLease, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    do { return try await routing.askHolder(of: lease.job, body) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
   }

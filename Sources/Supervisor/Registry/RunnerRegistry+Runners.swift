@@ -47,8 +47,7 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
     try view.requirePresent(target)
-    let queue = claim.queueName
-    try await router.askOwner(of: name, within: nil) { try await $0.move(queue, to: target) }
+    try await router.askOwner(of: name, within: nil) { try await $0.move(claim.queueName, to: target) }
   }
 
   /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
@@ -65,8 +64,7 @@ extension RunnerRegistry {
   /// Returns why a runner's queue is on hold; `nil` if it is not, or if its owner does not respond.
   public func holdReason(of name: RunnerName) async -> String? {
     guard let owner = try? router.owner(of: name) else { return nil }
-    let answer = try? await router.ask(owner, within: .seconds(1), "runner \(name)") { try await $0.holdReason(name) }
-    return answer ?? nil
+    return try? await router.ask(owner, within: .seconds(1), "runner \(name)") { try await $0.holdReason(name) }
   }
 
   /// All runners, by name. Those whose owner cannot be reached are `unavailable`, and the owner is named.

@@ -1,3 +1,4 @@
+import Cluster
 import Distributed
 import EventLoop
 import Gossip
@@ -54,7 +55,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     guard router.isClustered else { return try await jobs.summary(id) }
-    return try await askHolder(of: id, within: .seconds(10), waits: false) { try await $0.summary(id) }
+    return try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) { try await $0.summary(id) }
   }
 
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
@@ -139,32 +140,26 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   private func find(_ id: JobID, besides asked: NodeName) async throws(SupervisorError) -> NodeName {
     if asked != node, try await router.ask(node, "", { try await $0.has(id) }) { return node }
     // Take both lists at the same instant: a node that returned in between would be in neither, yet may have the job.
-    let (peers, absent) = (view.ownership.peers.filter { $0 != asked }, view.ownership.absent)
-    let found = await withTaskGroup(of: (NodeName, Bool?).self) { group in
+    let peers = view.ownership.peers.filter { $0 != asked }
+    var missing = view.ownership.absent
+    let holder = await withTaskGroup(of: (NodeName, Bool?).self) { group -> NodeName? in
       for peer in peers {
         group.addTask {
           let has = try? await self.router.ask(peer, within: .seconds(5), "", { try await $0.has(id) })
           return (peer, has)
         }
       }
-      var silent: [NodeName] = []
       for await (peer, has) in group {
         if has == true {
           group.cancelAll()
-          return Result<NodeName, Unfound>.success(peer)
+          return peer
         }
-        if has == nil { silent.append(peer) }
+        if has == nil { missing.append(peer) }
       }
-      return .failure(Unfound(silent: silent))
+      return nil
     }
-    switch found {
-    case .success(let peer): return peer
-    case .failure(let unfound):
-      let missing = (unfound.silent + absent).sorted()
-      if missing.isEmpty { throw .store(.notFound(id)) }
-      throw .ownerUnreachable(missing, "no node that can be reached has job \(id)")
-    }
+    if let holder { return holder }
+    if missing.isEmpty { throw .store(.notFound(id)) }
+    throw .ownerUnreachable(missing.sorted(), "no node that can be reached has job \(id)")
   }
-
-  private struct Unfound: Error { let silent: [NodeName] }
 }

@@ -1,3 +1,5 @@
+import Cluster
+
 /// Finds the node for a call about a job, which depends on where jobs are stored: on their runner's owner
 /// (`EmbeddedRouting`) or in one store for all nodes (`SharedRouting`). The calls are those of `RunnerRegistry`.
 protocol JobRouting: Sendable {
@@ -35,6 +37,6 @@ extension JobRouting {
   func askHolder<Value: Sendable>(
     of id: JobID, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    try await askHolder(of: id, within: .seconds(10), body)
+    try await askHolder(of: id, within: ClusterSystem.defaultLimit, body)
   }
 }

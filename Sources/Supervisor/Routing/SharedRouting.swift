@@ -1,3 +1,4 @@
+import Cluster
 import Distributed
 import EventLoop
 import Gossip
@@ -46,7 +47,11 @@ actor SharedRouting: NodeActor, JobRouting {
   }
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    do { try await askHolder(of: id, within: .seconds(10), waits: false) { try await $0.start(id, of: scope) } } catch {
+    do {
+      try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) {
+        try await $0.start(id, of: scope)
+      }
+    } catch {
       guard error.isUnreachable else { throw error }
       try scope.check(try await storing(await shared.record(id)).job)
       try await enqueue(id)

@@ -4,65 +4,25 @@ import Cluster
 
 extension SupervisorError: WireError {
   public func encode(into writer: inout WireWriter) {
-    func begin(_ number: UInt8) { writer.addInteger(number) }
     switch self {
-    case .runnerNotFound(let name):
-      begin(1)
-      writer.add(name)
-    case .queueConflict(let name, let queue):
-      begin(2)
-      writer.add(name)
-      writer.add(queue)
-    case .runnerState(let name, let state, let reason):
-      begin(3)
-      writer.add(name)
-      writer.add(state)
-      writer.add(reason)
-    case .executorNotAllowed(let executor, let runner, let allowed):
-      begin(4)
-      writer.add(executor)
-      writer.add(runner)
-      writer.add(allowed)
-    case .invalidJob(let field, let reason):
-      begin(5)
-      writer.add(field)
-      writer.add(reason)
-    case .draining: begin(6)
-    case .joining: begin(7)
-    case .ownerUnreachable(let nodes, let reason):
-      begin(8)
-      writer.add(nodes)
-      writer.add(reason)
+    case .runnerNotFound(let name): writer.addCase(1, name)
+    case .queueConflict(let name, let queue): writer.addCase(2, name, queue)
+    case .runnerState(let name, let state, let reason): writer.addCase(3, name, state, reason)
+    case .executorNotAllowed(let executor, let runner, let allowed): writer.addCase(4, executor, runner, allowed)
+    case .invalidJob(let field, let reason): writer.addCase(5, field, reason)
+    case .draining: writer.addCase(6)
+    case .joining: writer.addCase(7)
+    case .ownerUnreachable(let nodes, let reason): writer.addCase(8, nodes, reason)
     // Encoded as `ownerUnreachable`, the only form that older members know. Also, `callLost` would wrongly tell the
     // receiver that its own call to this node was lost.
-    case .callLost(let node, let reason):
-      begin(8)
-      writer.add([node])
-      writer.add(reason)
-    case .moving(let id, let node):
-      begin(9)
-      writer.add(id)
-      writer.add(node)
-    case .nodeUnavailable(let node, let reason):
-      begin(10)
-      writer.add(node)
-      writer.add(reason)
-    case .nodeNotReached(let node, let reason):
-      begin(12)
-      writer.add(node)
-      writer.add(reason)
-    case .outOfScope(let id):
-      begin(13)
-      writer.add(id)
-    case .leaseOver(let id):
-      begin(14)
-      writer.add(id)
-    case .duplicate(let id):
-      begin(15)
-      writer.add(id)
-    case .store(let error):
-      begin(11)
-      writer.add(error)
+    case .callLost(let node, let reason): writer.addCase(8, [node], reason)
+    case .moving(let id, let node): writer.addCase(9, id, node)
+    case .nodeUnavailable(let node, let reason): writer.addCase(10, node, reason)
+    case .nodeNotReached(let node, let reason): writer.addCase(12, node, reason)
+    case .outOfScope(let id): writer.addCase(13, id)
+    case .leaseOver(let id): writer.addCase(14, id)
+    case .duplicate(let id): writer.addCase(15, id)
+    case .store(let error): writer.addCase(11, error)
     }
   }
 
@@ -90,29 +50,14 @@ extension SupervisorError: WireError {
 
 extension JobStoreError: WireValue {
   public func encode(into writer: inout WireWriter) {
-    func begin(_ number: UInt8) { writer.addInteger(number) }
     switch self {
-    case .notFound(let id):
-      begin(1)
-      writer.add(id)
-    case .conflict(let id):
-      begin(2)
-      writer.add(id)
-    case .wrongState(let id, let status):
-      begin(3)
-      writer.add(id)
-      writer.add(status)
-    case .unavailable(let reason, let milliseconds):
-      begin(4)
-      writer.add(reason)
-      writer.add(milliseconds)
-    case .invalidCursor(let cursor):
-      begin(5)
-      writer.add(cursor)
-    case .cancelled: begin(6)
-    case .fenced(let id):
-      begin(7)
-      writer.add(id)
+    case .notFound(let id): writer.addCase(1, id)
+    case .conflict(let id): writer.addCase(2, id)
+    case .wrongState(let id, let status): writer.addCase(3, id, status)
+    case .unavailable(let reason, let milliseconds): writer.addCase(4, reason, milliseconds)
+    case .invalidCursor(let cursor): writer.addCase(5, cursor)
+    case .cancelled: writer.addCase(6)
+    case .fenced(let id): writer.addCase(7, id)
     }
   }
 
@@ -127,5 +72,12 @@ extension JobStoreError: WireValue {
     case 7: self = .fenced(try reader.value())
     default: throw MalformedWire("an unknown error of the store")
     }
+  }
+}
+
+extension WireWriter {
+  fileprivate mutating func addCase(_ number: UInt8, _ values: any WireValue...) {
+    addInteger(number)
+    for value in values { value.encode(into: &self) }
   }
 }

@@ -56,22 +56,20 @@ extension Job: WireValue {
   }
 
   public init(from reader: inout WireReader) throws(MalformedWire) {
-    let (id, callerID, contextID): (JobID, String, String) = (
-      try reader.value(), try reader.value(), try reader.value()
-    )
-    let payload: String = try reader.value()
-    let runner: RunnerName = try reader.value()
-    let executor: ExecutorName = try reader.value()
-    let timeoutSeconds: Double = try reader.value()
+    self.init(
+      id: try reader.value(), callerID: try reader.value(), contextID: try reader.value(), payload: try reader.value(),
+      runner: try reader.value(), executor: try reader.value(), timeoutSeconds: try reader.value(),
+      environment: try Self.environment(from: &reader),
+      options: try reader.value(String?.self).map(JobOptions.init(text:)))
+  }
+
+  private static func environment(from reader: inout WireReader) throws(MalformedWire) -> [VariableName: String] {
     var environment: [VariableName: String] = [:]
     for _ in 0..<(try reader.integer(UInt32.self)) {
       let name = VariableName(trusted: try reader.value())
       environment[name] = try reader.value(String.self)
     }
-    self.init(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      timeoutSeconds: timeoutSeconds, environment: environment,
-      options: try reader.value(String?.self).map(JobOptions.init(text:)))
+    return environment
   }
 }
 

@@ -15,8 +15,7 @@ extension WorkRequest: WireValue {
     writer.add(waitMilliseconds)
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
-    let (runner, worker): (RunnerName, WorkerName) = (try reader.value(), try reader.value())
-    self.init(runner: runner, worker: worker)
+    self.init(runner: try reader.value(), worker: try reader.value())
     executors = try reader.value([ExecutorName]?.self).map { Set($0) }
     limit = try reader.value()
     waitMilliseconds = try reader.value()

@@ -83,8 +83,7 @@ struct CrashRecovery {
   private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
     let registered = try await storing(await store.registeredRunners())
     var released: [RunnerName: RegisteredRunner] = [:]
-    var entries: [RunnerName: RegisteredRunner] = [:]
-    for entry in registered { entries[entry.name] = entry }
+    let entries = Dictionary(registered.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     for settings in local.configured.values.sorted(by: { $0.name < $1.name }) {
       let entry = entries[settings.name]
       guard hostsConfigured || (entry != nil && entry?.newOwner == nil) else { continue }

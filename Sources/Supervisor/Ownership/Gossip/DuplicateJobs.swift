@@ -30,8 +30,7 @@ actor DuplicateJobs: NodeActor {
       awaySince = awaySince.filter { members[$0.key] != nil }
       if awaySince[member.name] == nil { awaySince[member.name] = .now }
     } else if let since = awaySince.removeValue(forKey: member.name) {
-      let peer = member.nodeName
-      context.tasks.start { await self.dropCopies(ofJobsAt: peer, createdFrom: since) }
+      context.tasks.start { await self.dropCopies(ofJobsAt: member.nodeName, createdFrom: since) }
     }
   }
 
@@ -65,12 +64,8 @@ actor DuplicateJobs: NodeActor {
 
   /// Deletes the local, unstarted copy of a job if any peer has started it.
   private func dropCopyIfStarted(_ job: Job) async {
-    await withDiscardingTaskGroup { group in
-      for peer in view.ownership.peers {
-        group.addTask {
-          if (try? await self.hasStarted(job, at: peer)) == true { await self.dropCopy(of: job, at: peer) }
-        }
-      }
+    _ = await view.ownership.peers.concurrentMap { peer in
+      if (try? await self.hasStarted(job, at: peer)) == true { await self.dropCopy(of: job, at: peer) }
     }
   }
 
@@ -80,11 +75,10 @@ actor DuplicateJobs: NodeActor {
       let summary = try await peers.ask(peer, "job \(job.id)") { try await $0.summary(job.id) }
       guard summary.status.isFinal || summary.status == .running else { return false }
       return try await peers.ask(peer, "job \(job.id)") { try await $0.hasStarted(job) }
-    } catch {
-      switch error {
-      case .store(.notFound), .moving: return false
-      default: throw error
-      }
+    } catch .store(.notFound) {
+      return false
+    } catch .moving {
+      return false
     }
   }
 

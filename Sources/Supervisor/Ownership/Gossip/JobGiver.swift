@@ -160,9 +160,8 @@ actor JobGiver: NodeActor {
           try? await store.forgetReleased(name)
           return changed()
         }
-        let (owner, epoch) = (former.newOwner, former.entry.epoch)
-        try await peers.ask(owner, within: nil, "the jobs of runner \(name)") {
-          try await $0.receive(name, epoch: epoch, from: node)
+        try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
+          try await $0.receive(name, epoch: former.entry.epoch, from: node)
         }
         // Usually no job is left; any that is may stay for long, so back off.
         try await context.loop.sleep(for: pause)
@@ -226,7 +225,7 @@ actor JobGiver: NodeActor {
           pieces: await pieces(of: records))
       }
       guard await changes.waitUnlessCancelled(while: { changeCount == change }) else {
-        throw SupervisorError.store(.cancelled)
+        throw .store(.cancelled)
       }
     }
   }
@@ -284,9 +283,7 @@ actor JobGiver: NodeActor {
     let decisions = ids.compactMap { id in
       if case .decide(let offer) = outgoing.claim(id) { (id, offer) } else { nil }
     }
-    await withDiscardingTaskGroup { group in
-      for (id, offer) in decisions { group.addTask { await self.decide(id, offer) } }
-    }
+    _ = await decisions.concurrentMap { id, offer in await self.decide(id, offer) }
     await changes.wait(while: { ids.contains { outgoing.isMoved($0) == nil } })
     await scheduleConfirmations()
     changed()
@@ -295,13 +292,7 @@ actor JobGiver: NodeActor {
 
   private func decide(_ id: TransferID, _ offer: OutgoingTransfers.Offer) async {
     let job = MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)
-    let isMoved: Bool
-    do {
-      try await store.move(job, from: offer.status, attempt: offer.attempt)
-      isMoved = true
-    } catch {
-      isMoved = false
-    }
+    let isMoved = (try? await store.move(job, from: offer.status, attempt: offer.attempt)) != nil
     outgoing.decided(id, isMoved: isMoved)
     if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }
     changes.resumeAll()

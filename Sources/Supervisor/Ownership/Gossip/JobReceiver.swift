@@ -245,15 +245,11 @@ actor JobReceiver: NodeActor {
       // The runner may have left again and returned as a new instance.
       guard await self.local.runners[runner.name] === runner else { return }
       await runner.queue.setRead(runner.name)
-      await withDiscardingTaskGroup { group in
-        for (instance, jobs) in running {
-          group.addTask {
-            await instance.idle()
-            // Jobs that the old instance requeued meanwhile go first.
-            await runner.queue.read(runner.name)
-            for id in jobs { await runner.queue.vacate(id, of: runner.name) }
-          }
-        }
+      _ = await running.concurrentMap { instance, jobs in
+        await instance.idle()
+        // Jobs that the old instance requeued meanwhile go first.
+        await runner.queue.read(runner.name)
+        for id in jobs { await runner.queue.vacate(id, of: runner.name) }
       }
     }
   }

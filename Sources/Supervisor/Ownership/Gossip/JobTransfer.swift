@@ -1,3 +1,6 @@
+import Cluster
+import ExactText
+
 // With per-node stores, jobs are transferred from a runner's previous owner, the giver, to its new owner, the receiver.
 // Each side is a value without clock, disk or socket.
 //
@@ -19,12 +22,8 @@ public struct TransferID: Hashable, Sendable {
   public let rawValue: String
 
   static func random() -> TransferID {
-    var digits = ""
-    for _ in 0..<2 {
-      let word = String(UInt64.random(in: 0...(.max)), radix: 16)
-      digits += String(repeating: "0", count: 16 - word.utf8.count) + word
-    }
-    return TransferID(trusted: digits)
+    let bytes = (0..<2).flatMap { _ in UInt64.random(in: 0...(.max)).wireBytes }
+    return TransferID(trusted: bytes.hexadecimal)
   }
 
   /// Wraps an existing ID without validating it.
@@ -183,9 +182,7 @@ struct OutgoingTransfers: Sendable {
 
   /// Looks up transfers that the receiver has committed and acknowledged.
   /// - Returns: those whose move records can be deleted from the store.
-  func acknowledged(_ ids: [TransferID]) -> [TransferID] {
-    ids.filter { if case .moved = states[$0] { true } else { false } }
-  }
+  func acknowledged(_ ids: [TransferID]) -> [TransferID] { ids.filter { isMoved($0) == true } }
 
   /// Forgets moves whose records were deleted from the store.
   mutating func forget(_ ids: [TransferID]) {

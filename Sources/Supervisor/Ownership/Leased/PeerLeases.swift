@@ -57,7 +57,7 @@ actor PeerLeases: NodeActor {
 
   /// Ends the leases of nodes that do not work any more.
   /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
-  private func endLeases(declaredOver: Int64? = nil) async throws(SupervisorError) {
+  private func endLeases(declaredOver: Int64?) async throws(SupervisorError) {
     // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
     let leases = try await storing(await shared.peerLeases())
     for lease in leases {

@@ -38,18 +38,12 @@ actor SharedBacklogs: NodeActor {
       names.formUnion(await queue.unread)
       elsewhere.merge(await queue.elsewhere) { $1 }
     }
-    let held = context.held
     if !elsewhere.isEmpty, let now = try? await shared.backlog(of: Array(elsewhere.keys), limit: 1) {
       let running = Set(now.running.map(\.id))
       for (runner, jobs) in elsewhere where !jobs.isSubset(of: running) { names.insert(runner) }
-      for job in now.running where job.isLost || job.isMine && !held.assumeIsolated({ $0.contains(job.id) }) {
-        names.insert(job.runner)
-      }
+      for job in now.running where job.isLost || isAbandoned(job) { names.insert(job.runner) }
     }
-    for job in check.first {
-      guard let runner = await local.runners[job.runner] else { continue }
-      if await !runner.queue.knows(job.id) { names.insert(job.runner) }
-    }
+    for job in check.first where await isAnyUnknown([job]) { names.insert(job.runner) }
     if !names.isEmpty { await reload(Array(names)) }
   }
 
@@ -83,10 +77,9 @@ actor SharedBacklogs: NodeActor {
   private func takeJobs(of runners: [Runner]) async throws(SupervisorError) {
     let names = runners.map(\.name)
     var readings: [(queue: JobQueue, runners: [RunnerName], number: Int)] = []
-    for (queue, group) in Dictionary(grouping: runners, by: { ObjectIdentifier($0.queue) }).values.map({
-      ($0[0].queue, $0.map(\.name))
-    }) {
-      readings.append((queue, group, await queue.beginReading()))
+    for group in Dictionary(grouping: runners, by: { ObjectIdentifier($0.queue) }).values {
+      let number = await group[0].queue.beginReading()
+      readings.append((group[0].queue, group.map(\.name), number))
     }
     let found: SharedBacklog
     var waiting: [WaitingJob]
@@ -112,8 +105,9 @@ actor SharedBacklogs: NodeActor {
       let snapshot = Backlog.Snapshot(
         waiting: reading.runners.flatMap { waitingOf[$0] ?? [] }.map { Backlog.Ticket($0) },
         running: reading.runners.flatMap { runningOf[$0] ?? [] }.map { ($0.id, $0.runner) })
-      let elsewhere = await reading.queue.apply(snapshot, of: reading.runners, since: reading.number)
-      awaitEnds(of: elsewhere)
+      for (runner, ids) in await reading.queue.apply(snapshot, of: reading.runners, since: reading.number) {
+        for id in ids where elsewhere[id] == nil { awaitEnd(of: id, runner) }
+      }
     }
   }
 
@@ -127,6 +121,11 @@ actor SharedBacklogs: NodeActor {
     return false
   }
 
+  /// Whether this process started a job that none of its runners holds any more.
+  private nonisolated func isAbandoned(_ job: RunningJob) -> Bool {
+    job.isMine && !context.held.assumeIsolated { $0.contains(job.id) }
+  }
+
   /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
   private func recovered(
     _ settings: [RunnerSettings]
@@ -135,8 +134,7 @@ actor SharedBacklogs: NodeActor {
     var attempts = 0
     while true {
       let found = try await storing(await shared.backlog(of: names, limit: Self.page))
-      let held = context.held
-      let unheld = found.running.filter { job in job.isMine && !held.assumeIsolated { $0.contains(job.id) } }
+      let unheld = found.running.filter(isAbandoned)
       let lost = found.running.filter(\.isLost)
       await takeLeased((unheld + lost).filter(\.isLeased))
       let abandoned = unheld.filter { !$0.isLeased }
@@ -159,13 +157,7 @@ actor SharedBacklogs: NodeActor {
     }
   }
 
-  /// Frees the slot of each job that runs elsewhere when it ends. The store reports requeued jobs separately.
-  private func awaitEnds(of jobs: [RunnerName: Set<JobID>]) {
-    for (runner, ids) in jobs {
-      for id in ids where elsewhere[id] == nil { awaitEnd(of: id, runner) }
-    }
-  }
-
+  /// Frees the slot of a job that runs elsewhere when it ends. The store reports requeued jobs separately.
   private func awaitEnd(of id: JobID, _ runner: RunnerName) {
     context.logger.info(
       "a job runs elsewhere, and takes a slot of its runner here", metadata: ["job": "\(id)", "runner": "\(runner)"])
