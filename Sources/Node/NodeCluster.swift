@@ -57,7 +57,7 @@ actor NodeCluster {
         server: { await system.carryOut($0, from: 1) },
         onEvent: { event in
           if case .mustStop(let reason) = event { mustStop(reason) }
-          registry.happened(event)
+          registry.handle(event)
         })
       try await cluster.start()
     } catch let error as UVError {

@@ -38,7 +38,7 @@ struct RegistrationTests {
       on: loop, logger: .silent, server: { _ in [] },
       onEvent: { event in
         if case .claim(let claim) = event, claim.owner == ghost { return }
-        registry.happened(event)
+        registry.handle(event)
       })
     try await cluster.start()
     await registry.join(cluster)

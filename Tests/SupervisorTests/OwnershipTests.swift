@@ -96,15 +96,16 @@ import Testing
       return view
     }
     let queue = QueueName(trusted: "q")
-    #expect(view("n1", [demand(["gpu", "!spot"]), demand(["zone!=west"])]).misfits.map(\.place.rawValue) == ["n2"])
+    #expect(
+      view("n1", [demand(["gpu", "!spot"]), demand(["zone!=west"])]).misplacedQueues.map(\.place.rawValue) == ["n2"])
     #expect(view("n1", [demand(["gpu"], ["zone=west"])]).place(queue)?.rawValue == "n3")
-    #expect(view("n1", [demand([], ["zone=west"])]).misfits.isEmpty)
+    #expect(view("n1", [demand([], ["zone=west"])]).misplacedQueues.isEmpty)
     // With its node gone, one that fits takes it; without any, one of the others, which keeps its jobs.
     let all = ["n2", "n3", "n4"].map { view($0, [demand(["gpu=a100"])], dead: ["n1"]) }
     #expect(all.map { $0.adoptions(at: .now).count } == [2, 0, 0])
     let none = view("n3", [demand(["gpu=a100"])], dead: ["n1", "n2"])
     let other = view("n4", [demand(["gpu=a100"])], dead: ["n1", "n2"])
-    #expect(none.adoptions(at: .now).count + other.adoptions(at: .now).count == 2 && none.misfits.isEmpty)
+    #expect(none.adoptions(at: .now).count + other.adoptions(at: .now).count == 2 && none.misplacedQueues.isEmpty)
     for wrong in ["", "!", "a b", "=x", "!a!=b", "a,b", "é", String(repeating: "x", count: 65)] {
       #expect(NodeTerm(wrong) == nil, "\(wrong)")
     }

@@ -462,13 +462,13 @@ struct TransferModel {
   }
 
   private mutating func finishTransfer(_ id: TransferID, isMoved: Bool, at node: Int) {
-    guard nodes[node].incoming.beginEnd(id) else { return }
+    guard nodes[node].incoming.beginResolving(id) else { return }
     nodes[node].writes.append(isMoved ? .admit(id) : .drop(id))
   }
 
   /// A transfer's end is on disk.
   private mutating func ended(_ id: TransferID, giver: Int, isMoved: Bool, at node: Int) {
-    nodes[node].incoming.end(id, isWritten: true)
+    nodes[node].incoming.endResolving(id, isWritten: true)
     if var pull = nodes[node].pulls[giver], case .ending = pull.state {
       if isMoved {
         pull.acknowledged.append(id)
@@ -576,7 +576,7 @@ struct TransferModel {
   private mutating func askAgain(_ node: Int) {
     let busy = Set(nodes[node].pulls.values.flatMap(\.batch))
     if let giver = pick(nodes[node].incoming.givers.map(index).sorted()) {
-      let ids = nodes[node].incoming.unknown(from: name(giver)).filter { !busy.contains($0) }
+      let ids = nodes[node].incoming.unresolved(from: name(giver)).filter { !busy.contains($0) }
       if fault == .dropsUnanswered {
         for id in ids { finishTransfer(id, isMoved: false, at: node) }
       } else if !ids.isEmpty {

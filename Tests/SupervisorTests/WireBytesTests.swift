@@ -45,7 +45,7 @@ struct WireBytesTests {
     JobRecord(job: job, status: .queued, attempt: 1, createdAt: Timestamp(milliseconds: 1), position: 7)
   }
 
-  private var activity: GiverActivity { GiverActivity(running: [id], waits: true) }
+  private var activity: GiverActivity { GiverActivity(running: [id], hasBacklog: true) }
 
   private var query: JobQuery {
     var query = JobQuery(limit: 7, maximumBytes: 8, parts: [.payload, .result])

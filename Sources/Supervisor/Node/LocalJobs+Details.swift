@@ -2,7 +2,7 @@ import EventLoop
 
 // Queries about the history of jobs and about why a job is waiting.
 
-/// A job with all that is known of it.
+/// A job with its history, its location and the reason why it waits.
 public struct JobDetails: Hashable, Sendable {
   /// The job and its current state.
   public let record: JobRecord
@@ -68,7 +68,7 @@ extension LocalJobs {
     return "next in queue \(runner.queue.name), \(limit)"
   }
 
-  /// A part of a log. Waits for an event that matches, if there is none yet.
+  /// Reads a page of an event log. Waits for an event that matches, if there is none yet.
   func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     var place = request.place
@@ -79,12 +79,12 @@ extension LocalJobs {
       let page = try await storing(
         await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
       ).only(request.filter)
-      let rest = ContinuousClock.now.duration(to: deadline)
-      if !page.events.isEmpty || page.oldest != nil || rest <= .zero && !page.isFull || Task.isCancelled {
+      let remaining = ContinuousClock.now.duration(to: deadline)
+      if !page.events.isEmpty || page.oldest != nil || remaining <= .zero && !page.isFull || Task.isCancelled {
         return page
       }
       place = .after(page.last)
-      if !page.isFull { await signal.wait(after: seen, atMost: rest) }
+      if !page.isFull { await signal.wait(after: seen, atMost: remaining) }
     }
   }
 }

@@ -16,26 +16,26 @@ extension LocalJobs {
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
     if let state = await work(lease)?.renew(lease) { return state }
-    try refuseIfContinued(try await record(lease.job), lease)
+    try refuseIfAwaitingOwner(try await record(lease.job), lease)
     return .lost
   }
 
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     if let isKept = try await work(lease)?.keep(piece, of: lease) { return isKept }
-    try refuseIfContinued(try await record(lease.job), lease)
+    try refuseIfAwaitingOwner(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
   func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
     let wasFirst = await work(lease)?.close(lease, by: .finished(outcome)) == true
     let record = try await record(lease.job)
-    try refuseIfContinued(record, lease)
+    try refuseIfAwaitingOwner(record, lease)
     guard wasFirst || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
   }
 
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
     if await work(lease)?.close(lease, by: .released) == true { return }
-    try refuseIfContinued(try await record(lease.job), lease)
+    try refuseIfAwaitingOwner(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
@@ -45,7 +45,7 @@ extension LocalJobs {
 
   /// Throws a retryable error if the store has a lease that no local runner holds: the next owner is about to resume
   /// it.
-  private func refuseIfContinued(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
+  private func refuseIfAwaitingOwner(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
     guard record.status == .running, record.lease?.number == lease.number else { return }
     throw .store(.unavailable("job \(lease.job) waits for the next owner of its runner", retryAfterMilliseconds: 500))
   }

@@ -141,13 +141,13 @@ actor LocalJobs: NodeActor {
       let isOver = wanted < record.attempt || request.wanted == record.attempt && record.status != .running
       let part = request.part(
         of: output, attempt: min(wanted, record.attempt), isFinal: record.status.isFinal || isOver)
-      let rest = ContinuousClock.now.duration(to: deadline)
+      let remaining = ContinuousClock.now.duration(to: deadline)
       let hasUpdate = !part.isEmpty || part.isFinal || request.attempt != 0 && request.attempt != part.attempt
-      guard !hasUpdate, rest > .zero, !Task.isCancelled else { return part }
+      guard !hasUpdate, remaining > .zero, !Task.isCancelled else { return part }
       if let signal {
-        await signal.wait(after: seen, atMost: rest)
+        await signal.wait(after: seen, atMost: remaining)
       } else {
-        await context.store.logSignal.wait(after: logged, atMost: rest)
+        await context.store.logSignal.wait(after: logged, atMost: remaining)
       }
     }
   }
@@ -186,7 +186,7 @@ actor LocalJobs: NodeActor {
   private func runner(ofJob id: JobID, _ scope: JobScope) async throws(SupervisorError) -> Runner {
     let record = try await record(id)
     try scope.check(record.job)
-    // What was running when the runner changed owner ends here.
+    // A job that was running when its runner changed owner finishes on this node.
     if record.status == .running, let holder = await context.held.holder(of: id) { return holder }
     if let runner = await local.runners[record.job.runner] { return runner }
     if record.status.isFinal { throw .store(.wrongState(id, record.status)) }

@@ -32,10 +32,10 @@ actor LocalNode {
 
   func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let runner = try runner(name)
-    return await counted([await runner.status(queued: await runner.queue.count)])[0]
+    return await withStoredCounts([await runner.status(queued: await runner.queue.count)])[0]
   }
 
-  func statuses() async -> [RunnerStatus] { await counted(await ownStatuses()) }
+  func statuses() async -> [RunnerStatus] { await withStoredCounts(await ownStatuses()) }
 
   /// Returns the runners' statuses, counting only jobs that ended since each runner came to this node.
   func ownStatuses() async -> [RunnerStatus] {
@@ -48,7 +48,7 @@ actor LocalNode {
   }
 
   /// Replaces the in-memory counts of ended jobs with the store's. Keeps the in-memory counts if the store fails.
-  private func counted(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
+  private func withStoredCounts(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
     guard !statuses.isEmpty, let ended = try? await context.store.endedJobs(of: statuses.map(\.name)) else {
       return statuses
     }
@@ -71,7 +71,7 @@ actor LocalNode {
   // MARK: Settings
 
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
-  private func settingsHere(_ settings: RunnerSettings) -> RunnerSettings {
+  private func effective(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
     settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.node])
     if settings.isMisplaced {
@@ -91,7 +91,7 @@ actor LocalNode {
   /// Reapplies a runner's effective settings after a change.
   func adjust(_ name: RunnerName) async {
     guard let runner = runners[name] else { return }
-    let settings = settingsHere(settings(for: name, queue: runner.queue.name))
+    let settings = effective(settings(for: name, queue: runner.queue.name))
     await runner.adjust(settings)
     await runner.queue.adjust(runner)
     context.logger.info(
@@ -127,7 +127,7 @@ actor LocalNode {
     let queue = queues[settings.queue] ?? JobQueue(name: settings.queue, context: context)
     queues[settings.queue] = queue
     let runner = Runner(
-      settingsHere(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
+      effective(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
     runners[settings.name] = runner
     await queue.add(runner, isOpen: isOpen && !isStopped, isRead: isRead)
     return runner
@@ -198,7 +198,7 @@ actor LocalNode {
 
   // MARK: Starting and stopping
 
-  /// Kills what a former process of this node left, and begins to remove the workspaces of its jobs.
+  /// Kills the job processes left by this node's previous run, and begins to remove their workspaces.
   func killOrphans(_ recorded: [ProcessIdentity]) async {
     let instance = context.settings.instance
     let killed = (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded) }) ?? 0
@@ -230,7 +230,7 @@ actor LocalNode {
     return entry
   }
 
-  /// Returns when its running jobs have ended; with `force` it stops them.
+  /// Stops a runner and waits for its running jobs; `force` stops them too.
   /// - Returns: the new registration, which the caller must announce.
   func stopRunner(_ name: RunnerName, force: Bool) async throws(SupervisorError) -> RegisteredRunner {
     let runner = try runner(name)
@@ -239,7 +239,7 @@ actor LocalNode {
     return try await record(runner, isStopped: true)
   }
 
-  /// Writes whether it is stopped, so that a restart finds it as it was.
+  /// Persists whether a runner is stopped, so that the state survives a restart.
   private func record(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)

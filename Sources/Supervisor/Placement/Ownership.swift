@@ -9,7 +9,7 @@ struct Ownership: Sendable {
   /// The claims of all registered runners.
   private(set) var claims: [RunnerName: RunnerClaim] = [:]
   /// Runner counts by queue and owner. This index avoids scanning all claims for each of thousands of queues.
-  private var holders: [QueueName: [MemberName: Int]] = [:]
+  private var runnerCounts: [QueueName: [MemberName: Int]] = [:]
   /// The epochs of removed runners.
   private(set) var removed: [RunnerName: UInt64] = [:]
   /// Every member, this node among them.
@@ -51,7 +51,7 @@ struct Ownership: Sendable {
     sortedNames = nil
     if let before = claims[name] { count(before, by: -1) }
     if claim.state != .removed { count(claim, by: 1) }
-    note(claim.state == .removed ? nil : demands[name], of: name, claim.queueName)
+    index(claim.state == .removed ? nil : demands[name], of: name, claim.queueName)
     if claim.state == .removed {
       claims[name] = nil
       removed[name] = claim.epoch
@@ -66,9 +66,9 @@ struct Ownership: Sendable {
 
   private mutating func count(_ claim: RunnerClaim, by change: Int) {
     let queue = claim.queueName
-    let count = (holders[queue]?[claim.owner] ?? 0) + change
-    holders[queue, default: [:]][claim.owner] = count == 0 ? nil : count
-    if holders[queue]?.isEmpty == true { holders[queue] = nil }
+    let count = (runnerCounts[queue]?[claim.owner] ?? 0) + change
+    runnerCounts[queue, default: [:]][claim.owner] = count == 0 ? nil : count
+    if runnerCounts[queue]?.isEmpty == true { runnerCounts[queue] = nil }
   }
 
   mutating func learn(_ member: Member) {
@@ -145,10 +145,10 @@ struct Ownership: Sendable {
   mutating func learn(_ demand: NodeDemand, of name: RunnerName, queue: QueueName?) {
     demands[name] = demand.isEmpty ? nil : demand
     guard let queue = claims[name].map(\.queueName) ?? queue else { return }
-    note(demands[name], of: name, queue)
+    index(demands[name], of: name, queue)
   }
 
-  private mutating func note(_ demand: NodeDemand?, of name: RunnerName, _ queue: QueueName) {
+  private mutating func index(_ demand: NodeDemand?, of name: RunnerName, _ queue: QueueName) {
     guard demand != nil || queueDemands[queue] != nil else { return }
     queueDemands[queue, default: [:]][name] = demand
     if queueDemands[queue]!.isEmpty { queueDemands[queue] = nil }
@@ -162,16 +162,17 @@ struct Ownership: Sendable {
   /// Returns the nodes that meet a queue's requirements and, among those, match the most preferences.
   private func fitting(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
     guard let demand = demand(of: queue) else { return nodes }
-    let able = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
+    let suitable = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
       .map { node, labels in (node, demand.preferred.count { $0.isMet(by: labels) }) }
-    let most = able.map(\.1).max()
-    return able.filter { $0.1 == most }.map(\.0)
+    let most = suitable.map(\.1).max()
+    return suitable.filter { $0.1 == most }.map(\.0)
   }
 
   /// Local queues whose requirements this node does not meet, each with a node that does.
-  var misfits: [(queue: QueueName, place: NodeName)] {
+  var misplacedQueues: [(queue: QueueName, place: NodeName)] {
     queueDemands.keys.compactMap { queue in
-      guard holders[queue]?[me] != nil, let demand = demand(of: queue), !demand.isMet(by: labels[me] ?? NodeLabels()),
+      guard runnerCounts[queue]?[me] != nil, let demand = demand(of: queue),
+        !demand.isMet(by: labels[me] ?? NodeLabels()),
         let place = place(queue), demand.isMet(by: labels[place.member] ?? NodeLabels())
       else { return nil }
       return (queue, place)
@@ -186,8 +187,8 @@ struct Ownership: Sendable {
     let names = nodes.map { Set($0.map(\.member)) }
     let all = eligible.filter { $0 != node?.member && names?.contains($0) ?? true }
     // If no node meets the requirements, any node may hold the backlog.
-    let able = fitting(all, queue)
-    let candidates = able.isEmpty ? all : able
+    let suitable = fitting(all, queue)
+    let candidates = suitable.isEmpty ? all : suitable
     if let preferred = preferences[queue], candidates.contains(preferred.member) { return preferred }
     return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue))?.nodeName
   }
@@ -203,9 +204,9 @@ struct Ownership: Sendable {
   /// Returns the node that hosts a queue, if any; for a queue split across nodes, the one that should keep it. Never
   /// returns a node that accepts no runners, because the rest of the queue would be left without an owner.
   func owner(of queue: QueueName) -> NodeName? {
-    let owners = callable(holders[queue]?.keys.filter(takesRunners) ?? [])
-    let able = fitting(owners, queue)
-    return Rendezvous.winner(of: queue.rawValue, among: able.isEmpty ? owners : able)?.nodeName
+    let owners = callable(runnerCounts[queue]?.keys.filter(takesRunners) ?? [])
+    let suitable = fitting(owners, queue)
+    return Rendezvous.winner(of: queue.rawValue, among: suitable.isEmpty ? owners : suitable)?.nodeName
   }
 
   /// Returns the orphaned runners that this node should adopt, each with its next epoch.
@@ -230,7 +231,7 @@ struct Ownership: Sendable {
 
   /// Split queues whose local runners should move, each with the node that keeps the queue.
   var splits: [(queue: QueueName, keeper: NodeName)] {
-    holders.compactMap { queue, owners in
+    runnerCounts.compactMap { queue, owners in
       guard owners.count > 1, owners[me] != nil, let keeper = owner(of: queue), keeper.member != me else { return nil }
       return (queue, keeper)
     }

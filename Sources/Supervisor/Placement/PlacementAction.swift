@@ -65,7 +65,7 @@ extension Ownership {
       actions.append(.host(entries.sorted { $0.name < $1.name }, .configured))
     }
     for (queue, keeper) in splits { actions.append(.move(queue, to: keeper)) }
-    for (queue, place) in misfits { actions.append(.move(queue, to: place)) }
+    for (queue, place) in misplacedQueues { actions.append(.move(queue, to: place)) }
     for queue in Set(state.configured.values) where !state.newcomers.isEmpty && owner(of: queue)?.member == me {
       guard let place = place(queue), place.member != me, state.newcomers.contains(place.member) else { continue }
       actions.append(.move(queue, to: place))

@@ -13,7 +13,7 @@ actor PlacementLoop: NodeActor {
   private var task: Task<Void, Never>?
   private let started = ContinuousClock.now
   /// The members that this node knew right after joining.
-  private var metWhenJoining: Set<MemberName> = []
+  private var membersAtJoin: Set<MemberName> = []
   /// Set once the wait for configured runners to be placed has timed out.
   private var hasWaitedForConfigured = false
   /// Runners for which calls await a new owner, each with the node last expected to adopt it.
@@ -26,9 +26,9 @@ actor PlacementLoop: NodeActor {
   }
 
   /// How long unplaced configured runners may delay the node's readiness.
-  private static let placingTime = Duration.seconds(30)
+  private static let placementTimeout = Duration.seconds(30)
   /// How long after its start a node shares the configured runners with members that join.
-  private static let timeToSpread = Duration.seconds(30)
+  private static let rebalanceWindow = Duration.seconds(30)
   /// The batch size for hosting many runners.
   private static let batchSize = 256
 
@@ -68,7 +68,7 @@ actor PlacementLoop: NodeActor {
     guard await !cluster.hasToStop else { return }
     let members = await cluster.members
     for member in members { view.learn(member) }
-    metWhenJoining = Set(members.map(\.name))
+    membersAtJoin = Set(members.map(\.name))
     await hosting.reclaim()
     guard context.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
@@ -126,12 +126,12 @@ actor PlacementLoop: NodeActor {
       if context.lifecycle.isSuspended { continue }
       await carryOut(await ownership.failovers())
       await carryOut(await placements())
-      limitPlacing()
+      checkPlacementTimeout()
       // A reconciliation scans all runners, so one per registration would be quadratic. Unless urgent, they are
       // throttled to a tenth of the time.
       earliest = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
       // Retry without an event: a member that is still joining may be able to take a queue by then.
-      if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misfits.isEmpty {
+      if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misplacedQueues.isEmpty {
         try? await context.loop.sleep(for: .milliseconds(500))
         schedule.request()
       }
@@ -142,8 +142,8 @@ actor PlacementLoop: NodeActor {
     var state = PlacementState(configured: local.configured.mapValues(\.queue))
     // Nodes that start at about the same time share the configured runners, whichever came first. After that, runners
     // stay with their owner. Members' start times are not compared, because clocks differ.
-    if started.duration(to: .now) < Self.timeToSpread {
-      state.newcomers = Set(view.ownership.members.keys).subtracting(metWhenJoining)
+    if started.duration(to: .now) < Self.rebalanceWindow {
+      state.newcomers = Set(view.ownership.members.keys).subtracting(membersAtJoin)
     }
     if !unplaced.isEmpty { state.candidates = await ownership.candidates() }
     return view.ownership.placements(state)
@@ -232,9 +232,10 @@ actor PlacementLoop: NodeActor {
     return "runners of the configuration have no owner yet: \(missing.map(\.rawValue).joined(separator: ", "))"
   }
 
-  /// Stops waiting for unplaced runners after `placingTime`: their designated node may have a different configuration.
-  private func limitPlacing() {
-    guard !hasWaitedForConfigured, let opened = context.lifecycle.opened, opened.duration(to: .now) > Self.placingTime
+  /// Stops waiting for unplaced runners after `placementTimeout`: their designated node may be configured differently.
+  private func checkPlacementTimeout() {
+    guard !hasWaitedForConfigured, let opened = context.lifecycle.opened,
+      opened.duration(to: .now) > Self.placementTimeout
     else { return }
     hasWaitedForConfigured = true
     let names = unplaced.map(\.rawValue).joined(separator: ", ")

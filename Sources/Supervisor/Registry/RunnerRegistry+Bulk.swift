@@ -5,10 +5,10 @@ import EventLoop
 
 extension RunnerRegistry {
   /// The limits of one batch: the number of jobs and their payload bytes.
-  private static var jobsAtOnce: Int { 1000 }
-  private static var bytesAtOnce: Int { 4 << 20 }
+  private static var batchJobs: Int { 1000 }
+  private static var batchBytes: Int { 4 << 20 }
   /// The maximum number of concurrent single calls.
-  private static var callsAtOnce: Int { 256 }
+  private static var maximumConcurrentCalls: Int { 256 }
 
   /// The operation to apply to each job.
   private enum Step { case create, createAndStart, start }
@@ -21,42 +21,43 @@ extension RunnerRegistry {
 
   private func carryOut(_ step: Step, with jobs: [Job]) async -> [SupervisorError?] {
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
-    var places: [NodeName: [Int]] = [:]
+    var indices: [NodeName: [Int]] = [:]
     var rest: [Int] = []
-    let hopeless = step == .start ? [] : await waitingForEver(jobs)
-    for (place, job) in jobs.enumerated() {
-      if hopeless.contains(job.id) {
-        errors[place] = Self.cycle
+    let blocked = step == .start ? [] : await blockedByCycle(jobs)
+    for (index, job) in jobs.enumerated() {
+      if blocked.contains(job.id) {
+        errors[index] = Self.cycle
       } else if let owner = try? router.owner(of: job.runner), view.isPresent(owner.member),
         (try? context.lifecycle.requireOpen()) != nil
       {
-        places[owner, default: []].append(place)
+        indices[owner, default: []].append(index)
       } else {
-        rest.append(place)
+        rest.append(index)
       }
     }
-    let batches = await Array(places).concurrentMap { await self.carryOut(step, with: jobs, $0.value, at: $0.key) }
-    for (place, error) in batches.joined() {
+    let batches = await Array(indices).concurrentMap { await self.carryOut(step, with: jobs, $0.value, at: $0.key) }
+    for (index, error) in batches.joined() {
       switch error {
-      case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(place)
-      default: errors[place] = error
+      case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(index)
+      default: errors[index] = error
       }
     }
-    let missing = rest.sorted()
-    let answers = await failures(of: missing, atOnce: Self.callsAtOnce) { (place) async throws(SupervisorError) in
-      if step != .start { try await self.create(jobs[place]) }
+    let retries = rest.sorted()
+    let answers = await failures(of: retries, atOnce: Self.maximumConcurrentCalls) {
+      (index) async throws(SupervisorError) in
+      if step != .start { try await self.create(jobs[index]) }
     }
-    for (place, error) in zip(missing, answers) { errors[place] = error }
+    for (index, error) in zip(retries, answers) { errors[index] = error }
     if step == .create { return errors }
     // One after the other, so that they are queued in order. An owner that cannot be reached is waited for once.
     var outages: [RunnerName: SupervisorError] = [:]
-    for place in missing where errors[place] == nil {
+    for index in retries where errors[index] == nil {
       do throws(SupervisorError) {
-        if let outage = outages[jobs[place].runner] { throw outage }
-        try await start(jobs[place].id, of: JobScope(runners: [jobs[place].runner]))
+        if let outage = outages[jobs[index].runner] { throw outage }
+        try await start(jobs[index].id, of: JobScope(runners: [jobs[index].runner]))
       } catch {
-        errors[place] = error
-        if error.isTransient { outages[jobs[place].runner] = error }
+        errors[index] = error
+        if error.isTransient { outages[jobs[index].runner] = error }
       }
     }
     return errors
@@ -65,7 +66,7 @@ extension RunnerRegistry {
   /// Like `submit`, but all or nothing: enqueues the jobs only after all are created. If one is rejected, deletes those
   /// that this call created.
   public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    let lookups = await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
+    let lookups = await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       _ = try await self.routing.askStore(of: job) { try await $0.summary(job.id) }
     }
     // Nothing is created unless it is known which jobs are new: a rollback must delete no others.
@@ -74,8 +75,8 @@ extension RunnerRegistry {
       errors = await submit(jobs, starts: false)
       if errors.allSatisfy({ $0 == nil }) { return starts ? await carryOut(.start, with: jobs) : errors }
       let new = jobs.indices.filter { lookups[$0] != nil }
-      for (place, failure) in zip(new, await rollBack(new.map { jobs[$0] })) where failure?.isJobNotFound == false {
-        errors[place] = errors[place] ?? failure
+      for (index, failure) in zip(new, await rollBack(new.map { jobs[$0] })) where failure?.isJobNotFound == false {
+        errors[index] = errors[index] ?? failure
       }
     }
     return errors.map { $0 ?? Self.refusedWithOthers }
@@ -83,7 +84,7 @@ extension RunnerRegistry {
 
   /// Deletes jobs that nobody has started, and returns for each why that failed.
   private func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
-    await failures(of: jobs, atOnce: Self.callsAtOnce) { (job) async throws(SupervisorError) in
+    await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       try await self.routing.askStore(of: job) {
         guard try await $0.summary(job.id).status == .created else { return }
         try await $0.delete(job.id, of: JobScope(runners: [job.runner]))
@@ -98,15 +99,15 @@ extension RunnerRegistry {
 
   /// Sends one owner's batches sequentially, to preserve the queue order.
   private func carryOut(
-    _ step: Step, with jobs: [Job], _ places: [Int], at owner: NodeName
+    _ step: Step, with jobs: [Job], _ indices: [Int], at owner: NodeName
   ) async -> [(Int, SupervisorError?)] {
     var answers: [(Int, SupervisorError?)] = []
-    var rest = places[...]
+    var rest = indices[...]
     while !rest.isEmpty {
       var bytes = 0
-      let part = rest.prefix(Self.jobsAtOnce).prefix { place in
-        defer { bytes += 500 + jobs[place].payload.utf8.count }
-        return bytes < Self.bytesAtOnce
+      let part = rest.prefix(Self.batchJobs).prefix { index in
+        defer { bytes += 500 + jobs[index].payload.utf8.count }
+        return bytes < Self.batchBytes
       }
       rest = rest.dropFirst(part.count)
       let sent = part.map { jobs[$0] }
@@ -133,7 +134,7 @@ extension RunnerRegistry {
   public func each(
     _ ids: [JobID], _ body: @escaping @Sendable (JobID) async throws(SupervisorError) -> Void
   ) async -> [SupervisorError?] {
-    await failures(of: ids, atOnce: Self.callsAtOnce, body)
+    await failures(of: ids, atOnce: Self.maximumConcurrentCalls, body)
   }
 }
 

@@ -46,10 +46,10 @@ extension RunnerRegistry {
       request.place = .since(start)
     }
     while page.events.isEmpty, page.oldest == nil, !Task.isCancelled {
-      let rest = ContinuousClock.now.duration(to: deadline)
-      guard rest > .zero,
+      let remaining = ContinuousClock.now.duration(to: deadline)
+      guard remaining > .zero,
         let update = await watches.next(
-          request, after: page.positions, within: rest, search: { await self.search($0, $1) })
+          request, after: page.positions, within: remaining, search: { await self.search($0, $1) })
       else { break }
       page = page.followed(by: update)
     }

@@ -2,12 +2,12 @@
 
 extension RunnerRegistry {
   /// Bounds on looking up jobs outside the request, so that an unresponsive node does not block a submission.
-  private static var maximumNeighbours: Int { 1000 }
-  private static var timeForNeighbours: Duration { .seconds(2) }
+  private static var maximumLookups: Int { 1000 }
+  private static var lookupTimeout: Duration { .seconds(2) }
 
   /// Refuses a job that would wait for ever.
   func refuseCycle(_ job: Job) async throws(SupervisorError) {
-    if await !waitingForEver([job]).isEmpty { throw Self.cycle }
+    if await !blockedByCycle([job]).isEmpty { throw Self.cycle }
   }
 
   static var cycle: SupervisorError {
@@ -15,30 +15,30 @@ extension RunnerRegistry {
   }
 
   /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one.
-  func waitingForEver(_ jobs: [Job]) async -> Set<JobID> {
+  func blockedByCycle(_ jobs: [Job]) async -> Set<JobID> {
     var after: [JobID: [JobID]] = [:]
     for job in jobs { if let ids = job.options?.after, !ids.isEmpty { after[job.id] = ids } }
     if after.isEmpty { return [] }
     // A dependency may already exist and itself depend on one of the new jobs.
-    var open = Array(Set(after.values.joined()).subtracting(jobs.map(\.id)).prefix(Self.maximumNeighbours))
-    var seen = Set(open)
-    let deadline = ContinuousClock.now + Self.timeForNeighbours
-    while !open.isEmpty, seen.count <= Self.maximumNeighbours {
-      let found = await predecessors(of: open, until: deadline)
-      open = []
+    var frontier = Array(Set(after.values.joined()).subtracting(jobs.map(\.id)).prefix(Self.maximumLookups))
+    var seen = Set(frontier)
+    let deadline = ContinuousClock.now + Self.lookupTimeout
+    while !frontier.isEmpty, seen.count <= Self.maximumLookups {
+      let found = await predecessors(of: frontier, until: deadline)
+      frontier = []
       for (id, ids) in found {
         after[id] = ids
-        open += ids.filter { after[$0] == nil && seen.insert($0).inserted }
+        frontier += ids.filter { after[$0] == nil && seen.insert($0).inserted }
       }
     }
-    return Self.waitingForEver(after)
+    return Self.blockedByCycle(after)
   }
 
   /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
   private func predecessors(of ids: [JobID], until deadline: ContinuousClock.Instant) async -> [JobID: [JobID]] {
     enum Answer: Sendable {
       case job(JobID, [JobID])
-      case timeIsOver
+      case timedOut
     }
     return await withTaskGroup(of: Answer.self) { group in
       for id in ids {
@@ -49,7 +49,7 @@ extension RunnerRegistry {
       }
       group.addTask {
         try? await self.context.loop.sleep(for: max(.zero, deadline - .now))
-        return .timeIsOver
+        return .timedOut
       }
       var (found, missing): ([JobID: [JobID]], Int) = ([:], ids.count)
       while missing > 0, case .job(let id, let after)? = await group.next() {
@@ -62,7 +62,7 @@ extension RunnerRegistry {
   }
 
   /// - Parameter after: the dependencies of each job that has any.
-  static func waitingForEver(_ after: [JobID: [JobID]]) -> Set<JobID> {
+  static func blockedByCycle(_ after: [JobID: [JobID]]) -> Set<JobID> {
     var dependents: [JobID: [JobID]] = [:]
     var counts: [JobID: Int] = [:]
     for (id, others) in after {

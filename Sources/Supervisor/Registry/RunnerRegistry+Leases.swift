@@ -9,11 +9,11 @@ extension RunnerRegistry {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     while true {
       var asked = request
-      let rest = max(.zero, ContinuousClock.now.duration(to: deadline))
-      asked.waitMilliseconds = Int(rest / .milliseconds(1))
+      let remaining = max(.zero, ContinuousClock.now.duration(to: deadline))
+      asked.waitMilliseconds = Int(remaining / .milliseconds(1))
       let request = asked
       do throws(SupervisorError) {
-        return try await router.askOwner(of: request.runner, within: rest + ClusterSystem.defaultLimit) {
+        return try await router.askOwner(of: request.runner, within: remaining + ClusterSystem.defaultLimit) {
           try await $0.fetch(request)
         }
       } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {

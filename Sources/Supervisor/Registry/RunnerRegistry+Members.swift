@@ -2,7 +2,7 @@ import Cluster
 import Distributed
 import Gossip
 
-// The members of the cluster: their status, and what operators do to them.
+// The members of the cluster: their status, and draining or forgetting them.
 
 extension RunnerRegistry {
   /// The advertised API addresses of all known members, whatever their state.

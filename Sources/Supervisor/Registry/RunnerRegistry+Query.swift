@@ -80,23 +80,23 @@ extension RunnerRegistry {
   ) -> Page {
     var position = start
     var positions: [ClusterCursor] = []
-    var places = pages.mapValues { _ in 0 }
+    var indices = pages.mapValues { _ in 0 }
     var jobs: [JobRecord] = []
     var seen: Set<JobID> = []
     var bytes = 0
-    func isBehind(_ a: NodeName, _ b: NodeName) -> Bool {
-      let (first, second) = (pages[a]!.jobs[places[a]!], pages[b]!.jobs[places[b]!])
+    func isOlder(_ a: NodeName, _ b: NodeName) -> Bool {
+      let (first, second) = (pages[a]!.jobs[indices[a]!], pages[b]!.jobs[indices[b]!])
       return first.createdAt == second.createdAt ? a > b : first.createdAt < second.createdAt
     }
     for (node, page) in pages where page.jobs.isEmpty { position.end(node) }
     while jobs.count < query.limit, bytes <= query.maximumBytes || jobs.isEmpty {
-      let open = places.keys.filter { places[$0]! < pages[$0]!.jobs.count }
-      guard let next = open.max(by: isBehind), let page = pages[next] else { break }
-      let place = places[next]!
-      let record = page.jobs[place]
-      places[next] = place + 1
-      position[next] = page.positions[place]
-      let isAtEnd = place + 1 == page.jobs.count
+      let open = indices.keys.filter { indices[$0]! < pages[$0]!.jobs.count }
+      guard let next = open.max(by: isOlder), let page = pages[next] else { break }
+      let index = indices[next]!
+      let record = page.jobs[index]
+      indices[next] = index + 1
+      position[next] = page.positions[index]
+      let isAtEnd = index + 1 == page.jobs.count
       if isAtEnd, page.isLast { position.end(next) }
       // A job on its way to a new owner may be at both for a moment.
       if seen.insert(record.job.id).inserted {

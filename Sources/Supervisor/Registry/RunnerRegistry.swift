@@ -90,7 +90,7 @@ public actor RunnerRegistry {
   }
 
   /// Applies a cluster event. Must be called on the loop.
-  public nonisolated func happened(_ event: ClusterNode.Event) {
+  public nonisolated func handle(_ event: ClusterNode.Event) {
     if case .faults(let faults) = event { faultReports.assumeIsolated { $0.publish(faults) } }
     placement.assumeIsolated { $0.handle(event) }
   }

@@ -11,27 +11,27 @@ struct ClusterCursor: Sendable {
   /// - Throws: `invalidCursor`.
   init(_ text: String?) throws(SupervisorError) {
     guard let text else { return }
-    guard let bytes = [UInt8](hexadecimal: text), let words = try? [String](wireBytes: bytes), !words.isEmpty,
-      words.count.isMultiple(of: 2)
+    guard let bytes = [UInt8](hexadecimal: text), let fields = try? [String](wireBytes: bytes), !fields.isEmpty,
+      fields.count.isMultiple(of: 2)
     else {
       throw .store(.invalidCursor(text))
     }
-    for place in stride(from: 0, to: words.count, by: 2) {
-      if words[place].isEmpty, let milliseconds = Int64(words[place + 1]) {
+    for index in stride(from: 0, to: fields.count, by: 2) {
+      if fields[index].isEmpty, let milliseconds = Int64(fields[index + 1]) {
         start = Timestamp(milliseconds: milliseconds)
         continue
       }
-      guard let node = try? NodeName(words[place]) else { throw .store(.invalidCursor(text)) }
-      positions[node] = words[place + 1]
+      guard let node = try? NodeName(fields[index]) else { throw .store(.invalidCursor(text)) }
+      positions[node] = fields[index + 1]
     }
   }
 
   /// The encoded cursor. Hexadecimal, so that clients never need to escape it.
   var text: String {
-    let words =
+    let fields =
       (start.map { ["", "\($0.milliseconds)"] } ?? [])
       + positions.sorted { $0.key < $1.key }.flatMap { [$0.key.rawValue, $0.value] }
-    return words.wireBytes.hexadecimal
+    return fields.wireBytes.hexadecimal
   }
 
   subscript(node: NodeName) -> String? {

@@ -30,7 +30,7 @@ actor SharedRouting: NodeActor, JobRouting {
   func create(_ job: Job) async throws(SupervisorError) {
     do { try await router.askOwner(of: job.runner, waits: false) { try await $0.create(job) } } catch {
       guard error.isUnreachable else { throw error }
-      try await keep(job, .created)
+      try await storeForOwner(job, .created)
     }
   }
 
@@ -39,7 +39,7 @@ actor SharedRouting: NodeActor, JobRouting {
     do { return try await router.askOwner(of: job.runner, within: nil, waits: false) { try await $0.run(job) } } catch {
       guard error.isUnreachable else { throw error }
     }
-    try await keep(job, .queued)
+    try await storeForOwner(job, .queued)
     // Have the next owner adopt this runner first.
     await placement.want(job.runner)
     defer { placement.stopWanting(job.runner) }
@@ -134,7 +134,7 @@ actor SharedRouting: NodeActor, JobRouting {
 
   /// Writes a job to the shared store on behalf of its runner's owner.
   /// - Parameter status: `created` or `queued`.
-  private func keep(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
+  private func storeForOwner(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     try await local.check(job, queue: claim.queueName)
     try await context.refuseExcess(job)

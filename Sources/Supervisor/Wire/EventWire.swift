@@ -6,7 +6,7 @@ extension JobEvent: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(text()) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let text: String = try reader.value()
-    guard let event = JobEvent.list(text).first else { throw MalformedWire("no event of a job") }
+    guard let event = JobEvent.list(text).first else { throw MalformedWire("an invalid job event") }
     self = event
   }
 }
@@ -45,7 +45,7 @@ extension LogPlace: WireValue {
     case 0: self = .end
     case 1: self = .after(try reader.integer())
     case 2: self = .since(try reader.value())
-    default: throw MalformedWire("no place in a log")
+    default: throw MalformedWire("an invalid log position")
     }
   }
 }
@@ -71,7 +71,7 @@ extension LogRequest: WireValue {
     filter.callerID = try reader.value()
     limit = try reader.value()
     waitMilliseconds = try reader.value()
-    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a page of a log without a place") }
+    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a log request with an invalid limit or wait") }
   }
 }
 

@@ -23,7 +23,7 @@ extension WireValue where Self: CaseIterable & RawRepresentable<String> {
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let word: String = try reader.value()
     guard let value = Self(exactly: word) else {
-      throw MalformedWire("an unknown word \"\(word.shortened(toBytes: 64))\"")
+      throw MalformedWire("an unknown enum case \"\(word.shortened(toBytes: 64))\"")
     }
     self = value
   }
@@ -146,7 +146,7 @@ extension OutputRequest: WireValue {
     waitMilliseconds = try reader.value()
     if reader.remaining > 0 { wanted = try reader.value(Int.self) }
     guard limit > 0, waitMilliseconds >= 0, [stdout, stderr, tail].allSatisfy({ $0 ?? 0 >= 0 }) else {
-      throw MalformedWire("no place in an output")
+      throw MalformedWire("an output request with an invalid offset, limit or wait")
     }
   }
 }
@@ -225,7 +225,7 @@ extension JobQuery: WireValue {
     let flags = try reader.integer(UInt8.self)
     parts = JobParts(rawValue: flags & ~Self.hasMinimumAttempts)
     if flags & Self.hasMinimumAttempts != 0 { minimumAttempts = try reader.value(Int.self) }
-    guard limit > 0, runners?.isEmpty != true else { throw MalformedWire("a page without a place, or of no runner") }
+    guard limit > 0, runners?.isEmpty != true else { throw MalformedWire("an invalid limit or runner filter") }
   }
 }
 

@@ -8,7 +8,7 @@ extension TransferID: WireValue {
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let text: String = try reader.value()
     guard text.utf8.count == 32, text.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x66).contains($0) })
-    else { throw MalformedWire("no id of a transfer") }
+    else { throw MalformedWire("an invalid transfer id") }
     self.init(trusted: text)
   }
 }
@@ -41,17 +41,17 @@ struct GiverActivity: Hashable, Sendable {
   /// The runner's jobs that run there.
   let running: [JobID]
   /// Whether jobs are waiting there, or in-flight writes may add some.
-  let waits: Bool
+  let hasBacklog: Bool
 }
 
 extension GiverActivity: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(running)
-    writer.add(waits)
+    writer.add(hasBacklog)
   }
   init(from reader: inout WireReader) throws(MalformedWire) {
     running = try reader.value()
-    waits = try reader.value()
+    hasBacklog = try reader.value()
   }
 }
 
@@ -123,7 +123,7 @@ extension Release: WireValue {
     if reader.remaining > 0 { histories = try reader.value() }
     if reader.remaining > 0 { pieces = try reader.value() }
     guard histories.isEmpty || histories.count == offers.count, pieces.isEmpty || pieces.count == offers.count else {
-      throw MalformedWire("a job without its history")
+      throw MalformedWire("histories or output that do not match the offers")
     }
   }
 }

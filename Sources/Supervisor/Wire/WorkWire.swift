@@ -19,14 +19,14 @@ extension WorkRequest: WireValue {
     executors = try reader.value([ExecutorName]?.self).map { Set($0) }
     limit = try reader.value()
     waitMilliseconds = try reader.value()
-    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a worker that takes no job") }
+    guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a fetch with an invalid limit or wait") }
   }
 }
 
 extension WorkLease: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(text) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
-    guard let lease = Self(text: try reader.value()) else { throw MalformedWire("no lease") }
+    guard let lease = Self(text: try reader.value()) else { throw MalformedWire("an invalid lease") }
     self = lease
   }
 }
@@ -44,7 +44,7 @@ extension OutputPiece: WireValue {
     var counts: [Int] = []
     for _ in 0..<4 { counts.append(try reader.value()) }
     guard number >= 0, counts.allSatisfy({ $0 >= 0 }), counts[2] <= stdout.bytes.count, counts[3] <= stderr.bytes.count
-    else { throw MalformedWire("no piece of an output") }
+    else { throw MalformedWire("an invalid output piece") }
     self.init(
       number: number,
       output: JobOutput(

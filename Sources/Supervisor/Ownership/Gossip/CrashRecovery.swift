@@ -36,10 +36,10 @@ struct CrashRecovery {
       let started = try await storing(await store.record(job.id))
       if started.lease != nil {
         // Its worker may continue, whoever owns the runner now.
-        if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = former(entry) }
+        if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = releasedInstance(entry) }
         await (hosted[job.runner] ?? released[job.runner]?.runner)?.resume(Backlog.Ticket(started: started), started)
       } else {
-        try await queueAgain(started, by: settings)
+        try await requeueOrFail(started, by: settings)
       }
     }
     await context.fail(orphans, "its runner is no longer registered")
@@ -57,7 +57,7 @@ struct CrashRecovery {
     return Array(released.values)
   }
 
-  /// What this node ran when it stopped, without payloads.
+  /// Returns the jobs that were running when this node stopped, without payloads.
   private func runningJobs() async throws(SupervisorError) -> [JobRecord] {
     var query = JobQuery(limit: 1000, parts: [])
     query.status = .running
@@ -71,7 +71,7 @@ struct CrashRecovery {
   }
 
   /// Recreates a runner that has another owner, to serve the leases that this node granted to remote workers.
-  private func former(_ entry: RegisteredRunner) -> Runner {
+  private func releasedInstance(_ entry: RegisteredRunner) -> Runner {
     let settings = context.overrides[entry.name].applied(
       to: local.settings(for: entry.name, queue: entry.queue), withheld: context.executors.withheld)
     let queue = JobQueue(name: entry.queue, context: context)
@@ -108,7 +108,7 @@ struct CrashRecovery {
   }
 
   /// Requeues or fails an interrupted job, according to its runner's `onNodeLoss` and the attempt limit.
-  private func queueAgain(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
+  private func requeueOrFail(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
     let id = started.job.id
     let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
     if settings.onNodeLoss == .requeue && started.attempt < maximum {

@@ -89,7 +89,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
         await receiver.beginPull(runner, from: former)
         if earlier == nil { await runner.queue.setRead(runner.name) }
       }
-      if let earlier { await receiver.takeBack(runner, from: earlier.runner) }
+      if let earlier { await receiver.reloadReturned(runner, from: earlier.runner) }
     }
     return entries
   }

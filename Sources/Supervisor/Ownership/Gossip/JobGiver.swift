@@ -144,11 +144,11 @@ actor JobGiver: NodeActor {
         let change = changeCount
         let isWriting = await former.runner?.activity.isWriting == true
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
-        let waits = isWriting || hasWaiting
+        let hasBacklog = isWriting || hasWaiting
         guard released[name]?.entry == former.entry else { continue }
-        progress[name]?.isIdle = !waits
+        progress[name]?.isIdle = !hasBacklog
         changes.resumeAll()
-        if !waits, await context.held.jobs(of: name).isEmpty {
+        if !hasBacklog, await context.held.jobs(of: name).isEmpty {
           // A call that found the runner may just have written a job.
           guard changeCount == change else { continue }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
@@ -208,8 +208,8 @@ actor JobGiver: NodeActor {
       let isWriting = await former.runner?.activity.isWriting == true
       let running = await context.held.jobs(of: request.runner)
       // Sorted, for the comparison with `request.known`.
-      let activity = GiverActivity(running: running.sorted(), waits: !ids.isEmpty || isWriting)
-      if !activity.waits {
+      let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting)
+      if !activity.hasBacklog {
         progress[request.runner]?.isIdle = true
         changes.resumeAll()
       }
@@ -329,7 +329,7 @@ actor JobGiver: NodeActor {
 
 extension Release {
   /// The response of a node that has nothing of the runner.
-  static var empty: Release { Release(offers: [], activity: GiverActivity(running: [], waits: false)) }
+  static var empty: Release { Release(offers: [], activity: GiverActivity(running: [], hasBacklog: false)) }
 }
 
 extension Job {

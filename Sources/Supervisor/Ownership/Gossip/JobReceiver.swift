@@ -92,12 +92,12 @@ actor JobReceiver: NodeActor {
         }
         (request.acknowledged, request.refused, request.known) = ([], [], nil)
         deadline = nil
-        if release.activity.waits {
+        if release.activity.hasBacklog {
           await queue.begin(transfer)
           if let first = release.offers.first?.record.position { await queue.expect(first, of: transfer) }
         }
         await queue.setRunning(Set(release.activity.running), at: transfer)
-        if !release.activity.waits { await queue.end(transfer) }
+        if !release.activity.hasBacklog { await queue.end(transfer) }
         if !release.offers.isEmpty {
           try await take(release, from: transfer, runner, &request)
           // Back off while the giver cannot commit any move.
@@ -107,7 +107,7 @@ actor JobReceiver: NodeActor {
           } else {
             pause = .milliseconds(20)
           }
-        } else if !release.activity.waits && release.activity.running.isEmpty {
+        } else if !release.activity.hasBacklog && release.activity.running.isEmpty {
           return
         } else {
           request.known = release.activity
@@ -134,15 +134,15 @@ actor JobReceiver: NodeActor {
     _ release: Release, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
   ) async throws(SupervisorError) {
     var jobs: [IncomingJob] = []
-    for (place, offer) in release.offers.enumerated() {
+    for (index, offer) in release.offers.enumerated() {
       if let present = try? await store.record(offer.record.job.id), present.job != offer.record.job {
         request.refused.append(offer.record.job.id)
       } else {
         jobs.append(
           IncomingJob(
             transfer: offer.transfer, record: offer.record, giver: transfer.giver,
-            history: release.histories.isEmpty ? "" : release.histories[place],
-            pieces: release.pieces.isEmpty ? [] : release.pieces[place]))
+            history: release.histories.isEmpty ? "" : release.histories[index],
+            pieces: release.pieces.isEmpty ? [] : release.pieces[index]))
       }
     }
     guard !jobs.isEmpty else { return }
@@ -168,7 +168,7 @@ actor JobReceiver: NodeActor {
   /// Asks the givers of all staged jobs for their decisions, and returns whether any job is still staged.
   private func claimStaged() async -> Bool {
     for giver in await staged.incoming.givers.sorted() {
-      let ids = await staged.incoming.unknown(from: giver)
+      let ids = await staged.incoming.unresolved(from: giver)
       do {
         try await resolve(ids, try await peers.ask(giver, "its decision") { try await $0.claim(ids) })
       } catch {
@@ -227,7 +227,7 @@ actor JobReceiver: NodeActor {
 
   /// Reloads the backlog of a runner that has returned; the queue starts no job until then. Jobs that its earlier
   /// instances still run occupy slots until they end.
-  func takeBack(_ runner: Runner, from previous: Runner?) async {
+  func reloadReturned(_ runner: Runner, from previous: Runner?) async {
     // Several earlier instances of the runner may still hold jobs.
     var instances = await context.held.runners.filter { $0.name == runner.name && $0 !== runner }
     if let previous, !instances.contains(where: { $0 === previous }) { instances.append(previous) }

@@ -9,7 +9,7 @@ import ExactText
 //   keeps them on disk, not runnable   <----
 //   claim --------------------------------->   writes `moved` and forgets the job, in one transaction: the decision
 //   makes them runnable, on disk       <----   or "not moved", which withdraws the offer for good
-//   settled ------------------------------->   forgets that it moved them
+//   acknowledge --------------------------->   forgets that it moved them
 //
 // A job belongs only to the giver before the decision and only to the receiver after it, so it is runnable on at most
 // one node. The giver keeps undecided offers in memory only, so a crash withdraws them. After a lost response either
@@ -126,7 +126,7 @@ struct OutgoingTransfers: Sendable {
 
   /// - Parameter moved: the unacknowledged moves found in the store at startup.
   init(moved: [MovedJob] = []) {
-    for job in moved { note(job) }
+    for job in moved { track(job) }
   }
 
   /// Offers a job, replacing any open offer of it.
@@ -154,10 +154,10 @@ struct OutgoingTransfers: Sendable {
   /// - Parameter isMoved: whether the decision is on disk; if not, nothing was written.
   mutating func decided(_ id: TransferID, isMoved: Bool) {
     guard case .deciding(let offer) = states.removeValue(forKey: id) else { return }
-    if isMoved { note(MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)) }
+    if isMoved { track(MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)) }
   }
 
-  private mutating func note(_ job: MovedJob) {
+  private mutating func track(_ job: MovedJob) {
     states[job.transfer] = .moved(job)
     receivers[job.job] = (job.receiver, (receivers[job.job]?.transfers ?? 0) + 1)
   }
@@ -216,9 +216,9 @@ struct OutgoingTransfers: Sendable {
 
 /// The receiver's state: the staged jobs that await their giver's decision.
 struct IncomingTransfers: Sendable {
-  private var kept: [TransferID: IncomingJob] = [:]
+  private var staged: [TransferID: IncomingJob] = [:]
   /// The transfers whose outcome is being committed.
-  private var ending: Set<TransferID> = []
+  private var resolving: Set<TransferID> = []
 
   /// - Parameter jobs: the staged jobs found in the store at startup.
   init(_ jobs: [IncomingJob] = []) { keep(jobs) }
@@ -227,35 +227,35 @@ struct IncomingTransfers: Sendable {
   mutating func keep(_ jobs: [IncomingJob]) {
     for var job in jobs {
       job.pieces = []
-      kept[job.transfer] = job
+      staged[job.transfer] = job
     }
   }
 
-  subscript(id: TransferID) -> IncomingJob? { kept[id] }
+  subscript(id: TransferID) -> IncomingJob? { staged[id] }
 
   /// Begins to resolve a transfer whose decision is known.
   /// - Returns: whether the caller must commit the outcome; `false` if that is in progress or done.
-  mutating func beginEnd(_ id: TransferID) -> Bool { kept[id] != nil && ending.insert(id).inserted }
+  mutating func beginResolving(_ id: TransferID) -> Bool { staged[id] != nil && resolving.insert(id).inserted }
 
-  func isEnding(_ id: TransferID) -> Bool { ending.contains(id) }
+  func isResolving(_ id: TransferID) -> Bool { resolving.contains(id) }
 
   /// - Parameter isWritten: whether the outcome was committed, so that the job is admitted or discarded.
-  mutating func end(_ id: TransferID, isWritten: Bool) {
-    ending.remove(id)
-    if isWritten { kept[id] = nil }
+  mutating func endResolving(_ id: TransferID, isWritten: Bool) {
+    resolving.remove(id)
+    if isWritten { staged[id] = nil }
   }
 
   /// Returns the transfers still to be claimed from a giver.
-  func unknown(from giver: NodeName) -> [TransferID] { kept.filter { $0.value.giver == giver }.map(\.key) }
+  func unresolved(from giver: NodeName) -> [TransferID] { staged.filter { $0.value.giver == giver }.map(\.key) }
 
   /// The nodes whose decisions are outstanding.
-  var givers: Set<NodeName> { Set(kept.values.map(\.giver)) }
+  var givers: Set<NodeName> { Set(staged.values.map(\.giver)) }
 
-  var count: Int { kept.count }
+  var count: Int { staged.count }
 
   /// Whether a job of this runner is staged.
-  func contains(_ runner: RunnerName) -> Bool { kept.values.contains { $0.record.job.runner == runner } }
+  func contains(_ runner: RunnerName) -> Bool { staged.values.contains { $0.record.job.runner == runner } }
 
   /// Returns the node that offered a staged job.
-  func giver(of job: JobID) -> NodeName? { kept.values.first { $0.record.job.id == job }?.giver }
+  func giver(of job: JobID) -> NodeName? { staged.values.first { $0.record.job.id == job }?.giver }
 }

@@ -31,16 +31,16 @@ actor StagedJobs {
     _ id: TransferID, by commit: @Sendable (IncomingJob) async throws(SupervisorError) -> Void
   ) async throws(SupervisorError) {
     guard let job = incoming[id] else { return }
-    guard incoming.beginEnd(id) else {
-      await resolutions.wait(while: { incoming.isEnding(id) })
+    guard incoming.beginResolving(id) else {
+      await resolutions.wait(while: { incoming.isResolving(id) })
       if incoming[id] == nil { return }
       throw .store(.unavailable("a job could not be moved", retryAfterMilliseconds: 100))
     }
     defer { resolutions.resumeAll() }
     do { try await commit(job) } catch {
-      incoming.end(id, isWritten: false)
+      incoming.endResolving(id, isWritten: false)
       throw error
     }
-    incoming.end(id, isWritten: true)
+    incoming.endResolving(id, isWritten: true)
   }
 }

@@ -55,7 +55,7 @@ actor PeerLeases: NodeActor {
     }
   }
 
-  /// Ends the leases of nodes that do not work any more.
+  /// Ends the leases of nodes that no longer run jobs.
   /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
   private func endLeases(declaredOver: Int64?) async throws(SupervisorError) {
     // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
@@ -78,7 +78,7 @@ actor PeerLeases: NodeActor {
     }
   }
 
-  // MARK: Certain deaths
+  // MARK: Processes known to be dead
 
   /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
   /// guard has killed its jobs. A timeout proves nothing.
@@ -96,7 +96,7 @@ actor PeerLeases: NodeActor {
       _ = try await storing(await shared.end(leases))
       context.logger.notice("the process of a node is gone, its lease was ended", metadata: ["node": "\(name)"])
     } catch {
-      context.logger.debug("cannot end a lease, waiting for its end", metadata: ["reason": "\(error)"])
+      context.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
     }
     schedule.request()
   }

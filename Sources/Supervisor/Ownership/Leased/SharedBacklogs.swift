@@ -5,7 +5,7 @@ import Logging
 actor SharedBacklogs: NodeActor {
   nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  /// Waits for the end of jobs that run elsewhere and take slots here.
+  /// One task for each job that runs on another node and occupies a slot here; it waits for the job to end.
   private var elsewhere: [JobID: Task<Void, Never>] = [:]
 
   init(_ services: NodeServices, _ shared: any SharedJobStore) {
@@ -21,7 +21,7 @@ actor SharedBacklogs: NodeActor {
     guard !context.lifecycle.isSuspended else { return }
     let found = await local.runners(named: names)
     guard !found.isEmpty else { return }
-    do throws(SupervisorError) { try await takeJobs(of: found) } catch {
+    do throws(SupervisorError) { try await loadJobs(of: found) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
       context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
@@ -72,9 +72,9 @@ actor SharedBacklogs: NodeActor {
     elsewhere = [:]
   }
 
-  /// Reads the unfinished jobs of runners: recovers what ran on nodes that are gone, inserts what waits, and takes
-  /// account of what runs elsewhere.
-  private func takeJobs(of runners: [Runner]) async throws(SupervisorError) {
+  /// Reads the unfinished jobs of runners: recovers those of dead nodes, enqueues the waiting ones, and reserves slots
+  /// for those that run elsewhere.
+  private func loadJobs(of runners: [Runner]) async throws(SupervisorError) {
     let names = runners.map(\.name)
     var readings: [(queue: JobQueue, runners: [RunnerName], number: Int)] = []
     for group in Dictionary(grouping: runners, by: { ObjectIdentifier($0.queue) }).values {
@@ -84,7 +84,7 @@ actor SharedBacklogs: NodeActor {
     let found: SharedBacklog
     var waiting: [WaitingJob]
     do throws(SupervisorError) {
-      found = try await recovered(runners.map(\.settings))
+      found = try await readAfterRecovery(runners.map(\.settings))
       waiting = found.waiting
       // A runner whose backlog is loaded needs only the requeued jobs, which are at the front.
       let areNew = await areUnread(readings.map(\.queue))
@@ -127,7 +127,7 @@ actor SharedBacklogs: NodeActor {
   }
 
   /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
-  private func recovered(
+  private func readAfterRecovery(
     _ settings: [RunnerSettings]
   ) async throws(SupervisorError) -> SharedBacklog {
     let names = settings.map(\.name)
@@ -136,7 +136,7 @@ actor SharedBacklogs: NodeActor {
       let found = try await storing(await shared.backlog(of: names, limit: Self.page))
       let unheld = found.running.filter(isAbandoned)
       let lost = found.running.filter(\.isLost)
-      await takeLeased((unheld + lost).filter(\.isLeased))
+      await adoptLeased((unheld + lost).filter(\.isLeased))
       let abandoned = unheld.filter { !$0.isLeased }
       attempts += 1
       guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else { return found }
@@ -145,7 +145,7 @@ actor SharedBacklogs: NodeActor {
   }
 
   /// Adopts jobs leased to remote workers, whichever node granted the lease.
-  private func takeLeased(_ jobs: [RunningJob]) async {
+  private func adoptLeased(_ jobs: [RunningJob]) async {
     guard !jobs.isEmpty else { return }
     do throws(JobStoreError) {
       for record in try await shared.adoptLeased(jobs) {
