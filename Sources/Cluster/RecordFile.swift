@@ -71,6 +71,6 @@ extension RecordsUnreadable {
 
 /// A change to the records could not be persisted.
 public struct RecordsUnwritable: Error, Hashable, Sendable {
-  /// The I/O error or the exceeded limit, for the operator.
+  /// The I/O error, the exceeded limit or the lost conflict, for the operator.
   public let reason: String
 }

@@ -109,7 +109,11 @@ public actor RecordKeeper {
       fallbacks[subject] = nil
       ends.resumeAll()
     }
-    guard learn(record) else { throw RecordsUnwritable(reason: "the record limit is reached") }
+    guard learn(record) else {
+      // The limit applies only to new subjects. An existing record can win by the conflict rule of its kind.
+      throw RecordsUnwritable(
+        reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
+    }
     do throws(RecordsUnwritable) { try await write() } catch {
       if !record.isRemoved, map[subject] == record { rollBack(record) }
       scheduleWrite()

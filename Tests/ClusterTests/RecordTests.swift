@@ -65,6 +65,21 @@ struct RecordTests {
     }
   }
 
+  @Test func `a change that loses by its kind's rule is not blamed on the record limit`() async throws {
+    try await withDirectory { directory in
+      try await withLoop { loop in
+        let oldestWins = RecordRule(overrides: { $1.isNewer(than: $0) })
+        let keeper = try RecordKeeper(
+          path: "\(directory)/records", author: MemberName("a"), rules: RecordRules([Self.kind: oldestWins]), on: loop,
+          logger: Logger(label: "test"), onChange: { _ in })
+        try await set("r", [1], at: keeper)
+        await #expect(throws: RecordsUnwritable(reason: "the existing record takes precedence")) {
+          try await set("r", [2], at: keeper)
+        }
+      }
+    }
+  }
+
   @Test func `many changes at once are all on the disk, and each wins over the one before`() async throws {
     try await withDirectory { directory in
       try await withLoop { loop in
