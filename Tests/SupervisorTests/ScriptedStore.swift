@@ -19,6 +19,7 @@ actor ScriptedStore: JobStore {
   private var refusals: [String: [JobStoreError]] = [:]
   private var recordIsUnreadable = false
   private var endsAreHeldBack = false
+  var shared = SharedState()
 
   init(on loop: EventLoop) {
     self.loop = loop

@@ -9,8 +9,8 @@ import Testing
 
 @testable import Supervisor
 
-@Suite("Registrations in a cluster", .timeLimit(.minutes(5)))
-struct RegistrationTests {
+@Suite(.timeLimit(.minutes(5)))
+struct RunnerHostingTests {
   @Test("a registration whose claim does not win is an error, and one that wins is none")
   func losing() async throws {
     let directory = TemporaryDirectory()

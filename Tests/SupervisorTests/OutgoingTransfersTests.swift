@@ -1,0 +1,20 @@
+import Testing
+
+@testable import Supervisor
+
+struct OutgoingTransfersTests {
+  @Test func `a claimed offer cannot be withdrawn, and its move is kept until it is forgotten`() {
+    var transfers = OutgoingTransfers()
+    let (job, peer, claimed, open) = (sampleJob(), NodeName(trusted: "m"), TransferID.random(), TransferID.random())
+    transfers.offer(JobRecord(job: job, createdAt: .now), to: peer, as: claimed)
+    transfers.offer(JobRecord(job: sampleJob("k"), createdAt: .now), to: peer, as: open)
+    _ = transfers.claim(claimed)
+    transfers.withdraw(job.runner)
+    let claims = [transfers.claim(claimed), transfers.claim(open)]
+    #expect(claims == [.wait, .notMoved])
+    transfers.decided(claimed, isMoved: true)
+    #expect(transfers.receiver(of: job.id) == peer)
+    transfers.forget([claimed])
+    #expect(transfers.receiver(of: job.id) == nil)
+  }
+}
