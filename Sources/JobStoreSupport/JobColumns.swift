@@ -53,12 +53,6 @@ public enum JobColumns {
     JobCursor(createdAt: Timestamp(milliseconds: row.time(10)!), seq: row.int(19)!).text
   }
 
-  /// Reads a waiting job's timing from `not_before` at `column` and `options` in the next column.
-  public static func timing(_ row: some StoredRow, at column: Int) -> JobTiming? {
-    JobTiming(
-      row.text(column + 1).map(JobOptions.init(text:)), notBefore: row.time(column).map(Timestamp.init(milliseconds:)))
-  }
-
   /// The environment of a job as one value, a JSON object; `nil` when it is empty.
   public static func encode(_ environment: [VariableName: String]) -> [UInt8]? {
     if environment.isEmpty { return nil }

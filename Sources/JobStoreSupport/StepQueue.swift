@@ -5,6 +5,17 @@ public protocol QueuedStep: Sendable {
   func refuse(_ error: JobStoreError)
 }
 
+extension JobTransition {
+  /// Whether it records something that has already happened to an attempt, so that a store must retry it until it is
+  /// written.
+  public var isEssential: Bool {
+    switch self {
+    case .finish, .requeue, .retryAfterBackoff, .putBack, .spawned: true
+    case .enqueue, .start, .hurry, .retry: false
+    }
+  }
+}
+
 /// Steps that are not stored yet, in the order of their requests.
 ///
 /// This is group commit: while one transaction is under way, the steps for the next one gather, so that its fsync is

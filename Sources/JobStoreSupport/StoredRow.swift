@@ -1,4 +1,3 @@
-import JSON
 import Supervisor
 
 /// A row of a query result. Accessors take a zero-based column index and return `nil` for NULL.
@@ -62,10 +61,22 @@ extension WaitingJob {
   /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options` and the bytes of `caller_id`, the first
   /// columns of a row.
   public init(_ row: some StoredRow) {
+    let notBefore = row.time(4).map(Timestamp.init(milliseconds:))
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
-      executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0, timing: JobColumns.timing(row, at: 4),
-      callerID: row.encodedText(6)!)
+      executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0,
+      timing: JobTiming(row.text(5).map(JobOptions.init(text:)), notBefore: notBefore), callerID: row.encodedText(6)!)
+  }
+}
+
+extension LoggedEvent {
+  /// Reads the events of one log row from its columns `seq`, `job`, `runner`, `caller_id`, `events` and `trace`.
+  public static func list(_ row: some StoredRow) -> [LoggedEvent] {
+    JobEvent.list(row.text(4)!).map {
+      LoggedEvent(
+        position: row.int(0)!, job: JobID(trusted: row.text(1)!), runner: RunnerName(trusted: row.text(2)!),
+        callerID: row.text(3)!, event: $0, trace: row.text(5).flatMap(TraceContext.init))
+    }
   }
 }
 

@@ -25,14 +25,7 @@ struct PendingStep: QueuedStep {
   func refuse(_ error: JobStoreError) { continuation.resume(returning: .failure(error)) }
 
   /// Whether the step is retried until it is written: a job's end must not be lost.
-  var isEssential: Bool {
-    switch kind {
-    case .transition(.finish), .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack),
-      .transition(.spawned):
-      true
-    default: false
-    }
-  }
+  var isEssential: Bool { if case .transition(let transition) = kind { transition.isEssential } else { false } }
 
   /// Returns the record after this step, or `nil` if the step removes the job.
   func apply(to record: JobRecord?) throws(JobStoreError) -> JobRecord? {
@@ -82,14 +75,6 @@ struct JobChange: Sendable {
   /// Whether a finished job is retried, so that its output must move to `pieces`.
   var movesOutput = false
 
-  init(id: JobID, exists: Bool, record: JobRecord?, output: JobOutput? = nil) {
-    self.id = id
-    self.exists = exists
-    self.record = record
-    self.output = output
-    job = record?.job
-  }
-
   /// Records a step's events. Call it after applying the step to `record`.
   fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
     switch step.kind {
@@ -134,7 +119,7 @@ struct Commit: Sendable {
       if place == changes.count {
         places[step.id] = place
         let onDisk = jobs.onDisk(step.id)!
-        changes.append(JobChange(id: step.id, exists: onDisk != nil, record: onDisk))
+        changes.append(JobChange(id: step.id, exists: onDisk != nil, record: onDisk, job: onDisk?.job))
       }
       do throws(JobStoreError) {
         changes[place].record = try step.apply(to: changes[place].record)
@@ -184,10 +169,10 @@ struct Commit: Sendable {
   /// - Returns: the jobs that were not created because they already exist.
   func write(to database: Database) throws -> Set<JobID> {
     // GRDB's `inTransaction` compiles both statements anew each time, which takes as long as to write a job.
-    try database.cachedStatement(sql: "BEGIN IMMEDIATE").run()
+    try database.run("BEGIN IMMEDIATE")
     do {
       let present = try apply(to: database)
-      try database.cachedStatement(sql: "COMMIT").run()
+      try database.run("COMMIT")
       return present
     } catch {
       // SQLite rolls back by itself after some errors. Report the original error either way.
@@ -224,11 +209,11 @@ struct Commit: Sendable {
   private func write(_ change: JobChange, to database: Database, _ statements: FrequentStatements) throws -> Bool {
     let id: [BoundValue] = [.text(change.id.rawValue)]
     if change.exists && (change.record == nil || change.replaces) {
-      try database.cachedStatement(sql: "DELETE FROM jobs WHERE id = ?").run(id)
+      try database.run("DELETE FROM jobs WHERE id = ?", id)
     }
     let lines = change.events.text()
     if let record = change.record {
-      if change.movesOutput { for sql in JobRow.moveOutput { try database.cachedStatement(sql: sql).run(id) } }
+      if change.movesOutput { for sql in JobRow.moveOutput { try database.run(sql, id) } }
       let own = change.formerEvents == 0 ? lines : change.events.dropFirst(change.formerEvents).text()
       let history = change.formerHistory + own
       if change.exists && !change.replaces {
@@ -238,10 +223,8 @@ struct Commit: Sendable {
         if database.changesCount == 0 { return false }
       }
       if let output = change.output {
-        if let values = JobRow.outputValues(record, output) {
-          try database.cachedStatement(sql: JobRow.insertOutput).run(values)
-        }
-        if output.replacesPieces { try database.cachedStatement(sql: JobRow.deletePieces).run(id) }
+        if let values = JobRow.outputValues(record, output) { try database.run(JobRow.insertOutput, values) }
+        if output.replacesPieces { try database.run(JobRow.deletePieces, id) }
       }
     }
     if let last = change.events.last, let job = change.job {
@@ -263,32 +246,27 @@ struct Commit: Sendable {
           runner.name.rawValue, runner.queue.rawValue, runner.isStopped, Int64(clamping: runner.epoch),
           runner.newOwner?.rawValue,
         ])
-    case .forget(let name):
-      try database.execute(sql: "DELETE FROM runners WHERE name = ?", arguments: [name.rawValue])
+    case .forget(let name): try database.run("DELETE FROM runners WHERE name = ?", [.text(name.rawValue)])
     case .forgetReleased(let name):
-      try database.execute(
-        sql: "DELETE FROM runners WHERE name = ? AND new_owner IS NOT NULL", arguments: [name.rawValue])
+      try database.run("DELETE FROM runners WHERE name = ? AND new_owner IS NOT NULL", [.text(name.rawValue)])
     case .keep(let job):
-      try database.cachedStatement(sql: JobRow.insertIncoming).run(JobRow.incomingValues(job))
+      try database.run(JobRow.insertIncoming, JobRow.incomingValues(job))
       for piece in job.pieces {
-        try database.cachedStatement(sql: JobRow.insertIncomingPiece)
-          .run(JobRow.pieceValues(piece.piece, of: job.transfer.rawValue, attempt: piece.attempt))
+        let values = JobRow.pieceValues(piece.piece, of: job.transfer.rawValue, attempt: piece.attempt)
+        try database.run(JobRow.insertIncomingPiece, values)
       }
     case .drop(let id):
-      for table in ["incoming", "incoming_pieces"] {
-        try database.cachedStatement(sql: "DELETE FROM \(table) WHERE transfer = ?").execute(arguments: [id.rawValue])
-      }
+      try database.run("DELETE FROM incoming WHERE transfer = ?", [.text(id.rawValue)])
+      try database.run("DELETE FROM incoming_pieces WHERE transfer = ?", [.text(id.rawValue)])
     case .moved(let job):
-      try database.cachedStatement(sql: "INSERT INTO moved (transfer, id, runner, receiver) VALUES (?, ?, ?, ?)")
-        .execute(
-          arguments: [job.transfer.rawValue, job.job.rawValue, job.runner.rawValue, job.receiver.rawValue])
-    case .forgetMoved(let id):
-      try database.cachedStatement(sql: "DELETE FROM moved WHERE transfer = ?").execute(arguments: [id.rawValue])
+      try database.run(
+        "INSERT INTO moved (transfer, id, runner, receiver) VALUES (?, ?, ?, ?)",
+        [job.transfer.rawValue, job.job.rawValue, job.runner.rawValue, job.receiver.rawValue].map { .text($0) })
+    case .forgetMoved(let id): try database.run("DELETE FROM moved WHERE transfer = ?", [.text(id.rawValue)])
     case .piece(let piece, let id, let attempt):
-      try database.cachedStatement(sql: JobRow.insertPiece)
-        .run(JobRow.pieceValues(piece, of: id.rawValue, attempt: attempt))
+      try database.run(JobRow.insertPiece, JobRow.pieceValues(piece, of: id.rawValue, attempt: attempt))
     case .adoptPieces(let transfer, let job):
-      try database.cachedStatement(sql: JobRow.adoptPieces).execute(arguments: [job.rawValue, transfer.rawValue])
+      try database.run(JobRow.adoptPieces, [.text(job.rawValue), .text(transfer.rawValue)])
     }
   }
 }

@@ -63,8 +63,7 @@ final class Connections: Sendable {
 
   /// Runs work with exclusive use of the writer connection. The order of concurrent calls is unspecified.
   func write(_ work: @escaping @Sendable (Database) -> Void) {
-    let pool = pool
-    onThreadPool { pool.writeWithoutTransaction(work) }
+    onThreadPool { [pool] in pool.writeWithoutTransaction(work) }
   }
 
   /// Like `write`, but waits for the result.

@@ -165,6 +165,7 @@ enum JobRow {
     """
 
   static let columns = list(.all)
+  static let select = "SELECT \(columns) FROM jobs WHERE id = ?"
   static func list(_ parts: JobParts) -> String { JobColumns.list(parts, bytes: "BLOB") }
   static func record(_ row: some StoredRow) throws -> JobRecord {
     try JobRecord(row, environment: JobColumns.environment(row))

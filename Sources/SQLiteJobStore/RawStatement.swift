@@ -16,6 +16,20 @@ enum BoundValue {
   case real(Double)
 }
 
+extension Database {
+  /// Runs `sql` as a cached statement; see `Statement.run`.
+  func run(_ sql: String, _ values: [BoundValue] = [], _ body: (RawRow) throws -> Void = { _ in }) throws {
+    try cachedStatement(sql: sql).run(values, body)
+  }
+
+  /// Runs `sql` as a cached statement, and decodes each result row.
+  func fetch<Value>(_ sql: String, _ values: [BoundValue], _ decode: (RawRow) -> Value) throws -> [Value] {
+    var rows: [Value] = []
+    try run(sql, values) { rows.append(decode($0)) }
+    return rows
+  }
+}
+
 extension Statement {
   /// Runs the statement with one value per parameter.
   /// - Parameter body: called for each result row, which is valid only during the call.

@@ -45,7 +45,7 @@ final class RecordTable {
   func beginBatch() -> [JobID] { reads.begin() }
 
   static func fetch(_ ids: [JobID], from database: Database) throws -> [RecordReads.Answer] {
-    let statement = try database.cachedStatement(sql: "SELECT \(JobRow.columns) FROM jobs WHERE id = ?")
+    let statement = try database.cachedStatement(sql: JobRow.select)
     return ids.map { id in
       // An unreadable record does not fail the others.
       var record: JobRecord?

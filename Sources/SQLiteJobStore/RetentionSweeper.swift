@@ -68,13 +68,12 @@ final class RetentionSweeper {
     let (loop, pool) = (connections.loop, connections.pool)
     if finished.current == nil { await finished.count() }
     let excess = max(0, (finished.current?.count ?? 0) - policy.maximumJobs)
-    let limit = Self.batchSize
     let oldest = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
     let (expired, deleted): ([FinishedJob], [FinishedJob])
     var locked: [FinishedJob] = []
     defer { for job in locked { records.unlock(job.id) } }
     do {
-      expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, limit: limit, in: pool) }
+      expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, in: pool) }
       // A job that is in use stays, and the others cannot be used meanwhile: a retry must not update a row that is gone.
       locked = expired.filter { records.lockIfIdle($0.id) }
       deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
@@ -87,26 +86,18 @@ final class RetentionSweeper {
       finished.update { $0.remove(job) }
       records.evict(job.id)
     }
-    return expired.count == limit && !deleted.isEmpty
+    return expired.count == Self.batchSize && !deleted.isEmpty
   }
 
   /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
-  private static func expired(
-    excess: Int, before oldest: Int64, limit: Int, in pool: DatabasePool
-  ) throws -> [FinishedJob] {
-    try pool.read { database in
-      try Row.fetchAll(
-        database,
-        sql: """
-          SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq
-          LIMIT \(limit)
-          """
-      ).enumerated().filter { $0.offset < excess || ($0.element["ended"] as Int64) < oldest }.map(\.element).map {
-        FinishedJob(
-          seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
-          status: JobStatus(number: $0["status"]), ended: $0["ended"])
-      }
+  private static func expired(excess: Int, before oldest: Int64, in pool: DatabasePool) throws -> [FinishedJob] {
+    let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"
+    let jobs = try pool.read { try Row.fetchAll($0, sql: "\(sql) LIMIT \(batchSize)") }.map {
+      FinishedJob(
+        seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
+        status: JobStatus(number: $0["status"]), ended: $0["ended"])
     }
+    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < oldest }.map(\.element)
   }
 
   /// Deletes jobs that are still finished, and returns these.
@@ -134,9 +125,9 @@ final class RetentionSweeper {
     while !connections.isClosed {
       let hasMore = try? await connections.writing { database in
         try database.execute(
-          sql: """
-            DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000
-            """, arguments: [limit])
+          sql:
+            "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
+          arguments: [limit])
         return database.changesCount == 5000
       }
       guard hasMore == true else { return }

@@ -31,10 +31,8 @@ extension SQLiteJobStore {
 
   public func waiting(of runner: RunnerName, limit: Int) async throws(JobStoreError) -> [JobID] {
     try await reading { database in
-      var ids: [JobID] = []
-      try database.cachedStatement(sql: "SELECT id \(Self.waiting) AND runner = ? ORDER BY queue_order LIMIT ?")
-        .run([.text(runner.rawValue), .integer(Int64(limit))]) { ids.append(JobID(trusted: $0.text(0)!)) }
-      return ids
+      let sql = "SELECT id \(Self.waiting) AND runner = ? ORDER BY queue_order LIMIT ?"
+      return try database.fetch(sql, [.text(runner.rawValue), .integer(Int64(limit))]) { JobID(trusted: $0.text(0)!) }
     }
   }
 
@@ -73,11 +71,9 @@ extension SQLiteJobStore {
     of runner: RunnerName, behind position: Int64, limit: Int, _ database: Database
   ) throws -> BacklogPage {
     func read(_ condition: String, _ values: [BoundValue] = []) throws -> [WaitingJob] {
-      var jobs: [WaitingJob] = []
       let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB)"
-      try database.cachedStatement(sql: "SELECT \(columns) FROM jobs INDEXED BY \(condition)")
-        .run([.text(runner.rawValue)] + values) { jobs.append(WaitingJob($0)) }
-      return jobs
+      let sql = "SELECT \(columns) FROM jobs INDEXED BY \(condition)"
+      return try database.fetch(sql, [.text(runner.rawValue)] + values) { WaitingJob($0) }
     }
     let isFirst = position == .min
     let timed = isFirst ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []

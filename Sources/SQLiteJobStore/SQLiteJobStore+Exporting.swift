@@ -52,12 +52,11 @@ extension SQLiteJobStore {
       }
     if !position.place.isEmpty { filter += " AND (\(order)) > (\(place.map { _ in "?" }.joined(separator: ", ")))" }
     let sql = "SELECT \(JobRow.columns) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
-    let after = position.place
     return try await reading { database in
       var jobs: [ExportedJob] = []
-      var last = after
+      var last = position.place
       var bytes = 0
-      let rows = try Row.fetchCursor(database, sql: sql, arguments: StatementArguments(after))
+      let rows = try Row.fetchCursor(database, sql: sql, arguments: StatementArguments(position.place))
       let outputs = try database.cachedStatement(sql: JobRow.output(of: "?"))
       while let row = try rows.next() {
         if jobs.count == limit || bytes > maximumBytes {
@@ -66,10 +65,8 @@ extension SQLiteJobStore {
         let record = try JobRow.record(row)
         var output: JobOutput?
         if record.status.isFinal {
-          output =
-            try Row.fetchOne(outputs, arguments: [row["seq"] as Int64]).map {
-              JobOutput($0, at: 0, result: record.result)
-            } ?? JobOutput(impliedBy: record.result)
+          let stored = try Row.fetchOne(outputs, arguments: [row["seq"] as Int64])
+          output = stored.map { JobOutput($0, at: 0, result: record.result) } ?? JobOutput(impliedBy: record.result)
         }
         last = place.map { row[$0] }
         jobs.append(ExportedJob(record: record, output: output))

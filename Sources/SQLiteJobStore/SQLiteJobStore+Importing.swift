@@ -21,15 +21,10 @@ extension SQLiteJobStore {
     }
     let first = takeOrders(jobs.count)
     let (time, node) = (clock.read().time, options.node)
-    return await withCheckedContinuation { continuation in
-      connections.write { database in
-        let results: [Result<JobCreation, JobStoreError>]
-        do { results = try Self.record(jobs, firstOrder: first, at: time, node: node, in: database) } catch {
-          let refusal = JobStoreError.unavailable(error.storeReason)
-          results = jobs.map { _ in .failure(refusal) }
-        }
-        continuation.resume(returning: results)
-      }
+    do {
+      return try await connections.writing { try Self.record(jobs, firstOrder: first, at: time, node: node, in: $0) }
+    } catch {
+      return Array(repeating: .failure(.unavailable(error.storeReason)), count: jobs.count)
     }
   }
 
@@ -39,7 +34,7 @@ extension SQLiteJobStore {
     var results: [Result<JobCreation, JobStoreError>] = []
     var commit = Commit(at: time)
     try database.inTransaction(.immediate) {
-      let find = try database.cachedStatement(sql: "SELECT \(JobRow.columns) FROM jobs WHERE id = ?")
+      let find = try database.cachedStatement(sql: JobRow.select)
       for (number, job) in jobs.enumerated() {
         let (record, id) = (job.record, job.record.job.id)
         if let present = try Row.fetchOne(find, arguments: [id.rawValue]).map(JobRow.record) {
@@ -48,7 +43,7 @@ extension SQLiteJobStore {
         }
         var created = record
         created.position = record.status == .queued ? firstOrder + Int64(number) : nil
-        var change = JobChange(id: id, exists: false, record: created, output: job.output)
+        var change = JobChange(id: id, exists: false, record: created, output: job.output, job: created.job)
         change.events = JobEvent.creation(of: created, at: node)
         commit.changes = [change]
         _ = try commit.apply(to: database)

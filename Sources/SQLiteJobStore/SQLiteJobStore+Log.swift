@@ -1,4 +1,5 @@
 import GRDB
+import JobStoreSupport
 import Supervisor
 
 // Job events are stored in the job's row and, in commit order, in the node's log.
@@ -42,10 +43,8 @@ extension SQLiteJobStore {
   ) async throws(JobStoreError) -> LogPage {
     guard node == options.node else { return LogPage(events: [], last: 0, isFull: false) }
     return try await reading { database in
-      let (first, last) = (
-        try Int64.fetchOne(database, sql: "SELECT min(seq) FROM log") ?? 1,
-        try Int64.fetchOne(database, sql: "SELECT max(seq) FROM log") ?? 0
-      )
+      let first = try Int64.fetchOne(database, sql: "SELECT min(seq) FROM log") ?? 1
+      let last = try Int64.fetchOne(database, sql: "SELECT max(seq) FROM log") ?? 0
       let start: Int64 =
         switch place {
         case .after(let position): position
@@ -61,17 +60,10 @@ extension SQLiteJobStore {
         sql: """
           SELECT seq, job, runner, caller_id, events, trace FROM log WHERE seq > ?\(condition) ORDER BY seq LIMIT \(limit)
           """, arguments: [start] + arguments)
-      let events = rows.flatMap { row in
-        JobEvent.list(row[4]).map {
-          LoggedEvent(
-            position: row[0], job: JobID(trusted: row[1]), runner: RunnerName(trusted: row[2]), callerID: row[3],
-            event: $0, trace: row.text(5).flatMap(TraceContext.init))
-        }
-      }
       // Unless the page is full, nothing after its last row matches.
       let isFull = rows.count == limit
       return LogPage(
-        events: events, last: isFull ? rows.last![0] : max(start, last), isFull: isFull,
+        events: rows.flatMap { LoggedEvent.list($0) }, last: isFull ? rows.last![0] : max(start, last), isFull: isFull,
         oldest: start < first - 1 ? first - 1 : nil)
     }
   }

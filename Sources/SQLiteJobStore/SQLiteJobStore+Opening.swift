@@ -58,7 +58,7 @@ extension SQLiteJobStore {
       return try pool.writeWithoutTransaction { database in
         try database.execute(sql: "PRAGMA synchronous = FULL")
         try Schema.migrate(database)
-        try check(database, path)
+        try checkIntegrity(database)
         try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
         let last = try Int64.fetchOne(
           database,
@@ -100,7 +100,7 @@ extension SQLiteJobStore {
   }
 
   /// Checks the file's integrity, unless it was closed cleanly or exceeds `checkedBytes`.
-  private nonisolated static func check(_ database: Database, _ path: String) throws {
+  private nonisolated static func checkIntegrity(_ database: Database) throws {
     guard try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'is_open'") != nil else { return }
     let pages = try Int.fetchOne(database, sql: "PRAGMA page_count") ?? 0
     let size = try Int.fetchOne(database, sql: "PRAGMA page_size") ?? 0

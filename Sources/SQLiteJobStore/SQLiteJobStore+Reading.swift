@@ -1,4 +1,3 @@
-import EventLoop
 import GRDB
 import JobStoreSupport
 import Supervisor
@@ -46,15 +45,13 @@ extension SQLiteJobStore {
 
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
     try await reading { database in
-      var load = CallerLoad(jobs: 0, bytes: 0)
       // SQLite gets a blob's length without reading its content.
       let sizes =
         "SELECT length(payload) AS size FROM jobs WHERE caller_id = \(JobRow.text) AND status IN (0, 1) LIMIT ?"
-      try database.cachedStatement(sql: "SELECT count(*), coalesce(sum(size), 0) FROM (\(sizes))")
-        .run([.bytes(callerID), .integer(Int64(most))]) {
-          load = CallerLoad(jobs: Int($0.int(0)!), bytes: Int($0.int(1)!))
-        }
-      return load
+      let sql = "SELECT count(*), coalesce(sum(size), 0) FROM (\(sizes))"
+      return try database.fetch(sql, [.bytes(callerID), .integer(Int64(most))]) {
+        CallerLoad(jobs: Int($0.int(0)!), bytes: Int($0.int(1)!))
+      }[0]
     }
   }
 

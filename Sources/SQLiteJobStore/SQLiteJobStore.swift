@@ -1,5 +1,4 @@
 import EventLoop
-import Foundation
 import GRDB
 import JobStoreSupport
 import Logging
@@ -51,7 +50,9 @@ public actor SQLiteJobStore: JobStore {
   private var isCommitScheduled = false
   private var isCommitting = false
   /// Why the last commit failed.
-  private var outage: String?
+  private var outage: String? {
+    didSet { if oldValue != nil && outage == nil { logger.notice("the store accepts writes again") } }
+  }
   /// The scheduled retry of a failed commit, if any.
   private var retry: Task<Void, Never>?
   /// Calls `retain` periodically, even while the store is idle.
@@ -288,7 +289,6 @@ public actor SQLiteJobStore: JobStore {
     case .success(let present):
       writes.commits += 1
       writes.steps += steps.inFlight.count
-      if outage != nil { logger.notice("the store accepts writes again") }
       outage = nil
       publish(commit, butFor: present)
       for row in rows { row.continuation.resume(returning: nil) }
@@ -369,9 +369,7 @@ public actor SQLiteJobStore: JobStore {
     if outage != nil && !isCommitting && !isClosed {
       connections.beginUse()
       defer { connections.endUse() }
-      let reason = await connections.probe()
-      if outage != nil && reason == nil { logger.notice("the store accepts writes again") }
-      outage = reason
+      outage = await connections.probe()
     }
     return outage
   }

@@ -47,15 +47,12 @@ struct StoreClock: Hashable, Sendable {
   private(set) var time: Int64
   private var last: Reading?
   /// The last accepted value of the wall clock minus `time`.
-  private var offset: Int64
+  private var offset: Int64 = 0
   private(set) var leap: Leap?
 
   /// Starts a clock. The first reading establishes its offset from the wall clock.
   /// - Parameter time: at least the latest time that the store has recorded.
-  init(at time: Int64) {
-    self.time = time
-    offset = 0
-  }
+  init(at time: Int64) { self.time = time }
 
   /// Advances `time` to a reading, and returns any change in the wall clock's state.
   mutating func advance(to reading: Reading) -> Event? {

@@ -6,32 +6,33 @@ import Terminal
 /// Typed access to the members of a JSON object in an export line.
 struct ExportFields {
   private let object: JSONObject
-  private let name: String
+  private let label: String
 
-  /// - Parameter name: what error messages call the object.
-  init(_ json: JSON, _ name: String) throws(ExportLineError) {
-    guard case .object(let object) = json else { throw ExportLineError(reason: "is damaged: \(name) is no object") }
+  /// - Parameter label: what error messages call the object.
+  init(_ json: JSON, _ label: String) throws(ExportLineError) {
+    guard case .object(let object) = json else { throw ExportLineError(reason: "is damaged: \(label) is no object") }
     self.object = object
-    self.name = name
+    self.label = label
   }
 
   func wrong(_ key: String) -> ExportLineError {
-    ExportLineError(reason: "is not valid: \(name) has no valid \(quoted(key))")
+    ExportLineError(reason: "is not valid: \(label) has no valid \(quoted(key))")
   }
 
-  private func has(_ key: String) -> Bool { object[key].map { !$0.isNull } ?? false }
+  /// Returns the converted value of a member, or throws if the conversion gave `nil`.
+  func require<Value>(_ key: String, _ value: Value?) throws(ExportLineError) -> Value {
+    guard let value else { throw wrong(key) }
+    return value
+  }
 
   /// Returns the result of `read`, or `nil` if the member is missing or null.
   func optional<Value>(
-    _ key: String, _ read: (ExportFields) throws(ExportLineError) -> Value
+    _ key: String, _ read: (_ key: String) throws(ExportLineError) -> Value
   ) throws(ExportLineError) -> Value? {
-    has(key) ? try read(self) : nil
+    object[key]?.isNull == false ? try read(key) : nil
   }
 
-  func text(_ key: String) throws(ExportLineError) -> String {
-    guard let text = object[key]?.stringValue else { throw wrong(key) }
-    return text
-  }
+  func text(_ key: String) throws(ExportLineError) -> String { try require(key, object[key]?.stringValue) }
 
   /// Reads a non-negative integer.
   func integer(_ key: String) throws(ExportLineError) -> Int64 {
@@ -41,42 +42,30 @@ struct ExportFields {
 
   /// Reads an enum case by its raw value.
   func word<Word: CaseIterable & RawRepresentable<String>>(_ key: String) throws(ExportLineError) -> Word {
-    guard let word = Word(exactly: try text(key)) else { throw wrong(key) }
-    return word
+    try require(key, Word(exactly: text(key)))
   }
 
-  func number(_ key: String) throws(ExportLineError) -> Double {
-    guard let number = object[key]?.doubleValue else { throw wrong(key) }
-    return number
-  }
+  func number(_ key: String) throws(ExportLineError) -> Double { try require(key, object[key]?.doubleValue) }
 
-  func truth(_ key: String) throws(ExportLineError) -> Bool {
-    guard let value = object[key]?.boolValue else { throw wrong(key) }
-    return value
-  }
+  func truth(_ key: String) throws(ExportLineError) -> Bool { try require(key, object[key]?.boolValue) }
 
   func time(_ key: String) throws(ExportLineError) -> Timestamp {
-    guard let time = Timestamp(rfc3339: try text(key)) else { throw wrong(key) }
-    return time
+    try require(key, Timestamp(rfc3339: text(key)))
   }
-
-  func optionalTime(_ key: String) throws(ExportLineError) -> Timestamp? { has(key) ? try time(key) : nil }
 
   func name<N: Name>(_ key: String) throws(ExportLineError) -> N {
     let text = try text(key)
     do throws(InvalidName) { return try N(text) } catch {
-      throw ExportLineError(reason: "is not valid: \(key) of \(name) \(error.reason)")
+      throw ExportLineError(reason: "is not valid: \(key) of \(label) \(error.reason)")
     }
   }
 
   func bytes(_ key: String) throws(ExportLineError) -> [UInt8] {
-    guard let bytes = Base64.decode(try text(key)) else { throw wrong(key) }
-    return bytes
+    try require(key, Base64.decode(text(key)))
   }
 
   func fields(_ key: String) throws(ExportLineError) -> ExportFields {
-    guard let member = object[key] else { throw wrong(key) }
-    return try ExportFields(member, "\(name)'s \(key)")
+    try ExportFields(require(key, object[key]), "\(label)'s \(key)")
   }
 
   /// Reads environment variables without validating their names, since older versions accepted more.

@@ -77,15 +77,13 @@ package struct ExportFile {
         case .runner, .job: break
         }
       }
-    } catch {
-      switch error {
-      case .truncated: break
+    } catch .truncated {
+      // An interrupted export is expected to be truncated.
+    } catch .line(let number, _) where number > 1 {
       // Damage after the last valid checkpoint is harmless, because that part is rewritten.
-      case .line(let number, _) where number > 1: break
-      case .line, .unreadable:
-        throw CommandFailure(
-          message: "cannot resume \(path): \(error)", hints: ["the file was not changed"], status: .failed)
-      }
+    } catch {
+      throw CommandFailure(
+        message: "cannot resume \(path): \(error)", hints: ["the file was not changed"], status: .failed)
     }
     return last
   }

@@ -99,9 +99,7 @@ extension ExportHeader {
     }
     createdAt = try fields.time("created_at")
     let store = try fields.fields("store")
-    let kind: StoreIdentity.Kind = try store.word("kind")
-    let instance = try store.optional("instance") { fields throws(ExportLineError) in try fields.text("instance") }
-    self.store = StoreIdentity(kind: kind, instance: instance)
+    self.store = StoreIdentity(kind: try store.word("kind"), instance: try store.optional("instance", store.text))
   }
 }
 
@@ -117,9 +115,8 @@ extension ExportCheckpoint {
     runners = Int(try fields.integer("runners"))
     jobs = Int(try fields.integer("jobs"))
     checksum = try fields.text("sha256")
-    position = try fields.optional("position") { fields throws(ExportLineError) in
-      guard let position = ExportPosition(try fields.text("position")) else { throw fields.wrong("position") }
-      return position
+    position = try fields.optional("position") { key throws(ExportLineError) in
+      try fields.require(key, ExportPosition(fields.text(key)))
     }
   }
 }

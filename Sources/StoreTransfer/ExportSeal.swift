@@ -9,8 +9,7 @@ import JSONRPC
 final class ExportSeal {
   private let checksum: RunningChecksum
 
-  init() { checksum = RunningChecksum() }
-  private init(_ checksum: RunningChecksum) { self.checksum = checksum }
+  init(_ checksum: RunningChecksum = RunningChecksum()) { self.checksum = checksum }
 
   /// Returns an independent copy of the current state.
   func copy() -> ExportSeal { ExportSeal(checksum.copy()) }

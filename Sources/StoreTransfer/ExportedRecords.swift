@@ -1,4 +1,5 @@
 import JSONRPC
+import JobStoreSupport
 import Supervisor
 
 // Converts runners and jobs to and from export JSON. Text is a JSON string; job output may hold any byte, so it is base
@@ -42,7 +43,7 @@ extension JSON {
     case nil: break
     }
     if let output = exported.output {
-      if !output.stdout.elementsEqual(record.success) { add("stdout", .string(Base64.encode(output.stdout))) }
+      add("stdout", output.storedStdout(result: record.result).map { .string(Base64.encode($0)) })
       if !output.stderr.isEmpty { add("stderr", .string(Base64.encode(output.stderr))) }
       if output.stdoutDropped > 0 { add("stdout_dropped", .int(Int64(output.stdoutDropped))) }
       if output.stderrDropped > 0 { add("stderr_dropped", .int(Int64(output.stderrDropped))) }
@@ -58,7 +59,7 @@ extension RegisteredRunner {
     self.init(
       name: try fields.name("name"), queue: try fields.name("queue"), isStopped: try fields.truth("stopped"),
       epoch: UInt64(try fields.integer("epoch")),
-      newOwner: try fields.optional("new_owner") { fields throws(ExportLineError) in try fields.name("new_owner") })
+      newOwner: try fields.optional("new_owner", fields.name))
   }
 }
 
@@ -68,11 +69,10 @@ extension ExportedJob {
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),
       payload: try fields.text("payload"), runner: try fields.name("runner"), executor: try fields.name("executor"),
       timeoutSeconds: try fields.number("timeout"), environment: try fields.variables("env_vars"),
-      options: try fields.optional("options") { fields throws(ExportLineError) in try fields.text("options") }
-        .map(JobOptions.init(text:)))
+      options: try fields.optional("options", fields.text).map(JobOptions.init(text:)))
     let status: JobStatus = try fields.word("status")
-    let success = try fields.optional("success") { fields throws(ExportLineError) in try fields.text("success") }
-    let error = try fields.optional("error") { fields throws(ExportLineError) in try fields.text("error") }
+    let success = try fields.optional("success", fields.text)
+    let error = try fields.optional("error", fields.text)
     let result: JobResult? =
       switch status {
       case .completed: .success(try fields.text("success"))
@@ -82,21 +82,17 @@ extension ExportedJob {
     guard (success == nil || status == .completed) && (error == nil || result == error.map { .error($0) }) else {
       throw fields.wrong("status")
     }
-    let completedAt = try fields.optionalTime("completed_at")
+    let completedAt = try fields.optional("completed_at", fields.time)
     guard (completedAt != nil) == status.isFinal else { throw fields.wrong("completed_at") }
     let record = JobRecord(
       job: job, status: status, attempt: Int(try fields.integer("attempt")), createdAt: try fields.time("created_at"),
-      updatedAt: try fields.time("updated_at"), startedAt: try fields.optionalTime("started_at"),
-      completedAt: completedAt, result: result, notBefore: try fields.optionalTime("not_before"))
+      updatedAt: try fields.time("updated_at"), startedAt: try fields.optional("started_at", fields.time),
+      completedAt: completedAt, result: result, notBefore: try fields.optional("not_before", fields.time))
     var output: JobOutput?
     if status.isFinal {
-      func bytes(_ key: String) throws(ExportLineError) -> [UInt8]? {
-        try fields.optional(key) { fields throws(ExportLineError) in try fields.bytes(key) }
-      }
-      func count(_ key: String) throws(ExportLineError) -> Int {
-        Int(try fields.optional(key) { fields throws(ExportLineError) in try fields.integer(key) } ?? 0)
-      }
-      let (stdout, stderr) = (try bytes("stdout") ?? Array(record.success), try bytes("stderr") ?? [])
+      func count(_ key: String) throws(ExportLineError) -> Int { Int(try fields.optional(key, fields.integer) ?? 0) }
+      let stdout = try fields.optional("stdout", fields.bytes) ?? JobOutput(impliedBy: result).stdout
+      let stderr = try fields.optional("stderr", fields.bytes) ?? []
       output = JobOutput(
         stdout: stdout, stderr: stderr, stdoutDropped: try count("stdout_dropped"),
         stderrDropped: try count("stderr_dropped"),
@@ -113,12 +109,5 @@ extension ExportedJob {
     record.startedAt = nil
     record.process = nil
     return ExportedJob(record: record, output: nil)
-  }
-}
-
-extension JobRecord {
-  /// The result text of a completed job; empty for any other job.
-  fileprivate var success: String.UTF8View {
-    if case .success(let text)? = result { text.utf8 } else { "".utf8 }
   }
 }
