@@ -27,7 +27,7 @@ public enum JobColumns {
   /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384
   /// Roughly how many characters are trimmed at a time from a history that exceeds `maximumHistory`.
-  public static let forgottenHistory = 4096
+  public static let historyTrim = 4096
 
   /// Returns the SQL list of the columns that `JobRecord.init(_:environment:)` reads. It excludes the output.
   /// - Parameters:

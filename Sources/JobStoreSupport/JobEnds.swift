@@ -22,11 +22,11 @@ public final class JobEnds {
   public func count(of id: JobID) -> Int { waits[id]?.count ?? 0 }
 
   /// Waits until a job has ended.
-  /// - Parameter look: starts a read of the job's current state, and resolves the promise if the job has already ended.
+  /// - Parameter check: starts a read of the job's current state, and resolves the promise if the job has ended.
   ///   The waiter is registered first, so it cannot miss an end in between.
   /// - Throws: the error that the store reports, or `cancelled` if the calling task is cancelled. The waiter is removed
   ///   either way.
-  public func wait(for id: JobID, _ look: (Promise<End>) -> Void) async throws(JobStoreError) -> JobRecord {
+  public func wait(for id: JobID, _ check: (Promise<End>) -> Void) async throws(JobStoreError) -> JobRecord {
     if Task.isCancelled { throw .cancelled }
     let end = Promise<End>(on: loop)
     waits[id, default: [:]][ObjectIdentifier(end)] = end
@@ -34,7 +34,7 @@ public final class JobEnds {
       waits[id]?[ObjectIdentifier(end)] = nil
       if waits[id]?.isEmpty == true { waits[id] = nil }
     }
-    look(end)
+    check(end)
     guard let result = await end.valueUnlessCancelled() else { throw .cancelled }
     return try result.get()
   }

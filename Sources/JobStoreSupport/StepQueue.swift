@@ -1,7 +1,8 @@
 import Supervisor
 
-/// A requested step of a job, with the caller that waits for it.
+/// A step is one requested change to a job: its creation, a transition or its deletion. A caller waits for it.
 public protocol QueuedStep: Sendable {
+  /// Fails the caller with `error`.
   func refuse(_ error: JobStoreError)
 }
 
@@ -49,7 +50,7 @@ public struct StepQueue<Step: QueuedStep>: Sendable {
   /// Clears `inFlight`, whether or not the transaction committed.
   public mutating func end() { inFlight.removeAll(keepingCapacity: inFlight.count < 1024) }
 
-  /// Queues steps of the present transaction again, ahead of all that wait.
+  /// Queues steps of the current transaction again, ahead of all that wait.
   public mutating func putBack(_ steps: [Step]) { waiting = steps + waiting }
 
   /// Fails the waiting steps with `error` and removes them.

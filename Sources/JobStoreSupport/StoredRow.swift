@@ -6,9 +6,13 @@ public protocol StoredRow {
   func text(_ column: Int) -> String?
   /// A binary column decoded as UTF-8. Client text is stored as bytes because it may contain NUL.
   func encodedText(_ column: Int) -> String?
+  /// A binary column.
   func data(_ column: Int) -> [UInt8]?
+  /// A 64-bit integer column.
   func int(_ column: Int) -> Int64?
+  /// A Boolean column.
   func bool(_ column: Int) -> Bool?
+  /// A floating-point column.
   func double(_ column: Int) -> Double?
   /// An instant, in milliseconds since 1970.
   func time(_ column: Int) -> Int64?

@@ -30,8 +30,8 @@ enum SQL {
   /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
   static let historySoFar = """
     CASE WHEN length(j.history) > \(JobColumns.maximumHistory)
-    THEN substr(j.history, \(JobColumns.forgottenHistory)
-      + position(E'\\n' IN substr(j.history, \(JobColumns.forgottenHistory))))
+    THEN substr(j.history, \(JobColumns.historyTrim)
+      + position(E'\\n' IN substr(j.history, \(JobColumns.historyTrim))))
     ELSE COALESCE(j.history, '') END
     """
 

@@ -2,7 +2,7 @@ import GRDB
 import JobStoreSupport
 import Supervisor
 
-/// One accepted step that is not on disk yet, with whoever waits for it.
+/// An accepted change to one job that is not committed yet, and the caller that waits for it.
 struct PendingStep: QueuedStep {
   enum Kind {
     case create(JobRecord, JobOutput?)
@@ -48,7 +48,7 @@ struct PendingStep: QueuedStep {
   }
 }
 
-/// Rows of other tables to write, with whoever waits for them.
+/// Rows of other tables to write, and the caller that waits for them.
 struct PendingRow {
   let changes: [Commit.RowChange]
   let continuation: CheckedContinuation<JobStoreError?, Never>
@@ -112,41 +112,41 @@ struct Commit: Sendable {
   /// Coalesces the steps of each job into one change.
   init(_ steps: [PendingStep], of jobs: UnwrittenJobs, _ rows: [PendingRow], at time: Int64, node: NodeName) {
     self.time = time
-    var places: [JobID: Int] = [:]
+    var indices: [JobID: Int] = [:]
     changes.reserveCapacity(steps.count)
     for step in steps {
-      let place = places[step.id] ?? changes.count
-      if place == changes.count {
-        places[step.id] = place
+      let index = indices[step.id] ?? changes.count
+      if index == changes.count {
+        indices[step.id] = index
         let onDisk = jobs.onDisk(step.id)!
         changes.append(JobChange(id: step.id, exists: onDisk != nil, record: onDisk, job: onDisk?.job))
       }
       do throws(JobStoreError) {
-        changes[place].record = try step.apply(to: changes[place].record)
+        changes[index].record = try step.apply(to: changes[index].record)
       } catch {
         preconditionFailure("a pending step is not legal any more: \(error)")
       }
       switch step.kind {
       case .create(_, let output):
-        changes[place].output = output
-        changes[place].replaces = changes[place].exists
-        changes[place].record?.position = step.position
-      case .transition(.enqueue): changes[place].record?.position = step.position
+        changes[index].output = output
+        changes[index].replaces = changes[index].exists
+        changes[index].record?.position = step.position
+      case .transition(.enqueue): changes[index].record?.position = step.position
       case .transition(.retry):
-        changes[place].record?.position = step.position
+        changes[index].record?.position = step.position
         // The previous attempt ended in this same transaction, so store its output directly as a piece.
-        if let output = changes[place].output, let attempt = changes[place].record?.attempt {
+        if let output = changes[index].output, let attempt = changes[index].record?.attempt {
           self.rows.append(.piece(OutputPiece(number: 0, output: output), of: step.id, attempt: attempt))
-          changes[place].output = nil
+          changes[index].output = nil
         }
       case .move(let moved, _, _): self.rows.append(.moved(moved))
       case .admit(let incoming):
-        changes[place].replaces = changes[place].exists
+        changes[index].replaces = changes[index].exists
         self.rows += [.adoptPieces(of: incoming.transfer, by: step.id), .drop(incoming.transfer)]
-      case .transition(.finish(_, _, let output?, _)): changes[place].output = output
+      case .transition(.finish(_, _, let output?, _)): changes[index].output = output
       default: break
       }
-      changes[place].addEvents(of: step, at: node)
+      changes[index].addEvents(of: step, at: node)
     }
     self.rows += rows.flatMap(\.changes)
   }
@@ -157,7 +157,9 @@ struct Commit: Sendable {
     case forget(RunnerName)
     /// Deletes the runner only if another node owns it.
     case forgetReleased(RunnerName)
+    /// Stores a transferred job until this node admits it.
     case keep(IncomingJob)
+    /// Deletes what `keep` stored.
     case drop(TransferID)
     case moved(MovedJob)
     case forgetMoved(TransferID)
@@ -168,12 +170,12 @@ struct Commit: Sendable {
   /// Writes all changes in one transaction.
   /// - Returns: the jobs that were not created because they already exist.
   func write(to database: Database) throws -> Set<JobID> {
-    // GRDB's `inTransaction` compiles both statements anew each time, which takes as long as to write a job.
+    // GRDB's `inTransaction` compiles both statements anew each time, which takes as long as writing a job.
     try database.run("BEGIN IMMEDIATE")
     do {
-      let present = try apply(to: database)
+      let existing = try apply(to: database)
       try database.run("COMMIT")
-      return present
+      return existing
     } catch {
       // SQLite rolls back by itself after some errors. Report the original error either way.
       if database.isInsideTransaction { try? database.rollback() }
@@ -183,13 +185,13 @@ struct Commit: Sendable {
 
   /// Like `write`, but inside the caller's transaction.
   func apply(to database: Database) throws -> Set<JobID> {
-    var present: Set<JobID> = []
+    var existing: Set<JobID> = []
     if !changes.isEmpty {
       let statements = try FrequentStatements(database)
-      for change in changes where try !write(change, to: database, statements) { present.insert(change.id) }
+      for change in changes where try !write(change, to: database, statements) { existing.insert(change.id) }
     }
     for row in rows { try write(row, to: database) }
-    return present
+    return existing
   }
 
   /// The statements that nearly every job needs. Looked up once per transaction, because their cache keys are long.
@@ -205,7 +207,7 @@ struct Commit: Sendable {
     }
   }
 
-  /// - Returns: `false` for a new job that is there already.
+  /// - Returns: `false` if a job to be created already exists.
   private func write(_ change: JobChange, to database: Database, _ statements: FrequentStatements) throws -> Bool {
     let id: [BoundValue] = [.text(change.id.rawValue)]
     if change.exists && (change.record == nil || change.replaces) {

@@ -7,7 +7,7 @@ struct FinishedJobs: RowCount {
   private(set) var count = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
 
-  /// Counts them, from an index.
+  /// Counts the finished jobs from an index.
   init(in database: Database) throws {
     let rows = try Row.fetchCursor(
       database, sql: "SELECT runner, status, count(*) AS count FROM jobs WHERE status >= 3 GROUP BY runner, status")

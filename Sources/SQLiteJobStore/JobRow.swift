@@ -38,7 +38,7 @@ enum JobRow {
   /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
   private static let history = """
     CASE WHEN length(history) > \(JobColumns.maximumHistory)
-    THEN substr(history, \(JobColumns.forgottenHistory) + instr(substr(history, \(JobColumns.forgottenHistory)), char(10)))
+    THEN substr(history, \(JobColumns.historyTrim) + instr(substr(history, \(JobColumns.historyTrim)), char(10)))
     ELSE coalesce(history, '') END
     """
 

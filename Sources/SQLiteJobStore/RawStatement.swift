@@ -40,7 +40,7 @@ extension Statement {
       // Free the bound values, since payloads and outputs may be large.
       sqlite3_clear_bindings(sqliteStatement)
     }
-    for (place, value) in values.enumerated() { try check(bind(value, at: Int32(place + 1)), expected: SQLITE_OK) }
+    for (index, value) in values.enumerated() { try check(bind(value, at: Int32(index + 1)), expected: SQLITE_OK) }
     var code = sqlite3_step(sqliteStatement)
     while code == SQLITE_ROW {
       try body(RawRow(statement: sqliteStatement))
@@ -56,26 +56,26 @@ extension Statement {
       message: String(cString: sqlite3_errmsg(sqlite3_db_handle(sqliteStatement))))
   }
 
-  private func bind(_ value: BoundValue, at place: Int32) -> Int32 {
+  private func bind(_ value: BoundValue, at index: Int32) -> Int32 {
     switch value {
     case .text(var text?):
       text.withUTF8 { utf8 in
         utf8.withMemoryRebound(to: CChar.self) {
-          sqlite3_bind_text(sqliteStatement, place, $0.baseAddress, Int32($0.count), Self.copied)
+          sqlite3_bind_text(sqliteStatement, index, $0.baseAddress, Int32($0.count), Self.copied)
         }
       }
-    case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), at: place) }
-    case .blob(let bytes?): bytes.withUnsafeBytes { bind($0, at: place) }
-    case .integer(let number?): sqlite3_bind_int64(sqliteStatement, place, number)
-    case .real(let number): sqlite3_bind_double(sqliteStatement, place, number)
-    case .text(nil), .bytes(nil), .blob(nil), .integer(nil): sqlite3_bind_null(sqliteStatement, place)
+    case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), at: index) }
+    case .blob(let bytes?): bytes.withUnsafeBytes { bind($0, at: index) }
+    case .integer(let number?): sqlite3_bind_int64(sqliteStatement, index, number)
+    case .real(let number): sqlite3_bind_double(sqliteStatement, index, number)
+    case .text(nil), .bytes(nil), .blob(nil), .integer(nil): sqlite3_bind_null(sqliteStatement, index)
     }
   }
 
-  private func bind(_ bytes: UnsafeRawBufferPointer, at place: Int32) -> Int32 {
+  private func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32) -> Int32 {
     // An empty buffer may have no address, which would be NULL.
-    if bytes.isEmpty { return sqlite3_bind_zeroblob(sqliteStatement, place, 0) }
-    return sqlite3_bind_blob64(sqliteStatement, place, bytes.baseAddress, UInt64(bytes.count), Self.copied)
+    if bytes.isEmpty { return sqlite3_bind_zeroblob(sqliteStatement, index, 0) }
+    return sqlite3_bind_blob64(sqliteStatement, index, bytes.baseAddress, UInt64(bytes.count), Self.copied)
   }
 
   /// `SQLITE_TRANSIENT`, a macro that Swift does not import, makes SQLite copy the value. The cast is safe because

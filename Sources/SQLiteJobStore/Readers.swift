@@ -8,7 +8,7 @@ struct Readers {
 
   mutating func add(_ read: @escaping @Sendable () -> Void) { waiting.append(read) }
 
-  /// - Returns: the read whose turn it is.
+  /// Returns the next read to run, or `nil` if none waits or all connections are busy.
   mutating func begin() -> (@Sendable () -> Void)? {
     guard busy < Self.count, let read = waiting.popFirst() else { return nil }
     busy += 1

@@ -8,12 +8,12 @@ struct RecordReads {
   typealias Answer = Result<JobRecord?, JobStoreError>
 
   private struct Read {
-    var isUnderWay = false
+    var isInFlight = false
     var waiters: [(Answer) -> Void]
   }
   private var reads: [JobID: Read] = [:]
   /// The reads that have not started.
-  private var wanted: [JobID] = []
+  private var queued: [JobID] = []
   private var isBusy = false
 
   var count: Int { reads.count }
@@ -25,8 +25,8 @@ struct RecordReads {
       return false
     }
     reads[id] = Read(waiters: [waiter])
-    wanted.append(id)
-    return wanted.count == 1 && !isBusy
+    queued.append(id)
+    return queued.count == 1 && !isBusy
   }
 
   /// Whether a read or creation of this record is pending.
@@ -38,17 +38,17 @@ struct RecordReads {
   /// Returns the next batch of records to read; empty while another batch is in flight.
   mutating func begin() -> [JobID] {
     guard !isBusy else { return [] }
-    isBusy = !wanted.isEmpty
-    defer { wanted = [] }
-    for id in wanted { reads[id]?.isUnderWay = true }
-    return wanted
+    isBusy = !queued.isEmpty
+    defer { queued = [] }
+    for id in queued { reads[id]?.isInFlight = true }
+    return queued
   }
 
   /// Marks the current batch as complete.
   mutating func end() { isBusy = false }
 
   /// Whether the read in flight is still valid for this job, which may have been deleted and requested again since.
-  func isUnderWay(_ id: JobID) -> Bool { reads[id]?.isUnderWay == true }
+  func isInFlight(_ id: JobID) -> Bool { reads[id]?.isInFlight == true }
 
   /// Removes and returns a record's waiters.
   mutating func takeWaiters(for id: JobID) -> [(Answer) -> Void] { reads.removeValue(forKey: id)?.waiters ?? [] }

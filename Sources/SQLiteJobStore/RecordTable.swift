@@ -59,8 +59,8 @@ final class RecordTable {
   /// Caches the fetched records and passes them to their waiters.
   func endBatch(_ ids: [JobID], _ results: Result<[RecordReads.Answer], JobStoreError>) {
     reads.end()
-    for (place, id) in ids.enumerated() where reads.isUnderWay(id) {
-      let result = results.flatMap { $0[place] }
+    for (index, id) in ids.enumerated() where reads.isInFlight(id) {
+      let result = results.flatMap { $0[index] }
       if case .success(let record?) = result { cache.insert(record) }
       for waiter in reads.takeWaiters(for: id) { waiter(result) }
     }
@@ -82,7 +82,7 @@ final class RecordTable {
     return true
   }
 
-  /// Ends a lock: whoever asked for the record meanwhile gets what is on disk now.
+  /// Releases a lock, and repeats the lookups that waited for it.
   func unlock(_ id: JobID) {
     for waiter in reads.takeWaiters(for: id) { whenLoaded(id, waiter) }
   }

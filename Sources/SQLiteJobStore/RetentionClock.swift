@@ -23,14 +23,14 @@ final class RetentionClock: Sendable {
   func read() -> StoreClock {
     let now = reading()
     switch clock.withLock({ $0.advance(to: now) }) {
-    case .jumped(let leap):
+    case .jumped(let jump):
       logger.warning(
         """
         the clock jumped, or this machine was off: finished jobs are kept that much longer, because retention counts \
         the time that has certainly passed
-        """, metadata: ["seconds": "\(leap.milliseconds / 1000)"])
-    case .returned: logger.notice("the date is back where it was before its leap")
-    case .confirmed: logger.notice("the date has been steady for a day since its leap, and is accepted as correct")
+        """, metadata: ["seconds": "\(jump.milliseconds / 1000)"])
+    case .returned: logger.notice("the date is back where it was before its jump")
+    case .confirmed: logger.notice("the date has been steady for a day since its jump, and is accepted as correct")
     case nil: break
     }
     return clock.withLock { $0 }
@@ -38,14 +38,14 @@ final class RetentionClock: Sendable {
 
   /// Accepts the wall clock after a jump, and returns the jump in milliseconds; 0 if there was none.
   func confirm() async -> Int64 {
-    guard let leap = read().leap?.milliseconds, clock.withLock({ $0.confirm() }) else { return 0 }
-    logger.notice("an operator has confirmed the date after its leap", metadata: ["seconds": "\(leap / 1000)"])
+    guard let jump = read().jump?.milliseconds, clock.withLock({ $0.confirm() }) else { return 0 }
+    logger.notice("an operator has confirmed the date after its jump", metadata: ["seconds": "\(jump / 1000)"])
     if !connections.isClosed {
       connections.beginUse()
       await save()
       connections.endUse()
     }
-    return leap
+    return jump
   }
 
   func save() async {

@@ -74,7 +74,7 @@ final class RetentionSweeper {
     defer { for job in locked { records.unlock(job.id) } }
     do {
       expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, in: pool) }
-      // A job that is in use stays, and the others cannot be used meanwhile: a retry must not update a row that is gone.
+      // Skip jobs that are in use and lock the others, so that a retry cannot update a deleted row.
       locked = expired.filter { records.lockIfIdle($0.id) }
       deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
     } catch {
@@ -106,7 +106,7 @@ final class RetentionSweeper {
     return try pool.writeWithoutTransaction { database in
       var deleted: [FinishedJob] = []
       try database.inTransaction(.immediate) {
-        // Someone may have deleted one since, and even created it anew.
+        // A job may have been deleted and recreated since it was selected.
         let statement = try database.cachedStatement(
           sql: "DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
         for job in expired {
@@ -119,7 +119,7 @@ final class RetentionSweeper {
     }
   }
 
-  /// Forgets the oldest events, a few thousand at a time.
+  /// Deletes the oldest events, a few thousand at a time.
   private func truncateLog() async {
     let limit = Int64(clamping: policy.events)
     while !connections.isClosed {

@@ -19,7 +19,7 @@ extension SQLiteJobStore {
       waitingJobs.invalidate()
       connections.endUse()
     }
-    let first = takeOrders(jobs.count)
+    let first = reservePositions(jobs.count)
     let (time, node) = (clock.read().time, options.node)
     do {
       return try await connections.writing { try Self.record(jobs, firstOrder: first, at: time, node: node, in: $0) }

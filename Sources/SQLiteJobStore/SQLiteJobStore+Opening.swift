@@ -22,9 +22,9 @@ struct OpenedDatabase: Sendable {
 extension SQLiteJobStore {
   /// SQLite's busy timeout. A reader, even one of this node, briefly takes the write lock to reread the WAL index
   /// header if it catches a writer updating it. An operator may also have the file open.
-  private static let lockSeconds = 1.0
+  private static let busyTimeoutSeconds = 1.0
   /// The largest file that gets a `PRAGMA quick_check` after a crash. The check reads the whole file.
-  private static let checkedBytes = 64 << 20
+  private static let maximumCheckedBytes = 64 << 20
 
   /// Opens or creates the file, locks it against other nodes, migrates it and starts retention.
   /// - Throws: `SQLiteJobStoreError`.
@@ -49,7 +49,7 @@ extension SQLiteJobStore {
       makePrivate(path)
       var configuration = GRDB.Configuration()
       configuration.maximumReaderCount = Readers.count
-      configuration.busyMode = .timeout(lockSeconds)
+      configuration.busyMode = .timeout(busyTimeoutSeconds)
       configuration.prepareDatabase { database in
         // 512 KiB of page cache per connection is enough, because `RecordCache` holds the hot records.
         try database.execute(sql: "PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY")
@@ -99,12 +99,12 @@ extension SQLiteJobStore {
     Glibc.close(descriptor)
   }
 
-  /// Checks the file's integrity, unless it was closed cleanly or exceeds `checkedBytes`.
+  /// Checks the file's integrity, unless it was closed cleanly or exceeds `maximumCheckedBytes`.
   private nonisolated static func checkIntegrity(_ database: Database) throws {
     guard try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'is_open'") != nil else { return }
     let pages = try Int.fetchOne(database, sql: "PRAGMA page_count") ?? 0
     let size = try Int.fetchOne(database, sql: "PRAGMA page_size") ?? 0
-    guard pages * size <= checkedBytes else { return }
+    guard pages * size <= maximumCheckedBytes else { return }
     let finding = try String.fetchOne(database, sql: "PRAGMA quick_check(1)")
     if let finding, finding != "ok" { throw SQLiteJobStoreError.corrupt(finding) }
   }

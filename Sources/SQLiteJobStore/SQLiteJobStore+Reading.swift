@@ -101,8 +101,8 @@ extension SQLiteJobStore {
     let plus = query.runners == nil ? "" : "+"
     add("\(plus)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
     add("\(plus)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
-    let isOfAll = runners == nil && query.runners == nil
-    let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && isOfAll ? [] : JobStatus.allCases)
+    let coversAllRunners = runners == nil && query.runners == nil
+    let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && coversAllRunners ? [] : JobStatus.allCases)
     add("attempt >= ?", query.minimumAttempts)
     add("created_at >= ?", query.createdFrom?.milliseconds)
     add("created_at < ?", query.createdBefore?.milliseconds)
@@ -112,7 +112,8 @@ extension SQLiteJobStore {
     }
     if runners == nil, let many = query.runners {
       return (
-        ofMany(many.count, statuses, conditions, query), StatementArguments(many.sorted().map(\.rawValue) + arguments)
+        queryOfManyRunners(many.count, statuses, conditions, query),
+        StatementArguments(many.sorted().map(\.rawValue) + arguments)
       )
     }
     // Each subquery reads an index in sort order, and SQLite merges them as it goes.
@@ -134,7 +135,7 @@ extension SQLiteJobStore {
 
   /// Builds the query for more runners than can be merged. It takes the newest jobs of each runner and status from the
   /// index, then the newest of those. Left to itself, the planner would scan all other runners' jobs.
-  private static func ofMany(
+  private static func queryOfManyRunners(
     _ count: Int, _ statuses: [JobStatus], _ conditions: [String], _ query: JobQuery
   ) -> String {
     let newest = "ORDER BY created_at DESC, seq DESC"

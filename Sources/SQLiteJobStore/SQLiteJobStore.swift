@@ -55,8 +55,8 @@ public actor SQLiteJobStore: JobStore {
   }
   /// The scheduled retry of a failed commit, if any.
   private var retry: Task<Void, Never>?
-  /// Calls `retain` periodically, even while the store is idle.
-  private var retaining: Task<Void, Never>?
+  /// Calls `requestSweep` periodically, even while the store is idle.
+  private var retentionTask: Task<Void, Never>?
   private var nextOrder: Int64
   private var writes = WriteStatistics()
 
@@ -91,9 +91,9 @@ public actor SQLiteJobStore: JobStore {
   func start() {
     records.onMiss(handler { $0.scheduleLoad() })
     guard lock != nil else { return }
-    retain()
-    retaining = Task(executorPreference: loop) { [self] in
-      while (try? await loop.sleep(for: options.retention.interval)) != nil { await retain() }
+    requestSweep()
+    retentionTask = Task(executorPreference: loop) { [self] in
+      while (try? await loop.sleep(for: options.retention.interval)) != nil { await requestSweep() }
     }
   }
 
@@ -101,8 +101,8 @@ public actor SQLiteJobStore: JobStore {
   /// waiting for a job's end, fail with `closed`.
   public func close() async {
     connections.markClosed()
-    retaining?.cancel()
-    await retaining?.value
+    retentionTask?.cancel()
+    await retentionTask?.value
     await connections.progress.wait(while: {
       isCommitting || isCommitScheduled || sweeper.isRunning || connections.uses > 0
     })
@@ -114,11 +114,11 @@ public actor SQLiteJobStore: JobStore {
     steps.refuse(.closed)
     ends.close()
     let pool = connections.pool
-    let isOurs = lock != nil
+    let isWritable = lock != nil
     let clock = clock.read()
     do {
       try await loop.blocking {
-        guard isOurs else { return try pool.close() }
+        guard isWritable else { return try pool.close() }
         // On a full disk the file stays marked as open, which only costs an integrity check at the next start.
         pool.writeWithoutTransaction { database in
           try? RetentionClock.save(clock, in: database)
@@ -138,14 +138,14 @@ public actor SQLiteJobStore: JobStore {
   // MARK: Retention
 
   /// Requests a retention pass. Called at startup, at every interval, and after every 1,000 finished jobs.
-  func retain() {
+  func requestSweep() {
     if sweeper.request() { Task(executorPreference: loop) { await self.sweep() } }
   }
 
   private func sweep() async { await sweeper.run() }
 
   /// The size of an unconfirmed wall-clock jump in milliseconds, negative if backwards; `nil` if there is none.
-  public var unconfirmedLeap: Int64? { clock.read().leap?.milliseconds }
+  public var unconfirmedLeap: Int64? { clock.read().jump?.milliseconds }
 
   /// Accepts the wall clock as correct after a jump.
   /// - Returns: the size of the jump in milliseconds; 0 if there was none to confirm.
@@ -162,7 +162,7 @@ public actor SQLiteJobStore: JobStore {
     while true {
       switch await submit(job.id, step) {
       case .success(let created): return .created(created)
-      case .failure(.conflict): if let present = try await present(job) { return .existed(present) }
+      case .failure(.conflict): if let existing = try await existingRecord(of: job) { return .existed(existing) }
       case .failure(let error): throw error
       }
     }
@@ -170,14 +170,14 @@ public actor SQLiteJobStore: JobStore {
 
   /// Returns the committed record of an existing job, or `nil` if the caller should retry because another creation or a
   /// deletion of this ID was in progress.
-  private func present(_ job: Job) async throws(JobStoreError) -> JobRecord? {
+  private func existingRecord(of job: Job) async throws(JobStoreError) -> JobRecord? {
     if records.unwritten.isReplacing(job.id) {
       await connections.progress.wait(while: { records.unwritten.isReplacing(job.id) })
       return nil
     }
-    guard let present = try await load(job.id) else { return nil }
-    guard present.job == job else { throw .conflict(job.id) }
-    return present
+    guard let existing = try await load(job.id) else { return nil }
+    guard existing.job == job else { throw .conflict(job.id) }
+    return existing
   }
 
   public func transition(
@@ -263,15 +263,15 @@ public actor SQLiteJobStore: JobStore {
   private func position(of kind: PendingStep.Kind) -> Int64? {
     switch kind {
     case .create(let record, _) where record.status == .queued:
-      (record.position ?? 0) & ~QueuePosition.orderMask | takeOrders(1)
+      (record.position ?? 0) & ~QueuePosition.orderMask | reservePositions(1)
     case .transition(.enqueue(_, let generation)), .transition(.retry(_, let generation)):
-      QueuePosition.first(of: generation) | takeOrders(1)
+      QueuePosition.first(of: generation) | reservePositions(1)
     default: nil
     }
   }
 
   /// Reserves `count` consecutive positions at the back of the queue, within a generation, and returns the first.
-  func takeOrders(_ count: Int) -> Int64 {
+  func reservePositions(_ count: Int) -> Int64 {
     defer { nextOrder += Int64(count) }
     return nextOrder
   }
@@ -286,11 +286,11 @@ public actor SQLiteJobStore: JobStore {
     case .failure(let error):
       writes.failedCommits += 1
       rollBack(rows, error.storeReason)
-    case .success(let present):
+    case .success(let existing):
       writes.commits += 1
       writes.steps += steps.inFlight.count
       outage = nil
-      publish(commit, butFor: present)
+      publish(commit, except: existing)
       for row in rows { row.continuation.resume(returning: nil) }
     }
     connections.progress.resumeAll()
@@ -298,9 +298,9 @@ public actor SQLiteJobStore: JobStore {
   }
 
   /// Makes a commit visible to readers and resumes its callers.
-  /// - Parameter present: the jobs that were not created because they already exist.
-  private func publish(_ commit: Commit, butFor present: Set<JobID>) {
-    for change in commit.changes where !present.contains(change.id) {
+  /// - Parameter existing: the jobs that were not created because they already exist.
+  private func publish(_ commit: Commit, except existing: Set<JobID>) {
+    for change in commit.changes where !existing.contains(change.id) {
       let id = change.id
       let before = records.written(id, change.record)
       finishedJobs.update { $0.replace(before, by: change.record) }
@@ -316,7 +316,7 @@ public actor SQLiteJobStore: JobStore {
       switch (step.kind, onDisk) {
       case (.create(var record, _), _):
         record.position = onDisk?.position
-        let isPresent = present.contains(step.id)
+        let isPresent = existing.contains(step.id)
         step.continuation.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
         records.unlock(step.id)
       case (_, let record?): step.continuation.resume(returning: .success(record))
@@ -325,7 +325,7 @@ public actor SQLiteJobStore: JobStore {
     }
     steps.end()
     if commit.isLogged { logSignal.signal() }
-    if sweeper.finishedSincePass >= 1000 { retain() }
+    if sweeper.finishedSincePass >= 1000 { requestSweep() }
   }
 
   // MARK: Outage

@@ -1,6 +1,6 @@
 import GRDB
 
-/// Why a store cannot be opened. Each says what to do.
+/// Why a store cannot be opened. The descriptions tell the operator what to do.
 public enum SQLiteJobStoreError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Another live process has the store open. The value is the holder named in the lock file.
   case inUse(by: String)

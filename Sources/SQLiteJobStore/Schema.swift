@@ -183,7 +183,7 @@ enum Schema {
     """,
   ]
 
-  /// Brings a file to the present version, or refuses it. All migrations share one transaction.
+  /// Brings a file to the current version, or refuses it. All migrations share one transaction.
   static func migrate(_ database: Database) throws {
     let version = try version(of: database)
     guard version < migrations.count else { return }
@@ -194,7 +194,7 @@ enum Schema {
     }
   }
 
-  /// Refuses a file that is not of the present version.
+  /// Refuses a file that is not of the current version.
   static func check(_ database: Database) throws {
     let version = try version(of: database)
     guard version == migrations.count else {

@@ -22,7 +22,7 @@ struct StoreClock: Hashable, Sendable {
   }
 
   /// An unconfirmed jump of the wall clock.
-  struct Leap: Hashable, Sendable {
+  struct Jump: Hashable, Sendable {
     /// By how much the date is ahead of where it was expected; negative when it is behind.
     var milliseconds: Int64
     /// The store's time since which the date has been steady.
@@ -31,7 +31,7 @@ struct StoreClock: Hashable, Sendable {
 
   /// A change in the wall clock's state that the store should report.
   enum Event: Hashable, Sendable {
-    case jumped(Leap)
+    case jumped(Jump)
     /// The date is back where it was expected.
     case returned
     /// The date has been steady for a day.
@@ -48,7 +48,7 @@ struct StoreClock: Hashable, Sendable {
   private var last: Reading?
   /// The last accepted value of the wall clock minus `time`.
   private var offset: Int64 = 0
-  private(set) var leap: Leap?
+  private(set) var jump: Jump?
 
   /// Starts a clock. The first reading establishes its offset from the wall clock.
   /// - Parameter time: at least the latest time that the store has recorded.
@@ -62,15 +62,15 @@ struct StoreClock: Hashable, Sendable {
       return nil
     }
     time += Self.elapsed(from: last, to: reading)
-    return judge(reading.date - time)
+    return detectJump(reading.date - time)
   }
 
   /// Accepts the wall clock as correct.
   /// - Returns: whether there was an unconfirmed jump.
   mutating func confirm() -> Bool {
-    guard let leap else { return false }
-    offset += leap.milliseconds
-    self.leap = nil
+    guard let jump else { return false }
+    offset += jump.milliseconds
+    self.jump = nil
     return true
   }
 
@@ -79,25 +79,25 @@ struct StoreClock: Hashable, Sendable {
       return reading.sinceBoot - last.sinceBoot
     }
     // How long the machine was off is known by the date alone.
-    let (gap, isTooMuch) = reading.date.subtractingReportingOverflow(last.date)
-    return !isTooMuch && (0...tolerance).contains(gap) ? gap : 0
+    let (gap, overflows) = reading.date.subtractingReportingOverflow(last.date)
+    return !overflows && (0...tolerance).contains(gap) ? gap : 0
   }
 
-  private mutating func judge(_ newOffset: Int64) -> Event? {
+  private mutating func detectJump(_ newOffset: Int64) -> Event? {
     let difference = newOffset - offset
     if abs(difference) <= Self.tolerance {
       // Absorb small adjustments, such as NTP's, so that they never add up to a jump.
       offset = newOffset
-      defer { leap = nil }
-      return leap == nil ? nil : .returned
+      defer { jump = nil }
+      return jump == nil ? nil : .returned
     }
-    guard let leap, abs(difference - leap.milliseconds) <= Self.tolerance else {
-      let leap = Leap(milliseconds: difference, since: time)
-      self.leap = leap
-      return .jumped(leap)
+    guard let jump, abs(difference - jump.milliseconds) <= Self.tolerance else {
+      let jump = Jump(milliseconds: difference, since: time)
+      self.jump = jump
+      return .jumped(jump)
     }
-    self.leap!.milliseconds = difference
-    guard time - leap.since >= Self.confirmation else { return nil }
+    self.jump!.milliseconds = difference
+    guard time - jump.since >= Self.confirmation else { return nil }
     _ = confirm()
     return .confirmed
   }
@@ -118,7 +118,7 @@ extension StoreClock {
   /// The stored form: numbers and the boot ID, separated by spaces.
   var text: String {
     let reading = last.map { "\($0.date) \($0.sinceBoot) \($0.bootID)" } ?? "- - -"
-    return "\(time) \(offset) \(reading) " + (leap.map { "\($0.milliseconds) \($0.since)" } ?? "- -")
+    return "\(time) \(offset) \(reading) " + (jump.map { "\($0.milliseconds) \($0.since)" } ?? "- -")
   }
 
   /// Parses the format of `text`; returns `nil` if it is malformed.
@@ -132,7 +132,7 @@ extension StoreClock {
     if let date = number(2), let sinceBoot = number(3) {
       last = Reading(date: date, sinceBoot: sinceBoot, bootID: String(words[4]))
     }
-    if let milliseconds = number(5), let since = number(6) { leap = Leap(milliseconds: milliseconds, since: since) }
+    if let milliseconds = number(5), let since = number(6) { jump = Jump(milliseconds: milliseconds, since: since) }
   }
 
   /// Restores a saved clock, or starts a new one if `text` is missing or malformed.

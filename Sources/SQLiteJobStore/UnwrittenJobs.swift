@@ -38,9 +38,9 @@ struct UnwrittenJobs {
   /// Marks a step as committed.
   /// - Returns: the record on disk, which may include later steps of the same transaction.
   mutating func end(_ step: PendingStep) -> JobRecord? {
-    let place = entries.index(forKey: step.id)!
-    entries.values[place].steps -= 1
-    if entries.values[place].steps > 0 { return entries.values[place].onDisk }
-    return entries.remove(at: place).value.onDisk
+    let index = entries.index(forKey: step.id)!
+    entries.values[index].steps -= 1
+    if entries.values[index].steps > 0 { return entries.values[index].onDisk }
+    return entries.remove(at: index).value.onDisk
   }
 }

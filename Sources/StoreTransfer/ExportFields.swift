@@ -10,18 +10,20 @@ struct ExportFields {
 
   /// - Parameter label: what error messages call the object.
   init(_ json: JSON, _ label: String) throws(ExportLineError) {
-    guard case .object(let object) = json else { throw ExportLineError(reason: "is damaged: \(label) is no object") }
+    guard case .object(let object) = json else {
+      throw ExportLineError(reason: "is damaged: \(label) is not an object")
+    }
     self.object = object
     self.label = label
   }
 
-  func wrong(_ key: String) -> ExportLineError {
+  func invalid(_ key: String) -> ExportLineError {
     ExportLineError(reason: "is not valid: \(label) has no valid \(quoted(key))")
   }
 
   /// Returns the converted value of a member, or throws if the conversion gave `nil`.
   func require<Value>(_ key: String, _ value: Value?) throws(ExportLineError) -> Value {
-    guard let value else { throw wrong(key) }
+    guard let value else { throw invalid(key) }
     return value
   }
 
@@ -36,7 +38,7 @@ struct ExportFields {
 
   /// Reads a non-negative integer.
   func integer(_ key: String) throws(ExportLineError) -> Int64 {
-    guard let number = object[key]?.intValue, number >= 0 else { throw wrong(key) }
+    guard let number = object[key]?.intValue, number >= 0 else { throw invalid(key) }
     return number
   }
 
@@ -47,7 +49,7 @@ struct ExportFields {
 
   func number(_ key: String) throws(ExportLineError) -> Double { try require(key, object[key]?.doubleValue) }
 
-  func truth(_ key: String) throws(ExportLineError) -> Bool { try require(key, object[key]?.boolValue) }
+  func bool(_ key: String) throws(ExportLineError) -> Bool { try require(key, object[key]?.boolValue) }
 
   func time(_ key: String) throws(ExportLineError) -> Timestamp {
     try require(key, Timestamp(rfc3339: text(key)))
@@ -72,7 +74,7 @@ struct ExportFields {
   func variables(_ key: String) throws(ExportLineError) -> [VariableName: String] {
     var variables: [VariableName: String] = [:]
     for (name, value) in object[key]?.objectValue?.members ?? [] {
-      guard case .string(let text) = value else { throw wrong(key) }
+      guard case .string(let text) = value else { throw invalid(key) }
       variables[VariableName(trusted: name)] = text
     }
     return variables

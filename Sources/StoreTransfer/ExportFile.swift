@@ -57,7 +57,7 @@ package struct ExportFile {
         status: .failed)
     }
     guard ftruncate(descriptor, beginning?.byteCount ?? 0) == 0, lseek(descriptor, 0, SEEK_END) >= 0 else {
-      throw file.failure("cut", errno)
+      throw file.failure("truncate", errno)
     }
     return (file, beginning)
   }

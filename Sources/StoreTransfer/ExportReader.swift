@@ -42,7 +42,7 @@ package struct ExportReader {
     }
     let number = lineCount + 1
     guard !isComplete else { throw .line(number, "comes after the end") }
-    if number == 1, !Self.mayBegin(bytes) { throw .line(1, "is not the beginning of an export") }
+    if number == 1, !Self.startsLikeExport(bytes) { throw .line(1, "is not the beginning of an export") }
     guard bytes.last == UInt8(ascii: "\n") else { throw .truncated(after: lineCount) }
     let checksum = seal.text
     guard seal.accepts(bytes) else { throw .line(number, "is damaged, or lines before it are missing") }
@@ -59,7 +59,7 @@ package struct ExportReader {
   }
 
   /// Whether these are the first bytes of an export, perhaps not all of them.
-  static func mayBegin(_ bytes: ArraySlice<UInt8>) -> Bool {
+  static func startsLikeExport(_ bytes: ArraySlice<UInt8>) -> Bool {
     let beginning = #"{"format":"\#(ExportHeader.format)""#.utf8
     return bytes.starts(with: beginning) || (bytes.count < beginning.count && beginning.starts(with: bytes))
   }

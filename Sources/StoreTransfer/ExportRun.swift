@@ -42,18 +42,18 @@ package struct ExportRun {
       let page = try await store.jobs.export(from: from, limit: Self.pageJobs, maximumBytes: Self.pageBytes)
       jobCount += page.jobs.count
       position = page.next
-      try write(page.jobs.map { .job($0) }, isWhole: true)
+      try write(page.jobs.map { .job($0) }, withCheckpoint: true)
       progress.show("\(jobCount) jobs")
     }
     progress.clear()
     try file.close()
   }
 
-  /// - Parameter isWhole: whether to append a checkpoint or, after the last page, the `end` line.
-  private func write(_ lines: [ExportLine], isWhole: Bool = false) throws(CommandFailure) {
+  /// - Parameter withCheckpoint: whether to append a checkpoint or, after the last page, the `end` line.
+  private func write(_ lines: [ExportLine], withCheckpoint: Bool = false) throws(CommandFailure) {
     var bytes: [UInt8] = []
     for line in lines { seal.append(line.json, to: &bytes) }
-    if isWhole {
+    if withCheckpoint {
       let checkpoint = ExportCheckpoint(
         runners: runnerCount, jobs: jobCount, position: position, checksum: seal.text)
       seal.append((position == nil ? ExportLine.end(checkpoint) : .checkpoint(checkpoint)).json, to: &bytes)

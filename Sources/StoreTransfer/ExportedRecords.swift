@@ -57,7 +57,7 @@ extension JSON {
 extension RegisteredRunner {
   init(_ fields: ExportFields) throws(ExportLineError) {
     self.init(
-      name: try fields.name("name"), queue: try fields.name("queue"), isStopped: try fields.truth("stopped"),
+      name: try fields.name("name"), queue: try fields.name("queue"), isStopped: try fields.bool("stopped"),
       epoch: UInt64(try fields.integer("epoch")),
       newOwner: try fields.optional("new_owner", fields.name))
   }
@@ -80,10 +80,10 @@ extension ExportedJob {
       case .created, .queued, .running: nil
       }
     guard (success == nil || status == .completed) && (error == nil || result == error.map { .error($0) }) else {
-      throw fields.wrong("status")
+      throw fields.invalid("status")
     }
     let completedAt = try fields.optional("completed_at", fields.time)
-    guard (completedAt != nil) == status.isFinal else { throw fields.wrong("completed_at") }
+    guard (completedAt != nil) == status.isFinal else { throw fields.invalid("completed_at") }
     let record = JobRecord(
       job: job, status: status, attempt: Int(try fields.integer("attempt")), createdAt: try fields.time("created_at"),
       updatedAt: try fields.time("updated_at"), startedAt: try fields.optional("started_at", fields.time),

@@ -17,8 +17,8 @@ package struct ImportRun {
   private var batchBytes = 0
 
   /// The limits of one transaction, in jobs and approximate bytes.
-  private static let batchJobs = 1000
-  private static let batchSize = 8 << 20
+  private static let maximumBatchJobs = 1000
+  private static let maximumBatchBytes = 8 << 20
 
   /// Prepares an import into a store opened with `MovableStore.openForImport`.
   package init(_ reader: ExportReader, into store: MovableStore) {
@@ -36,7 +36,7 @@ package struct ImportRun {
         case .runner(let runner): runners.append(runner)
         case .job(let job):
           add(job.normalized)
-          guard batch.count == Self.batchJobs || batchBytes > Self.batchSize else { continue }
+          guard batch.count == Self.maximumBatchJobs || batchBytes > Self.maximumBatchBytes else { continue }
           await writeBatch()
           progress.show("\(reader.jobCount) jobs")
         }

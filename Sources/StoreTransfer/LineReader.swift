@@ -11,9 +11,9 @@ struct LineReader {
   private var start = 0
   private var isAtEnd = false
 
-  private static let piece = 1 << 18
+  private static let chunkBytes = 1 << 18
   /// The maximum line length in bytes. Without it, a file that has no newlines would exhaust memory.
-  private static let longest = 1 << 30
+  private static let maximumLineBytes = 1 << 30
 
   init(_ descriptor: Int32, named path: String) {
     self.descriptor = descriptor
@@ -23,24 +23,25 @@ struct LineReader {
   /// Returns the next line including its newline, which the last line may lack; `nil` at the end of input.
   /// - Throws: `FileBytes.Failure` on a read error or a line that is too long.
   mutating func next() throws(FileBytes.Failure) -> ArraySlice<UInt8>? {
-    var looked = start
+    var scanned = start
     while true {
-      if let end = buffer[looked...].firstIndex(of: UInt8(ascii: "\n")) {
+      if let end = buffer[scanned...].firstIndex(of: UInt8(ascii: "\n")) {
         defer { start = end + 1 }
         return buffer[start...end]
       }
-      looked = buffer.count
+      scanned = buffer.count
       if isAtEnd {
         defer { start = buffer.count }
         return start < buffer.count ? buffer[start...] : nil
       }
       if start > 0 {
         buffer.removeFirst(start)
-        looked -= start
+        scanned -= start
         start = 0
       }
-      guard buffer.count <= Self.longest else {
-        throw FileBytes.Failure(path: path, reason: "has a line that is longer than \(Self.longest) bytes", code: EFBIG)
+      guard buffer.count <= Self.maximumLineBytes else {
+        throw FileBytes.Failure(
+          path: path, reason: "has a line that is longer than \(Self.maximumLineBytes) bytes", code: EFBIG)
       }
       try read()
     }
@@ -48,12 +49,12 @@ struct LineReader {
 
   private mutating func read() throws(FileBytes.Failure) {
     var count = 0
-    let piece = [UInt8](unsafeUninitializedCapacity: Self.piece) { bytes, initialized in
+    let chunk = [UInt8](unsafeUninitializedCapacity: Self.chunkBytes) { bytes, initialized in
       repeat { count = Glibc.read(descriptor, bytes.baseAddress, bytes.count) } while count < 0 && errno == EINTR
       initialized = max(count, 0)
     }
     if count < 0 { throw FileBytes.Failure(path: path, reason: errorText(errno), code: errno) }
     isAtEnd = count == 0
-    buffer += piece
+    buffer += chunk
   }
 }

@@ -30,12 +30,12 @@ struct RecordReadsTests {
   mutating func deleted() {
     _ = reads.add(a) { _ in }
     _ = reads.begin()
-    #expect(reads.isUnderWay(a))
+    #expect(reads.isInFlight(a))
     #expect(reads.takeWaiters(for: a).count == 1)
     _ = reads.add(a) { _ in }
-    #expect(!reads.isUnderWay(a))
+    #expect(!reads.isInFlight(a))
     reads.end()
     #expect(reads.begin() == [a])
-    #expect(reads.isUnderWay(a))
+    #expect(reads.isInFlight(a))
   }
 }

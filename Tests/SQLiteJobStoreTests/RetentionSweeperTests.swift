@@ -33,7 +33,7 @@ struct RetentionSweeperTests {
       let expected = (0..<700).filter { $0 % 3 != 1 || $0 >= 600 }
       #expect(try await eventually { try await ids(again) == expected })
       // And no more.
-      await again.retain()
+      await again.requestSweep()
       #expect(await eventually { await !again.isRetaining })
       #expect(try await ids(again) == expected)
     }
@@ -70,7 +70,7 @@ struct RetentionSweeperTests {
           _ = try await store.transition(JobID(trusted: "\(number)"), .failed())
         }
         clocks.pass(hours: 25)
-        await store.retain()
+        await store.requestSweep()
         for number in numbers
         where (try? await store.transition(JobID(trusted: "\(number)"), .retry(at: .at(1)))) != nil {
           retried.append(number)
@@ -94,7 +94,7 @@ struct RetentionSweeperTests {
       let again = try await fixture.open(options(days: 0.000_001, jobs: 1))
       try await again.make(.sample("300"), .completed)
       clocks.pass(hours: 1)
-      await again.retain()
+      await again.requestSweep()
       #expect(await eventually { await !again.isRetaining })
       #expect(try await eventually { try await !ids(again).contains(300) })
       #expect(try await ids(again) == Array(0..<300))
@@ -118,15 +118,15 @@ struct RetentionSweeperTests {
     }
   }
 
-  @Test("a date that leaps, while the store is open or between two openings, makes nothing older")
-  func leaps() async throws {
+  @Test("a date that jumps, while the store is open or between two openings, makes nothing older")
+  func jumps() async throws {
     try await StoreFixture.with { fixture in
       var store = try await fixture.open(options(days: 7))
-      func leap(hours: Int64, reopening: Bool, boot: Bool = false) async throws {
+      func jump(hours: Int64, reopening: Bool, boot: Bool = false) async throws {
         if reopening { await fixture.close(store) }
-        clocks.leap(hours: hours, boot: boot)
+        clocks.jump(hours: hours, boot: boot)
         if reopening { store = try await fixture.open(options(days: 7)) }
-        await store.retain()
+        await store.requestSweep()
         #expect(await eventually { await !store.isRetaining })
       }
       var made = 0
@@ -137,23 +137,23 @@ struct RetentionSweeperTests {
       ] {
         try await store.make(.sample("\(made)"), .completed)
         made += 1
-        try await leap(hours: Int64(hours), reopening: reopening, boot: boot)
+        try await jump(hours: Int64(hours), reopening: reopening, boot: boot)
         #expect(try await ids(store) == Array(0..<made), "after \(hours) h")
       }
       // They go when the time has passed.
       clocks.pass(hours: 7 * 24 + 1)
-      await store.retain()
+      await store.requestSweep()
       #expect(try await eventually { try await ids(store).isEmpty })
       #expect(await store.statistics.expiredJobs == made)
     }
   }
 
-  @Test("a leap is known until the date is back, or for a day, over a restart")
+  @Test("a jump is known until the date is back, or for a day, over a restart")
   func unconfirmed() async throws {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open(options(days: 7))
       #expect(await store.unconfirmedLeap == nil)
-      clocks.leap(hours: 240, boot: false)
+      clocks.jump(hours: 240, boot: false)
       #expect(await store.unconfirmedLeap == 240 * 3_600_000)
       await fixture.close(store)
       let again = try await fixture.open(options(days: 7))
@@ -162,9 +162,9 @@ struct RetentionSweeperTests {
       #expect(await again.unconfirmedLeap == 240 * 3_600_000)
       clocks.pass(hours: 2)
       #expect(await again.unconfirmedLeap == nil)
-      clocks.leap(hours: -240, boot: false)
+      clocks.jump(hours: -240, boot: false)
       #expect(await again.unconfirmedLeap == -240 * 3_600_000)
-      clocks.leap(hours: 240, boot: false)
+      clocks.jump(hours: 240, boot: false)
       #expect(await again.unconfirmedLeap == nil)
     }
   }
@@ -188,12 +188,12 @@ struct RetentionSweeperTests {
             """)
       }
       try await fixture.crashed { path in
-        clocks.leap(hours: 240, boot: true)
+        clocks.jump(hours: 240, boot: true)
         let again = try await fixture.open(options(days: 1), path: path)
         #expect(await eventually { await !again.isRetaining })
         #expect(try await ids(again) == Array(0..<10))
         clocks.pass(hours: 25)
-        await again.retain()
+        await again.requestSweep()
         #expect(try await eventually { try await ids(again).isEmpty })
         await fixture.close(again)
       }
@@ -209,7 +209,7 @@ struct RetentionSweeperTests {
       _ = try await store.transition(id, .finish(.failed, .error("no"), JobOutput(stdout: [1]), at: .at(0)))
       #expect(try await store.record(id).status == .failed)
       clocks.pass(hours: 25)
-      await store.retain()
+      await store.requestSweep()
       #expect(try await eventually { try await ids(store).isEmpty })
       #expect(await eventually { await !store.isRetaining })
       await expect(.notFound(id)) { _ = try await store.record(id) }
@@ -244,7 +244,7 @@ struct RetentionSweeperTests {
         _ = try await store.transition(job.id, .completed())
       }
       try await store.make(.sample("9999"), .queued)
-      await store.retain()
+      await store.requestSweep()
       #expect(try await eventually { try await ids(store).count == 101 })
       #expect(try await ids(store).last == 9999)
     }
@@ -282,7 +282,7 @@ private final class TestClocks: Sendable {
   }
 
   /// Sets the date, with or without a boot.
-  func leap(hours: Int64, boot: Bool) {
+  func jump(hours: Int64, boot: Bool) {
     state.withLock {
       $0.date += hours * 3_600_000
       if boot { ($0.boot, $0.sinceBoot) = ($0.boot + 1, 1000) }

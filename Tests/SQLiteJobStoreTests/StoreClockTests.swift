@@ -29,40 +29,40 @@ struct StoreClockTests {
     }
   }
 
-  @Test("it counts the time that has passed, and no leap of the date")
-  func leaps() {
+  @Test("it counts the time that has passed, and no jump of the date")
+  func jumps() {
     var machine = Machine()
     var clock = StoreClock(at: 0)
     #expect(clock.advance(to: machine.reading) == nil)
     machine.truth += 5000
     #expect(clock.advance(to: machine.reading) == nil)
     #expect(clock.time == 5000)
-    for leap in [10 * 24 * Self.hour, -20 * 24 * Self.hour, 50 * 365 * 24 * Self.hour] {
-      machine.error += leap
+    for jump in [10 * 24 * Self.hour, -20 * 24 * Self.hour, 50 * 365 * 24 * Self.hour] {
+      machine.error += jump
       machine.truth += 1000
       guard case .jumped? = clock.advance(to: machine.reading) else {
-        Issue.record("\(leap) was not noticed")
+        Issue.record("\(jump) was not noticed")
         return
       }
-      // Once a leap.
+      // Once a jump.
       #expect(clock.advance(to: machine.reading) == nil)
-      #expect(clock.leap != nil)
+      #expect(clock.jump != nil)
     }
     #expect(clock.time == 8000)
   }
 
-  @Test("a leap of less than an hour is none, one of more is; back where it was, the date is right again")
+  @Test("a jump of less than an hour is none, one of more is; back where it was, the date is right again")
   func tolerance() {
-    for (leap, isLeap) in [(Self.hour, false), (-Self.hour, false), (Self.hour + 1, true), (-Self.hour - 1, true)] {
+    for (jump, isJump) in [(Self.hour, false), (-Self.hour, false), (Self.hour + 1, true), (-Self.hour - 1, true)] {
       var machine = Machine()
       var clock = StoreClock(at: 0)
       _ = clock.advance(to: machine.reading)
-      machine.error += leap
-      #expect((clock.advance(to: machine.reading) != nil) == isLeap)
-      #expect(clock.leap?.milliseconds == (isLeap ? leap : nil))
-      machine.error -= leap
-      #expect(clock.advance(to: machine.reading) == (isLeap ? .returned : nil))
-      #expect(clock.leap == nil)
+      machine.error += jump
+      #expect((clock.advance(to: machine.reading) != nil) == isJump)
+      #expect(clock.jump?.milliseconds == (isJump ? jump : nil))
+      machine.error -= jump
+      #expect(clock.advance(to: machine.reading) == (isJump ? .returned : nil))
+      #expect(clock.jump == nil)
     }
   }
 
@@ -79,8 +79,8 @@ struct StoreClockTests {
     }
     machine.truth += Self.hour
     #expect(clock.advance(to: machine.reading) == .confirmed)
-    #expect(clock.leap == nil)
-    // A leap in between begins the day anew.
+    #expect(clock.jump == nil)
+    // A jump in between begins the day anew.
     machine.error -= 100 * Self.hour
     _ = clock.advance(to: machine.reading)
     machine.truth += 20 * Self.hour
@@ -88,10 +88,10 @@ struct StoreClockTests {
     _ = clock.advance(to: machine.reading)
     machine.truth += 20 * Self.hour
     #expect(clock.advance(to: machine.reading) == nil)
-    #expect(clock.leap?.milliseconds == -150 * Self.hour)
+    #expect(clock.jump?.milliseconds == -150 * Self.hour)
     let time = clock.time
     let wasInDoubt = clock.confirm()
-    #expect(wasInDoubt && clock.time == time && clock.leap == nil)
+    #expect(wasInDoubt && clock.time == time && clock.jump == nil)
     #expect(clock.advance(to: machine.reading) == nil)
     let isInDoubt = clock.confirm()
     #expect(!isInDoubt)
@@ -139,7 +139,7 @@ struct StoreClockTests {
     // Killed ten minutes later, right after a job has ended.
     var next = StoreClock(clock.text, atLeast: 100 + 600_000)
     let event = next.advance(to: reading(601_000))
-    #expect(next.time == 100 + 601_000 && event == nil && next.leap == nil)
+    #expect(next.time == 100 + 601_000 && event == nil && next.jump == nil)
   }
 
   @Test("whatever happens, the time never goes back, and is ahead of the truth by an hour a boot at most")
