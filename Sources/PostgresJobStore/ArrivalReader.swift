@@ -40,10 +40,10 @@ final class ArrivalReader {
   private func check(_ runners: [RunnerName]) async {
     let query = Statement(
       name: "arrivals", sql: "SELECT name, last_arrival FROM hero_runners WHERE name = ANY($1) AND session = $2",
-      parameters: [.texts(runners.map(\.rawValue)), .int(context.session)])
+      parameters: [.names(runners), .int(context.session)])
     // If this fails, the next check finds the jobs.
     guard let rows = try? await pool.read([query])[0].rows else { return }
-    saw(rows.map { (RunnerName(trusted: $0.text(0)!), $0.int(1)!) })
+    saw(rows.map { ($0.name(0), $0.int(1)!) })
   }
 
   private static var arrivalsAtOnce: Int { 2000 }

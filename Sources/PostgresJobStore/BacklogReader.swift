@@ -39,7 +39,7 @@ final class BacklogReader {
           SELECT * FROM hero_jobs WHERE runner = x.runner AND status = 2
         ) AS j
         """,
-      parameters: [.texts(runners.map(\.rawValue)), .int(Int64(limit)), .int(context.session)])
+      parameters: [.names(runners), .int(Int64(limit)), .int(context.session)])
     let reopenings = readings.reopenings
     var waiting: [WaitingJob] = []
     var running: [RunningJob] = []
@@ -71,7 +71,7 @@ final class BacklogReader {
           ORDER BY queue_order LIMIT $3
         ) AS j ORDER BY j.queue_order LIMIT $3
         """,
-      parameters: [.texts(runners.map(\.rawValue)), .int(position), .int(Int64(limit))])
+      parameters: [.names(runners), .int(position), .int(Int64(limit))])
     return try await pool.read([query])[0].rows.map { WaitingJob($0) }
   }
 
@@ -80,13 +80,12 @@ final class BacklogReader {
     let results = try await pool.read(Self.checks(scan, context.session))
     let first = results[1].rows.map { WaitingJob($0) }
     readings.found(first, by: scan)
-    return SharedStoreCheck(
-      lost: results[0].rows.map { RunnerName(trusted: $0.text(0)!) }, first: first)
+    return SharedStoreCheck(lost: results[0].rows.map { $0.name(0) }, first: first)
   }
 
   /// Returns two queries: the runners with running jobs of dead nodes, and the first waiting job of each runner.
   static func checks(_ scan: BacklogReadings.Scan, _ session: Int64) -> [Statement] {
-    let read = Parameter.texts(scan.floors.keys.map(\.rawValue))
+    let read = Parameter.names(scan.floors.keys)
     return [
       // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.
       Statement(
@@ -100,7 +99,7 @@ final class BacklogReader {
           SELECT j.runner FROM hero_jobs AS j JOIN hero_runners AS r ON r.name = j.runner
           WHERE j.id = ANY($3) AND (j.status * 1) = 2 AND r.session = $1 AND j.session IS DISTINCT FROM $1
             AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)
-          """, parameters: [.int(session), read, .texts(scan.elsewhere.map(\.rawValue))]),
+          """, parameters: [.int(session), read, .names(scan.elsewhere)]),
       Statement(
         name: "heads",
         sql: """

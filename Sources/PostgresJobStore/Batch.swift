@@ -46,7 +46,7 @@ struct Batch {
 
   /// Returns, for each runner in the transaction, the position of the last job that a non-owner enqueued.
   func arrivals(_ results: [QueryResult]) -> [(runner: RunnerName, last: Int64)] {
-    results[2].rows.map { (RunnerName(trusted: $0.text(0)!), $0.int(1)!) }
+    results[2].rows.map { ($0.name(0), $0.int(1)!) }
   }
 
   /// Returns the new record of each job that the transaction changed, with placeholders for deleted jobs.
@@ -57,7 +57,8 @@ struct Batch {
     for result in results.dropFirst(guards.count).dropLast() {
       for row in result.rows {
         let id = JobID(trusted: row.text(0)!)
-        if row.result.hasRecords {
+        // Only transitions return whole records.
+        if result.columns >= JobColumns.count {
           changed[id] = JobColumns.record(row)
         } else if let record = created[id] {
           changed[id] = JobColumns.created(record, row)
@@ -108,13 +109,7 @@ struct Batch {
   private var concerned: [Parameter] {
     [
       .texts(Array(Set(changes.creations.map { $0.1.job.runner.rawValue }))),
-      .texts(steps.filter { if case .create = $0.kind { false } else { true } }.map(\.id.rawValue)),
+      .texts(steps.filter { !$0.isCreation }.map(\.id.rawValue)),
     ]
   }
-
-}
-
-extension QueryResult {
-  /// Whether its rows are whole records, or ids only.
-  fileprivate var hasRecords: Bool { columns >= JobColumns.count }
 }

@@ -132,9 +132,7 @@ final class Committer {
       let answer = await connection.run(batch.statements, within: nil)
       statistics.noteCommit(start.duration(to: .now))
       switch answer {
-      case .success(let results):
-        stalls.answered()
-        await committed(batch, results, connection)
+      case .success(let results): await committed(batch, results, connection)
       case .failure(let error): await refused(batch, error, connection)
       }
       steps.end()
@@ -159,6 +157,7 @@ final class Committer {
   private static var batchBytes: Int { 16 << 20 }
 
   private func committed(_ batch: Batch, _ results: [QueryResult], _ connection: PostgresConnection) async {
+    stalls.answered()
     statistics.commits += 1
     statistics.steps += batch.steps.count
     // Do this before resuming callers, so that jobs enqueued earlier by other nodes stay ahead of theirs.
@@ -199,12 +198,11 @@ final class Committer {
     var found: [JobID: (record: JobRecord, token: Int64)] = [:]
     var ours: [JobID: Bool] = [:]
     for row in results[0].rows {
-      let record = JobColumns.record(row)
-      found[record.job.id] = (record, row.int(JobColumns.count)!)
-      ours[record.job.id] = row.bool(JobColumns.count + 1) ?? false
+      found[row.name(0)] = (JobColumns.record(row), row.int(JobColumns.count)!)
+      ours[row.name(0)] = row.bool(JobColumns.count + 1) ?? false
     }
     var runners: [RunnerName: Bool] = [:]
-    for row in results[1].rows { runners[RunnerName(trusted: row.text(0)!)] = row.bool(1)! }
+    for row in results[1].rows { runners[row.name(0)] = row.bool(1)! }
     var again: [PendingStep] = []
     for step in steps {
       // If enqueuing on behalf of an owner failed, the runner has no owner.
@@ -250,9 +248,7 @@ final class Committer {
     for (place, step) in batch.steps.enumerated() {
       let alone = Batch([step], by: pool.writerIdentity)
       switch await connection.run(alone.statements, within: nil) {
-      case .success(let results):
-        stalls.answered()
-        await committed(alone, results, connection)
+      case .success(let results): await committed(alone, results, connection)
       case .failure(let error) where error.isLockedOut:
         return blocked(kept + batch.steps[place...], error)
       case .failure(let error) where error.isShortage:

@@ -59,20 +59,19 @@ final class ConnectionPool {
     readStarted = Waiters(on: context.loop)
     writerIdentity = Writer(
       session: context.session, node: context.options.node.rawValue, number: 0,
-      createsForOwners: context.options.createsForOwners,
-      keepsTimes: context.options.keepsTimes)
+      createsForOwners: context.options.createsForOwners, keepsTimes: context.options.keepsTimes)
     writer = Connector(
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
-      setUp: { [unowned self] in await setUpWriter($0) },
+      setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpWriter(new) },
       isUp: { [unowned self] in writerIsUp() }, isDown: { [unowned self] in writerIsDown($0) })
     control = Connector(
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
-      setUp: { [unowned self] in await setUpControl($0) },
+      setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpControl(new) },
       isUp: { [unowned self] in controlIsUp() }, isDown: { [unowned self] in controlIsDown($0) })
     readers = (0..<max(1, context.options.connections - 2)).map { _ in
       Connector(
         on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await openReader() },
-        setUp: { [unowned self] in await setUpFollower($0, as: .reader) },
+        setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpFollower(new, as: .reader) },
         isUp: { [unowned self] in isUp() }, isDown: { [unowned self] in isDown($0) })
     }
   }
@@ -181,23 +180,18 @@ final class ConnectionPool {
   }
 
   /// Applies the session settings to a new connection and identifies its server.
-  private func configure(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
+  private func configure(_ connection: PostgresConnection, as settings: SessionSettings) async throws(PostgresError) {
     await settings.apply(to: connection)
-    do throws(PostgresError) { connection.server = try await DatabaseServer.ask(connection) } catch { return error }
-    return nil
+    connection.server = try await DatabaseServer.ask(connection)
   }
 
   /// Makes this connection the process's only writer, after any transaction of an older connection has finished.
-  private func setUpWriter(_ connection: PostgresConnection) async -> PostgresError? {
-    if let error = await configure(connection, as: .writer) { return error }
-    do throws(PostgresError) {
-      if let state = try await Schema.read(connection) { schema = state }
-    } catch {
-      return error
-    }
+  private func setUpWriter(_ connection: PostgresConnection) async throws(PostgresError) {
+    try await configure(connection, as: .writer)
+    if let state = try await Schema.read(connection) { schema = state }
     guard schema.isWritable else {
       onEvent(.schemaTooNew)
-      return .notConnected("\(foreignSchema)")
+      throw .notConnected("\(foreignSchema)")
     }
     // Block until any transaction of the previous connection releases the fence.
     let wait = Statement(
@@ -206,41 +200,33 @@ final class ConnectionPool {
       sql: "UPDATE hero_nodes SET writer = writer + 1 WHERE session = $1 RETURNING writer",
       parameters: [.int(context.session)])
     // Do not wait for the standby: the writer number matters only for connections to this server.
-    switch await connection.run([.begin, .localCommit, wait, take, .commit]) {
-    case .success(let results):
-      guard let number = results[3].first?.int(0) else { return .notConnected("this node has no lease yet") }
-      writerIdentity.number = number
-      return nil
-    case .failure(let error): return error
-    }
+    let results = try await connection.run([.begin, .localCommit, wait, take, .commit]).get()
+    guard let number = results[3].first?.int(0) else { throw .notConnected("this node has no lease yet") }
+    writerIdentity.number = number
   }
 
-  /// Sets up a reader or control connection. Returns an error if it leads to a different server than the writer's.
-  private func setUpFollower(_ connection: PostgresConnection, as settings: SessionSettings) async -> PostgresError? {
-    if let error = await configure(connection, as: settings) { return error }
-    guard let server = connection.server else { return nil }
+  /// Sets up a reader or control connection. Throws if it leads to a different server than the writer's.
+  private func setUpFollower(_ connection: PostgresConnection, as settings: SessionSettings) async throws(PostgresError)
+  {
+    try await configure(connection, as: settings)
+    guard let server = connection.server else { return }
     // A read-only process (an export) may use a standby.
-    if server.isReadOnly, requiresPrimary() {
-      return .refused(state: "25006", message: "\(server.name) is read-only")
-    }
-    guard let current = writer.connection, server.differs(from: current.server) else { return nil }
+    if server.isReadOnly, requiresPrimary() { throw .refused(state: "25006", message: "\(server.name) is read-only") }
+    guard let current = writer.connection, server.differs(from: current.server) else { return }
     // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
     if case .failure(let error) = await current.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
       replaceWriter(current, because: error)
     }
-    guard writer.connection != nil else { return nil }
-    return .notConnected("\(server.name) is not the writer's server \(current.server?.name ?? "")")
+    guard writer.connection != nil else { return }
+    throw .notConnected("\(server.name) is not the writer's server \(current.server?.name ?? "")")
   }
 
-  private func setUpControl(_ connection: PostgresConnection) async -> PostgresError? {
-    if let error = await setUpFollower(connection, as: .control) { return error }
+  private func setUpControl(_ connection: PostgresConnection) async throws(PostgresError) {
+    try await setUpFollower(connection, as: .control)
     connection.onNotification = { [weak self] payload in self?.onEvent(.notification(payload: payload)) }
-    switch await connection.run([Statement(sql: "LISTEN \(Notifications.channel)")]) {
-    case .success: return nil
-    // The database does not support LISTEN, so rely on polling.
-    case .failure(.refused(let state, _)) where state == "0A000" || state == "42601": return nil
-    case .failure(let error): return error
-    }
+    let answer = await connection.run([Statement(sql: "LISTEN \(Notifications.channel)")])
+    // If the database does not support LISTEN, rely on polling.
+    if case .failure(let error) = answer, error.state != "0A000", error.state != "42601" { throw error }
   }
 
   /// Called when any connector has connected.

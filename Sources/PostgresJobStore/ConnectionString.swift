@@ -15,7 +15,18 @@ public enum ConnectionString {
       return complaint.map { words(for: String(cString: $0)) } ?? "out of memory"
     }
     defer { PQconninfoFree(options) }
-    return problem(inURL: text) ?? problem(with: options)
+    return problem(inURL: text) ?? problem(in: values(of: options))
+  }
+
+  /// Returns the options that a parsed connection string sets, by keyword.
+  static func values(of options: UnsafeMutablePointer<PQconninfoOption>) -> [String: String] {
+    var values: [String: String] = [:]
+    var option = options
+    while let keyword = option.pointee.keyword {
+      values[String(cString: keyword)] = option.pointee.val.map { String(cString: $0) }
+      option += 1
+    }
+    return values
   }
 
   /// Redacts a connection error from libpq. Errors raised before the attempt to connect quote option values, so they
@@ -70,24 +81,14 @@ public enum ConnectionString {
     return "it has an \"@\" after the host began; in a name or a password write %40 for \"@\" and %2F for \"/\""
   }
 
-  private static func problem(with options: UnsafeMutablePointer<PQconninfoOption>) -> String? {
-    var option = options
-    while let keyword = option.pointee.keyword {
-      if let value = option.pointee.val.map({ String(cString: $0) }) {
-        switch String(cString: keyword) {
-        case "port" where !value.split(separator: ",", omittingEmptySubsequences: false).allSatisfy(isPort):
-          return "its port is no number from 1 to 65535; in a URL write %2F for a \"/\" in the password"
-        case "dbname" where value.contains("://"): return "the database's name in it is a URL"
-        default: break
-        }
-      }
-      option += 1
-    }
-    return nil
+  private static func problem(in values: [String: String]) -> String? {
+    if values["dbname"]?.contains("://") == true { return "the database's name in it is a URL" }
+    if values["port", default: ""].split(separator: ",").allSatisfy(isPort) { return nil }
+    return "its port is no number from 1 to 65535; in a URL write %2F for a \"/\" in the password"
   }
 
   private static func isPort(_ text: Substring) -> Bool {
-    text.isEmpty || text.utf8.allSatisfy { (0x30...0x39).contains($0) } && (1...65535).contains(Int(text) ?? 0)
+    text.utf8.allSatisfy { (0x30...0x39).contains($0) } && (1...65535).contains(Int(text) ?? 0)
   }
 }
 

@@ -9,7 +9,7 @@ final class Connector: @unchecked Sendable {
   let loop: EventLoop
   private let open: () async throws(PostgresError) -> PostgresConnection
   /// Prepares a fresh connection for use.
-  private let setUp: (PostgresConnection) async -> PostgresError?
+  private let setUp: (PostgresConnection) async throws(PostgresError) -> Void
   private let isUp: () -> Void
   private let isDown: (PostgresError) -> Void
   private var current: PostgresConnection?
@@ -35,11 +35,11 @@ final class Connector: @unchecked Sendable {
   private var isClosed = false
 
   /// - Parameters:
-  ///   - setUp: prepares a new connection, and returns an error if it is unusable.
+  ///   - setUp: prepares a new connection, and throws if it is unusable.
   ///   - isDown: called after each failed attempt to connect.
   init(
     on loop: EventLoop, open: @escaping () async throws(PostgresError) -> PostgresConnection,
-    setUp: @escaping (PostgresConnection) async -> PostgresError?, isUp: @escaping () -> Void,
+    setUp: @escaping (PostgresConnection) async throws(PostgresError) -> Void, isUp: @escaping () -> Void,
     isDown: @escaping (PostgresError) -> Void
   ) {
     self.loop = loop
@@ -60,13 +60,11 @@ final class Connector: @unchecked Sendable {
     while !isClosed {
       do throws(PostgresError) {
         let fresh = try await open()
-        guard !isClosed else { return fresh.close() }
-        if let error = await setUp(fresh) {
-          fresh.close()
-          throw error
-        }
+        defer { fresh.close() }
+        guard !isClosed else { return }
+        try await setUp(fresh)
         if let error = fresh.end { throw error }
-        guard !isClosed else { return fresh.close() }
+        guard !isClosed else { return }
         let start = ContinuousClock.now
         let end = await use(fresh)
         // Back off if the connection ended right after it opened.

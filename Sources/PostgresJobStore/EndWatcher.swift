@@ -83,14 +83,11 @@ final class EndWatcher {
   /// Checks all awaited jobs against the database, in batches.
   func compareAll() async {
     let ids = Array(ends.jobs)
-    guard !ids.isEmpty else { return }
-    var next = ids.startIndex
-    while next < ids.endIndex {
-      let part = ids[next..<min(next + 1000, ids.endIndex)]
-      next = part.endIndex
+    for start in stride(from: 0, to: ids.count, by: 1000) {
+      let part = ids[start...].prefix(1000)
       let query = Statement(
         name: "unfinished", sql: "SELECT id FROM hero_jobs WHERE id = ANY($1) AND status IN (0, 1, 2)",
-        parameters: [.texts(part.map(\.rawValue))])
+        parameters: [.names(part)])
       guard let rows = try? await pool.read([query])[0].rows else { return }
       let unfinished = Set(rows.map { JobID(trusted: $0.text(0)!) })
       await compare(part.filter { !unfinished.contains($0) })

@@ -44,11 +44,10 @@ final class EndedJobCounter {
         SELECT x.runner, s.status, (SELECT count(*) FROM hero_jobs j WHERE j.runner = x.runner AND j.status = s.status)
         FROM unnest($1::text[]) AS x(runner) CROSS JOIN unnest($2::bigint[]) AS s(status)
         """,
-      parameters: [.texts(asked.map(\.rawValue)), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
+      parameters: [.names(asked), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
     var found: [RunnerName: EndedJobs] = [:]
     for row in try await pool.read([query], within: Self.countingTime)[0].rows {
-      found[RunnerName(trusted: row.text(0)!), default: EndedJobs()]
-        .add(JobStatus(number: row.int(1)!), Int(row.int(2)!))
+      found[row.name(0), default: EndedJobs()].add(JobStatus(number: row.int(1)!), Int(row.int(2)!))
     }
     endedCounts.note(found, at: .now)
     return fresh.merging(found) { $1 }

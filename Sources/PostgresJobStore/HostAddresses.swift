@@ -51,18 +51,10 @@ final class HostAddresses: Sendable {
   }
 
   private func addresses(of host: String, on loop: EventLoop) async throws(UVError) -> [String] {
-    let answer = await withTaskGroup(of: Result<[SocketAddress], UVError>.self) { [lookUp] group in
-      group.addTask {
-        do throws(UVError) { return .success(try await lookUp(host, loop)) } catch { return .failure(error) }
-      }
-      group.addTask {
-        try? await loop.sleep(for: Self.timeout)
-        return .failure(UVError(code: UVError.timedOut, operation: "look up the host \"\(host)\""))
-      }
-      defer { group.cancelAll() }
-      return await group.next()!
+    let answer = await loop.withTimeout(Self.timeout) { [lookUp] in
+      await Result.of { () async throws(UVError) in try await lookUp(host, loop) }
     }
-    switch answer {
+    switch answer ?? .failure(UVError(code: UVError.timedOut, operation: "look up the host \"\(host)\"")) {
     case .success(let found):
       let addresses = found.map(\.host)
       known.withLock { $0[ExactText(host)] = addresses }
@@ -77,12 +69,7 @@ final class HostAddresses: Sendable {
   private static func hosts(in text: String) -> (hosts: [String], ports: [String])? {
     guard let options = PQconninfoParse(text, nil) else { return nil }
     defer { PQconninfoFree(options) }
-    var values: [String: String] = [:]
-    var option = options
-    while let keyword = option.pointee.keyword {
-      values[String(cString: keyword)] = option.pointee.val.map { String(cString: $0) }
-      option += 1
-    }
+    let values = ConnectionString.values(of: options)
     func list(_ name: String) -> [String] {
       (values[name] ?? "").split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     }

@@ -66,7 +66,7 @@ final class LeaseKeeper {
       try? await context.loop.sleep(for: .milliseconds(100))
     }
     renewed(begun)
-    if case .none = lease.state { lose("the database took longer than a lease to grant one") }
+    if !hasBegun { lose("the database took longer than a lease to grant one") }
     pool.writer.start()
     context.spawnBackground { await self.renewPeriodically() }
     // The first write must not be refused because the connection is just being made.
@@ -114,8 +114,7 @@ final class LeaseKeeper {
   /// - Returns: `true` if it was renewed or there is nothing to renew; `false` if the caller should retry soon.
   @discardableResult
   func renew() async -> Bool {
-    if case .none = lease.state { return true }
-    guard pool.schema.isWritable else { return true }
+    guard hasBegun, pool.schema.isWritable else { return true }
     renewals += 1
     defer {
       renewals -= 1
@@ -209,9 +208,8 @@ final class LeaseKeeper {
 
   /// Releases the lease, and deletes its row if the database is reachable.
   func release() async {
-    expiry?.close()
-    expiry = nil
-    if case .none = lease.state { return }
+    expiry.take()?.close()
+    guard hasBegun else { return }
     lease.release()
     // A renewal in flight must not arrive after the deletion.
     await renewalEnded.waitUnlessCancelled(while: { renewals > 0 }, atMost: .seconds(2))

@@ -29,17 +29,11 @@ struct Notifications {
   /// Encodes NOTIFY payloads: the sender's session, then one line per item. `e` precedes an ended job, `q` precedes a
   /// runner with new jobs, and `*` means that too many jobs ended to list.
   func payloads(from session: Int64) -> [String] {
-    var payloads: [String] = []
-    var payload = "\(session)"
-    let lines = (isAny ? ["*"] : []) + ended.map { "e\($0.rawValue)" } + queued.map { "q\($0.rawValue)" }
-    for line in lines {
-      if payload.utf8.count + line.utf8.count + 1 > Self.payloadBytes {
-        payloads.append(payload)
-        payload = "\(session)"
-      }
-      payload += "\n\(line)"
+    var payloads = ["\(session)"]
+    for line in (isAny ? ["*"] : []) + ended.map({ "e\($0.rawValue)" }) + queued.map({ "q\($0.rawValue)" }) {
+      if payloads.last!.utf8.count + line.utf8.count + 1 > Self.payloadBytes { payloads.append("\(session)") }
+      payloads[payloads.count - 1] += "\n\(line)"
     }
-    payloads.append(payload)
     return payloads
   }
 

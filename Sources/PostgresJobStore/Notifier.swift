@@ -19,12 +19,7 @@ final class Notifier {
     self.pool = pool
   }
 
-  func announce(ended id: JobID) {
-    pending.ended.append(id)
-    sendSoon()
-  }
-
-  func announce(ended ids: [JobID]) {
+  func announce(ended ids: some Sequence<JobID>) {
     pending.ended += ids
     sendSoon()
   }

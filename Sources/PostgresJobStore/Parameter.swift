@@ -1,3 +1,5 @@
+import Supervisor
+
 /// A value bound to a statement: a scalar, or an array that holds one column of many rows.
 ///
 /// Values use PostgreSQL's binary format, so a payload may hold any byte and nothing needs quoting (PostgreSQL
@@ -17,6 +19,7 @@ struct Parameter: Sendable {
   static func time(_ value: Int64?) -> Parameter { Parameter(type: 1184, bytes: value.map(timeBytes)) }
 
   static func texts(_ values: [String?]) -> Parameter { array(1009, of: 25, values) { Array($0.utf8) } }
+  static func names(_ values: some Sequence<some Name>) -> Parameter { texts(values.map { $0.rawValue }) }
   static func datas(_ values: [[UInt8]?]) -> Parameter { array(1001, of: 17, values) { $0 } }
   static func ints(_ values: [Int64?]) -> Parameter { array(1016, of: 20, values, bigEndian) }
   static func bools(_ values: [Bool?]) -> Parameter { array(1000, of: 16, values) { [$0 ? 1 : 0] } }

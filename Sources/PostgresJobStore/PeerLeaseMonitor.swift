@@ -19,15 +19,8 @@ final class PeerLeaseMonitor {
       name: "leases",
       sql: "SELECT session, name, beat, length FROM hero_nodes WHERE NOT is_over AND session <> $1",
       parameters: [.int(context.session)])
-    let rows: [LeaseWatch.Row]
-    do throws(PostgresError) {
-      rows = try await connection.run([query], within: ConnectionPool.timeout).get()[0].rows.map { row in
-        LeaseWatch.Row(
-          session: row.int(0)!, node: NodeName(trusted: row.text(1)!), beat: row.int(2)!,
-          length: .seconds(row.double(3)!))
-      }
-    } catch {
-      throw .database(error)
+    let rows = try await run([query], on: connection)[0].rows.map {
+      LeaseWatch.Row(session: $0.int(0)!, node: $0.name(1), beat: $0.int(2)!, length: .seconds($0.double(3)!))
     }
     // Discard rows that were read on a connection that has since ended.
     guard pool.control.connection === connection else { throw .database(.notConnected("not connected")) }
@@ -46,13 +39,13 @@ final class PeerLeaseMonitor {
         WHERE n.session = x.session AND NOT n.is_over AND (x.beat < 0 OR n.beat = x.beat) RETURNING n.session
         """,
       parameters: [.ints(leases.map(\.session)), .ints(leases.map { $0.asRead?.beat ?? -1 })])
-    do throws(PostgresError) {
-      let rows = try await connection.run([.begin, .localCommit, end, .commit], within: ConnectionPool.timeout).get()[2]
-        .rows
-      let ended = Set(rows.map { $0.int(0)! })
-      return leases.filter { ended.contains($0.session) }
-    } catch {
-      throw .database(error)
-    }
+    let ended = Set(try await run([.begin, .localCommit, end, .commit], on: connection)[2].rows.map { $0.int(0)! })
+    return leases.filter { ended.contains($0.session) }
+  }
+
+  private func run(_ queries: [Statement], on connection: PostgresConnection) async throws(JobStoreError)
+    -> [QueryResult]
+  {
+    try await connection.run(queries, within: ConnectionPool.timeout).mapError { JobStoreError.database($0) }.get()
   }
 }

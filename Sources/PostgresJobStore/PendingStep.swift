@@ -27,13 +27,13 @@ struct PendingStep: QueuedStep {
   /// been marked as running must run.
   var isEssential: Bool {
     switch kind {
-    case .transition(.finish), .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack),
-      .transition(.spawned),
-      .transition(.start):
-      true
-    default: false
+    case .transition(.start): true
+    case .transition(let transition): transition.isEssential
+    case .create, .delete: false
     }
   }
+
+  var isCreation: Bool { if case .create = kind { true } else { false } }
 
   /// A copy marked as sent with an unknown outcome.
   var doubted: PendingStep {
@@ -70,7 +70,6 @@ final class StepCaller: @unchecked Sendable {
   }
 
   func resume(returning result: Result<JobRecord, JobStoreError>) {
-    continuation?.resume(returning: result)
-    continuation = nil
+    continuation.take()?.resume(returning: result)
   }
 }

@@ -32,10 +32,8 @@ final class PostgresConnection: @unchecked Sendable {
     }
 
     func answer(_ answer: Answer) {
-      timer?.close()
-      timer = nil
-      continuation?.resume(returning: answer)
-      continuation = nil
+      timer.take()?.close()
+      continuation.take()?.resume(returning: answer)
     }
   }
 
@@ -127,15 +125,7 @@ final class PostgresConnection: @unchecked Sendable {
     let keys = words.map { strdup($0.0) } + [nil]
     let values = words.map { strdup($0.1) } + [nil]
     defer { for word in keys + values { free(word) } }
-    let handle = keys.withUnsafeBufferPointer { keys in
-      values.withUnsafeBufferPointer { values in
-        keys.withMemoryRebound(to: UnsafePointer<CChar>?.self) { keys in
-          values.withMemoryRebound(to: UnsafePointer<CChar>?.self) { values in
-            PQconnectdbParams(keys.baseAddress, values.baseAddress, 1)
-          }
-        }
-      }
-    }
+    let handle = PQconnectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, 1)
     guard let handle else { throw .notConnected("out of memory") }
     PQsetNoticeReceiver(handle, { _, _ in }, nil)
     guard PQstatus(handle) == CONNECTION_OK else {
@@ -344,8 +334,7 @@ final class PostgresConnection: @unchecked Sendable {
     }
     if flight.error != nil, PQtransactionStatus(handle) != PQTRANS_IDLE {
       // The aborted transaction is still open; roll it back first.
-      self.flight = Flight(call: flight.call, began: flight.began, messages: [])
-      self.flight!.error = flight.error
+      self.flight = Flight(call: flight.call, began: flight.began, messages: [], error: flight.error)
       return send([.rollback])
     }
     // Reads from this server may be stale and writes may be lost, so make the caller retry elsewhere.

@@ -74,6 +74,8 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   var isFenced: Bool {
     if case .refused("22P02", let message) = self { message.contains(Statement.fenceName) } else { false }
   }
+  /// Whether another node created the same table concurrently, in a database without advisory locks.
+  var isDuplicate: Bool { state == "23505" || state == "42P07" }
   /// Whether a table or column is missing, so that the schema is not the expected one.
   var isForeignSchema: Bool { state == "42P01" || state == "42703" }
 }

@@ -9,19 +9,8 @@ extension PostgresJobStore {
   /// - Returns: the result of `create` for each job.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
     // Order is preserved: the loop starts tasks in order, and a transaction keeps the order of its steps.
-    await withTaskGroup(of: (Int, Result<JobCreation, JobStoreError>).self) { group in
-      for (number, job) in jobs.enumerated() {
-        group.addTask(executorPreference: loop) {
-          do throws(JobStoreError) {
-            return (number, .success(try await self.create(job.record, output: job.output)))
-          } catch {
-            return (number, .failure(error))
-          }
-        }
-      }
-      var results: [(Int, Result<JobCreation, JobStoreError>)] = []
-      for await result in group { results.append(result) }
-      return results.sorted { $0.0 < $1.0 }.map(\.1)
+    await jobs.concurrentMap(on: loop) { job in
+      await Result.of { () async throws(JobStoreError) in try await self.create(job.record, output: job.output) }
     }
   }
 

@@ -34,5 +34,4 @@ extension PostgresJobStore {
     let query = Statement(name: "leaseholders", sql: "SELECT name FROM hero_nodes WHERE NOT is_over")
     return Set(try await pool.read([query])[0].rows.map { NodeName(trusted: $0.text(0)!) })
   }
-
 }

@@ -19,19 +19,12 @@ extension PostgresJobStore {
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage {
     let name = Parameter.text(node.rawValue)
+    func position(_ clauses: String) -> String { "COALESCE((SELECT seq FROM hero_log WHERE node = $1 \(clauses)), 0)" }
     let (start, value): (String, Parameter) =
       switch place {
-      case .after(let position): ("$2::bigint", .int(position))
-      case .since(let time):
-        (
-          "COALESCE((SELECT seq FROM hero_log WHERE node = $1 AND at < $2 ORDER BY seq DESC LIMIT 1), 0)",
-          .time(time.milliseconds)
-        )
-      case .end:
-        (
-          "COALESCE((SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2), 0)",
-          .int(Int64(limit))
-        )
+      case .after(let last): ("$2::bigint", .int(last))
+      case .since(let time): (position("AND at < $2 ORDER BY seq DESC LIMIT 1"), .time(time.milliseconds))
+      case .end: (position("ORDER BY seq DESC LIMIT 1 OFFSET $2"), .int(Int64(limit)))
       }
     let (condition, values) = Self.condition(filter)
     let results = try await pool.read([
@@ -47,21 +40,14 @@ extension PostgresJobStore {
     ])
     let rows = Array(results[1].rows)
     let bounds = results[0].first!
-    let events = rows.flatMap { row in
-      JobEvent.list(row.text(4)!).map {
-        LoggedEvent(
-          position: row.int(0)!, job: JobID(trusted: row.text(1)!), runner: RunnerName(trusted: row.text(2)!),
-          callerID: row.encodedText(3)!, event: $0, trace: row.text(5).flatMap(TraceContext.init))
-      }
-    }
     var oldest: Int64?
     if case .after(let position) = place, position > 0, position < bounds.int(0)! { oldest = bounds.int(0)! - 1 }
     // Unless the page is full, it has every match up to the bounds, and possibly events logged since.
     let isFull = rows.count == limit
     let end = max(bounds.int(1)!, bounds.int(2)!)
     return LogPage(
-      events: events, last: isFull ? rows.last!.int(0)! : max(end, rows.last?.int(0) ?? end), isFull: isFull,
-      oldest: oldest)
+      events: rows.flatMap { LoggedEvent.list($0) },
+      last: isFull ? rows.last!.int(0)! : max(end, rows.last?.int(0) ?? end), isFull: isFull, oldest: oldest)
   }
 
   /// Returns the SQL conditions for `filter` and their parameters, numbered from `$3`.
@@ -74,11 +60,10 @@ extension PostgresJobStore {
     }
     if let job = filter.job { add({ "job = \($0)" }, .text(job.rawValue)) }
     if let caller = filter.callerID { add({ "caller_id = \($0)" }, .data(Array(caller.utf8))) }
-    if let runners = filter.runners { add({ "runner = ANY(\($0))" }, .texts(runners.map(\.rawValue))) }
+    if let runners = filter.runners { add({ "runner = ANY(\($0))" }, .names(runners)) }
     if let kinds = filter.kinds {
       add({ "events ~ \($0)" }, .text("\t(\(kinds.map(\.rawValue).joined(separator: "|")))\t"))
     }
     return (sql, values)
   }
-
 }

@@ -8,7 +8,6 @@ public struct PostgresJobStoreError: Error, CustomStringConvertible {
 }
 
 extension PostgresJobStore {
-
   /// Connects, brings the tables up to date, and is ready to read; `begin` makes it ready to write.
   /// - Throws: `PostgresJobStoreError`.
   public static func open(_ options: Options, loop: EventLoop, logger: Logger) async throws -> PostgresJobStore {
@@ -68,7 +67,6 @@ extension PostgresJobStore {
       }
     }
   }
-
 }
 
 extension PostgresJobStore.Options {

@@ -5,7 +5,6 @@ import Supervisor
 // is this process, has no lease any more, or has agreed.
 
 extension PostgresJobStore {
-
   private static let isAlive = """
     EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = r.session AND NOT n.is_over)
     """
@@ -57,7 +56,7 @@ extension PostgresJobStore {
           .bool(consented),
         ]),
     ])
-    for row in results[2].rows { arrivals.begin(RunnerName(trusted: row.text(0)!), last: row.int(4)!) }
+    for row in results[2].rows { arrivals.begin(row.name(0), last: row.int(4)!) }
     return results[2].rows.map { RegisteredRunner($0) }
   }
 
@@ -106,7 +105,7 @@ extension PostgresJobStore {
   /// Releases runners by assigning them to session 0, which never has a lease.
   public func release(_ runners: [RunnerName]) async throws(JobStoreError) {
     backlogs.forget(runners)
-    let names = Parameter.texts(runners.map(\.rawValue))
+    let names = Parameter.names(runners)
     _ = try await committer.write([
       Self.lockRunners(names),
       Statement(
@@ -123,10 +122,10 @@ extension PostgresJobStore {
         FROM hero_runners AS r ORDER BY r.seq
         """, parameters: [.int(session)])
     let rows = try await pool.read([query])[0].rows
-    arrivals.saw(rows.filter { $0.bool(6)! }.map { (RunnerName(trusted: $0.text(0)!), $0.int(7)!) })
+    arrivals.saw(rows.filter { $0.bool(6)! }.map { ($0.name(0), $0.int(7)!) })
     return rows.map { row in
       OwnedRunner(
-        runner: RegisteredRunner(row), owner: NodeName(trusted: row.text(4)!), isAlive: row.bool(5)!,
+        runner: RegisteredRunner(row), owner: row.name(4), isAlive: row.bool(5)!,
         isMine: row.bool(6)!)
     }
   }

@@ -68,12 +68,8 @@ extension PostgresJobStore {
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
     let rows = try await pool.read([try Self.statement(query)], within: SessionSettings.readingTime)[0]
-    var jobs: [JobRecord] = []
-    var positions: [String] = []
-    for row in rows.rows where jobs.count < query.limit {
-      jobs.append(JobColumns.record(row))
-      positions.append(JobColumns.cursor(row))
-    }
+    let page = Array(rows.rows.prefix(max(0, query.limit)))
+    let (jobs, positions) = (page.map(JobColumns.record), page.map { JobColumns.cursor($0) })
     let found = rows.first.map { Int($0.int(JobColumns.count)!) } ?? 0
     return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowsAtOnce(query))
   }
@@ -97,7 +93,7 @@ extension PostgresJobStore {
       runners = few.indices.map { "j.runner = $\($0 + 1)" }
       parameters = few.map { .text($0.rawValue) }
     } else {
-      add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .texts($0.map(\.rawValue)) })
+      add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .names($0) })
     }
     // For an API key limited to some runners, avoid the caller and context indexes, which cover other runners' jobs.
     func label(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
@@ -165,7 +161,7 @@ extension PostgresJobStore {
       name: "place", sql: "SELECT runner, status, node FROM hero_jobs WHERE id = $1", parameters: [.text(id.rawValue)])
     guard let row = try await pool.read([query])[0].first else { throw .notFound(id) }
     return JobPlace(
-      runner: RunnerName(trusted: row.text(0)!), status: JobStatus(number: row.int(1)!),
+      runner: row.name(0), status: JobStatus(number: row.int(1)!),
       node: row.text(2).map { NodeName(trusted: $0) })
   }
 }

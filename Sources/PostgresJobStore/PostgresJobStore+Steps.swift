@@ -59,5 +59,4 @@ extension PostgresJobStore {
   public func enqueueForOwner(_ id: JobID) async throws(JobStoreError) -> JobRecord {
     try await committer.submit(id, .transition(.enqueue(at: .now)), isForOwner: true).get()
   }
-
 }

@@ -191,11 +191,11 @@ public actor PostgresJobStore: SharedJobStore {
       notifier.announce(queued: runner)
     case .transition(.finish):
       ends.resolve(step.id, .success(record))
-      notifier.announce(ended: step.id)
+      notifier.announce(ended: CollectionOfOne(step.id))
     case .transition: break
     case .delete:
       ends.resolve(step.id, .failure(.notFound(step.id)))
-      notifier.announce(ended: step.id)
+      notifier.announce(ended: CollectionOfOne(step.id))
     }
   }
 

@@ -1,5 +1,6 @@
 import CLibPQ
 import JobStoreSupport
+import Supervisor
 
 /// The result of one statement, in binary format, with columns accessed by index.
 final class QueryResult: @unchecked Sendable {
@@ -37,7 +38,8 @@ final class QueryResult: @unchecked Sendable {
     func text(_ column: Int) -> String? { bytes(column).map { String(decoding: $0, as: UTF8.self) } }
     func encodedText(_ column: Int) -> String? { text(column) }
     func data(_ column: Int) -> [UInt8]? { bytes(column).map(Array.init) }
-    func size(_ column: Int) -> Int { bytes(column)?.count ?? 0 }
+    /// A name or an ID, from a column that is never NULL.
+    func name<Value: Name>(_ column: Int) -> Value { Value(trusted: text(column)!) }
     /// BIGINT
     func int(_ column: Int) -> Int64? { number(column) }
     func bool(_ column: Int) -> Bool? { bytes(column).map { $0[0] != 0 } }

@@ -47,7 +47,7 @@ final class RecordReader {
       for id in ids { asked[id] = reads.removeValue(forKey: id) }
       let query = Statement(
         name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
-        parameters: [.texts(ids.map(\.rawValue))])
+        parameters: [.names(ids)])
       let answer: Result<[JobID: JobRecord], JobStoreError>
       do throws(JobStoreError) {
         let rows = try await pool.read([query])[0].rows

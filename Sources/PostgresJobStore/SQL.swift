@@ -34,5 +34,4 @@ enum SQL {
       + position(E'\\n' IN substr(j.history, \(JobColumns.historyTrim))))
     ELSE COALESCE(j.history, '') END
     """
-
 }

@@ -188,23 +188,22 @@ enum Schema {
     if let state = try await read(connection), state.version >= migrations.count { return state }
     // Databases without advisory locks reject the function; the `hero_schema` row lock serializes migrations there.
     var locks = [Statement(sql: lock)]
-    if case .failure(.refused(let state, _)) = await connection.run([.begin] + locks + [.commit], within: .seconds(600))
-    {
-      guard state == "42883" || state == "0A000" else {
-        throw PostgresError.refused(state: state, message: "cannot lock")
-      }
+    func transaction(_ statements: [Statement]) async -> PostgresConnection.Answer {
+      await connection.run([.begin] + locks + statements + [.commit], within: .seconds(600))
+    }
+    if case .failure(.refused(let state, _)) = await transaction([]) {
+      guard state == "42883" || state == "0A000" else { throw .refused(state: state, message: "cannot lock") }
       locks = []
     }
-    _ = try await run(
-      connection,
-      [.begin] + locks + [
-        Statement(
-          sql: """
-            CREATE TABLE IF NOT EXISTS hero_schema (
-              id BIGINT PRIMARY KEY, version BIGINT NOT NULL, oldest_writer BIGINT NOT NULL)
-            """),
-        Statement(sql: "INSERT INTO hero_schema VALUES (1, 0, 0) ON CONFLICT (id) DO NOTHING"), .commit,
-      ])
+    let create = Statement(
+      sql: """
+        CREATE TABLE IF NOT EXISTS hero_schema (
+          id BIGINT PRIMARY KEY, version BIGINT NOT NULL, oldest_writer BIGINT NOT NULL)
+        """)
+    let insert = Statement(sql: "INSERT INTO hero_schema VALUES (1, 0, 0) ON CONFLICT (id) DO NOTHING")
+    while case .failure(let error) = await transaction([create, insert]) {
+      guard error.isConflict || error.isDuplicate else { throw error }
+    }
     while true {
       guard let state = try await read(connection) else {
         throw .refused(state: "42P01", message: "the table hero_schema is not there")
@@ -220,16 +219,8 @@ enum Schema {
       let note = Statement(
         sql: "UPDATE hero_schema SET version = $1, oldest_writer = $2 WHERE id = 1",
         parameters: [.int(version), .int(oldest)])
-      let answer = await connection.run(
-        [.begin] + locks + [take] + next.statements.map { Statement(sql: $0) } + [note, .commit], within: .seconds(600))
-      switch answer {
-      case .success: continue
-      // Also retry if another node created the same table concurrently, outside a transaction.
-      case .failure(let error)
-      where error.isFenced || error.isConflict || error.state == "23505" || error.state == "42P07":
-        continue
-      case .failure(let error): throw error
-      }
+      let answer = await transaction([take] + next.statements.map { Statement(sql: $0) } + [note])
+      if case .failure(let error) = answer, !error.isFenced, !error.isConflict, !error.isDuplicate { throw error }
     }
   }
 
@@ -244,16 +235,4 @@ enum Schema {
     }
   }
 
-  private static func run(
-    _ connection: PostgresConnection, _ statements: [Statement]
-  ) async throws(PostgresError) -> [QueryResult] {
-    while true {
-      switch await connection.run(statements, within: .seconds(600)) {
-      case .success(let results): return results
-      // Two nodes created the same table concurrently, in a database without advisory locks.
-      case .failure(let error) where error.isConflict || error.state == "23505" || error.state == "42P07": continue
-      case .failure(let error): throw error
-      }
-    }
-  }
 }

@@ -29,21 +29,17 @@ final class StallDetector {
     self.pool = pool
   }
 
-  func close() {
-    timer?.close()
-    timer = nil
-  }
+  func close() { timer.take()?.close() }
 
   /// Arms the timeout for a step that is about to be queued.
   func expectAnswer() {
     // Idle time does not count towards the timeout.
     if isIdle() { lastAnswer = .now }
-    guard !isExpecting else { return }
-    isExpecting = true
-    checkTimeout(after: ConnectionPool.timeout)
+    if !isExpecting { checkTimeout(after: ConnectionPool.timeout) }
   }
 
   private func checkTimeout(after time: Duration) {
+    isExpecting = true
     timer = timer ?? Timer(on: context.loop)
     timer?.schedule(after: time) { [weak self] in self?.checkTimeout() }
   }
@@ -52,10 +48,7 @@ final class StallDetector {
     isExpecting = false
     guard !isIdle() else { return }
     let waited = lastAnswer.duration(to: .now)
-    guard waited >= ConnectionPool.timeout else {
-      isExpecting = true
-      return checkTimeout(after: ConnectionPool.timeout - waited)
-    }
+    guard waited >= ConnectionPool.timeout else { return checkTimeout(after: ConnectionPool.timeout - waited) }
     onTimeout()
     if pool.writer.connection != nil { stalled(because: "it has not answered for \(ConnectionPool.timeout)") }
   }

@@ -367,7 +367,7 @@ struct StepStatements {
         """,
       parameters: [
         .text(writer.node), Self.ids(logged), Self.tokens(logged),
-        .bools(logged.map { if case .create = $0.kind { true } else { false } }), .bools(logged.map(\.isInDoubt)),
+        .bools(logged.map(\.isCreation)), .bools(logged.map(\.isInDoubt)),
       ])
   }
 }
