@@ -46,7 +46,7 @@ final class ArrivalReader {
     saw(rows.map { ($0.name(0), $0.int(1)!) })
   }
 
-  private static var arrivalsAtOnce: Int { 2000 }
+  private static var pageSize: Int { 2000 }
 
   private func readArrivals() async {
     while !pool.isClosed, let gap = arrivals.gap {
@@ -54,9 +54,9 @@ final class ArrivalReader {
         var jobs: [WaitingJob] = []
         var position = gap.after
         while position < gap.upTo {
-          let page = try await backlogs.waiting([gap.runner], after: position, limit: Self.arrivalsAtOnce)
+          let page = try await backlogs.waiting([gap.runner], after: position, limit: Self.pageSize)
           jobs += page.prefix { $0.position <= gap.upTo }
-          position = page.count < Self.arrivalsAtOnce ? gap.upTo : page.last!.position
+          position = page.count < Self.pageSize ? gap.upTo : page.last!.position
         }
         let isLast = arrivals.read(gap)
         onEvent(.arrived(jobs, of: gap.runner, isLast: isLast))

@@ -5,17 +5,17 @@ import Supervisor
 final class BacklogReader {
   private let context: StoreContext
   private let pool: ConnectionPool
-  private(set) var readings = BacklogReadings()
+  private(set) var floors = BacklogFloors()
 
   init(_ context: StoreContext, pool: ConnectionPool) {
     self.context = context
     self.pool = pool
   }
 
-  func assigned(_ position: Int64?) { readings.assigned(position) }
-  func reopen(_ runner: RunnerName, at position: Int64?) { readings.reopen(runner, at: position) }
-  func reopenAll() { readings.reopenAll() }
-  func forget(_ runners: [RunnerName]) { readings.forget(runners) }
+  func assigned(_ position: Int64?) { floors.assigned(position) }
+  func rewind(_ runner: RunnerName, at position: Int64?) { floors.rewind(runner, at: position) }
+  func rewindAll() { floors.rewindAll() }
+  func forget(_ runners: [RunnerName]) { floors.forget(runners) }
 
   /// What `WaitingJob.init` reads.
   private static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id"
@@ -40,7 +40,7 @@ final class BacklogReader {
         ) AS j
         """,
       parameters: [.names(runners), .int(Int64(limit)), .int(context.session)])
-    let reopenings = readings.reopenings
+    let rewinds = floors.rewinds
     var waiting: [WaitingJob] = []
     var running: [RunningJob] = []
     for row in try await pool.read([query])[0].rows {
@@ -55,7 +55,7 @@ final class BacklogReader {
       }
     }
     let backlog = SharedBacklog(waiting: waiting.sorted { $0.position < $1.position }, running: running)
-    readings.read(runners, backlog, since: reopenings)
+    floors.read(runners, backlog, since: rewinds)
     return backlog
   }
 
@@ -76,15 +76,15 @@ final class BacklogReader {
   }
 
   func check() async throws(JobStoreError) -> SharedStoreCheck {
-    let scan = readings.nextScan()
+    let scan = floors.nextScan()
     let results = try await pool.read(Self.checks(scan, context.session))
     let first = results[1].rows.map { WaitingJob($0) }
-    readings.found(first, by: scan)
+    floors.found(first, by: scan)
     return SharedStoreCheck(lost: results[0].rows.map { $0.name(0) }, first: first)
   }
 
   /// Returns two queries: the runners with running jobs of dead nodes, and the first waiting job of each runner.
-  static func checks(_ scan: BacklogReadings.Scan, _ session: Int64) -> [Statement] {
+  static func checks(_ scan: BacklogFloors.Scan, _ session: Int64) -> [Statement] {
     let read = Parameter.names(scan.floors.keys)
     return [
       // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.

@@ -2,7 +2,7 @@ import JobStoreSupport
 import Supervisor
 
 /// The identity of the writing process, which the fence checks.
-struct Writer: Sendable {
+struct WriterIdentity: Sendable {
   let session: Int64
   let node: String
   /// Identifies the writer connection; increases with each reconnect.
@@ -25,10 +25,10 @@ struct Writer: Sendable {
 /// of owner. A running job belongs to the process that runs it for as long as that process has a lease.
 struct Batch {
   let steps: [PendingStep]
-  private let writer: Writer
+  private let writer: WriterIdentity
   private let changes: StepStatements
 
-  init(_ steps: [PendingStep], by writer: Writer) {
+  init(_ steps: [PendingStep], by writer: WriterIdentity) {
     self.steps = steps
     self.writer = writer
     changes = StepStatements(steps, by: writer)
@@ -89,9 +89,9 @@ struct Batch {
     Statement(
       name: changes.areForOwners ? "locks for owners" : "locks",
       sql: """
-        SELECT name, last_arrival FROM hero_runners WHERE \(Self.isConcerned)
+        SELECT name, last_arrival FROM hero_runners WHERE \(Self.isAffectedRunner)
         ORDER BY name FOR \(changes.areForOwners ? "UPDATE" : "SHARE")
-        """, parameters: concerned)
+        """, parameters: affectedRunners)
   }
 
   /// Draws one sequence number per transaction; combined with a step's index, it gives a job's position. It is a
@@ -101,14 +101,15 @@ struct Batch {
   /// Sets `last_arrival` above every position that the owner has assigned, and below every later one.
   private var arrival: Statement {
     Statement(
-      name: "arrival", sql: "UPDATE hero_runners SET last_arrival = \(SQL.base) + 1048575 WHERE \(Self.isConcerned)",
-      parameters: concerned)
+      name: "arrival",
+      sql: "UPDATE hero_runners SET last_arrival = \(SQL.base) + 1048575 WHERE \(Self.isAffectedRunner)",
+      parameters: affectedRunners)
   }
 
-  private static let isConcerned = "(name = ANY($1) OR name IN (SELECT runner FROM hero_jobs WHERE id = ANY($2)))"
-  private var concerned: [Parameter] {
+  private static let isAffectedRunner = "(name = ANY($1) OR name IN (SELECT runner FROM hero_jobs WHERE id = ANY($2)))"
+  private var affectedRunners: [Parameter] {
     [
-      .texts(Array(Set(changes.creations.map { $0.1.job.runner.rawValue }))),
+      .texts(Array(Set(changes.creations.map { $0.record.job.runner.rawValue }))),
       .texts(steps.filter { !$0.isCreation }.map(\.id.rawValue)),
     ]
   }

@@ -44,7 +44,7 @@ final class Committer {
         id: id, kind: kind, number: stepCount, token: .random(in: .min ... .max), caller: StepCaller(continuation),
         isForOwner: isForOwner)
       if pool.isClosed || isAborted { return step.refuse(.closed) }
-      if !pool.schema.isWritable { return step.refuse(pool.foreignSchema) }
+      if !pool.schema.isWritable { return step.refuse(pool.schemaMismatch) }
       if !step.isEssential, let outage = pool.writer.outage ?? stalls.stall.map(PostgresError.unanswered) {
         return step.refuse(.database(outage))
       }
@@ -68,7 +68,7 @@ final class Committer {
   /// Runs statements in one transaction on the writer connection. On a reader connection they would bypass the fence.
   func write(_ statements: [Statement]) async throws(JobStoreError) -> [QueryResult] {
     guard !pool.isClosed else { throw .closed }
-    guard pool.schema.isWritable else { throw pool.foreignSchema }
+    guard pool.schema.isWritable else { throw pool.schemaMismatch }
     if let stall = stalls.stall { throw .database(.unanswered(stall)) }
     let deadline = ContinuousClock.now + ConnectionPool.timeout
     var outage = pool.writer.outage
@@ -79,7 +79,7 @@ final class Committer {
       case .success(let results): return Array(results.dropFirst().dropLast())
       case .failure(let error):
         // A retry would exceed the caller's timeout.
-        if error.isLockedOut || error.isUnanswered || error.isShortage { throw .database(error) }
+        if error.isLockTimeout || error.isUnanswered || error.isShortage { throw .database(error) }
         if error.isOutage { pool.replaceWriter(connection, because: error) }
         outage = error
       }
@@ -193,7 +193,7 @@ final class Committer {
       ], within: nil)
     guard case .success(let results) = answer else {
       // Resend on the next connection; tokens identify the steps that were already applied.
-      return putBack(steps.map(\.doubted))
+      return putBack(steps.map(\.markedInDoubt))
     }
     var found: [JobID: (record: JobRecord, token: Int64)] = [:]
     var ours: [JobID: Bool] = [:]
@@ -229,8 +229,8 @@ final class Committer {
 
   private func refused(_ batch: Batch, _ error: PostgresError, _ connection: PostgresConnection) async {
     statistics.failedCommits += 1
-    if error.isDoubtful { return putBack(batch.steps.map(\.doubted)) }
-    if error.isLockedOut { return blocked(batch.steps, error) }
+    if error.isInDoubt { return putBack(batch.steps.map(\.markedInDoubt)) }
+    if error.isLockTimeout { return blocked(batch.steps, error) }
     if error.isShortage { return await backOff(batch.steps, error) }
     if error.isConflict { return putBack(batch.steps) }
     if error.isFenced || error.isOutage {
@@ -249,16 +249,16 @@ final class Committer {
       let alone = Batch([step], by: pool.writerIdentity)
       switch await connection.run(alone.statements, within: nil) {
       case .success(let results): await committed(alone, results, connection)
-      case .failure(let error) where error.isLockedOut:
+      case .failure(let error) where error.isLockTimeout:
         return blocked(kept + batch.steps[place...], error)
       case .failure(let error) where error.isShortage:
         return await backOff(kept + batch.steps[place...], error)
       // It may succeed the next time.
       case .failure(let error) where error.isConflict: kept.append(step)
-      case .failure(let error) where error.isDoubtful || error.isOutage || error.isFenced:
+      case .failure(let error) where error.isInDoubt || error.isOutage || error.isFenced:
         // The connection is at fault, not the step. The remaining steps wait for the next connection.
         pool.replaceWriter(connection, because: error)
-        return putBack(kept + [error.isDoubtful ? step.doubted : step] + batch.steps[(place + 1)...])
+        return putBack(kept + [error.isInDoubt ? step.markedInDoubt : step] + batch.steps[(place + 1)...])
       case .failure(let error):
         stalls.answered()
         if let step = await refused(step, error) { kept.append(step) }

@@ -36,7 +36,7 @@ final class ConnectionPool {
   private(set) var readers: [Connector] = []
   /// The schema state, refreshed each time the writer connects.
   private(set) var schema: Schema.State
-  private(set) var writerIdentity: Writer
+  private(set) var writerIdentity: WriterIdentity
   /// Whether new calls are rejected. The connections stay open until `disconnect`.
   private(set) var isClosed = false
   private(set) var statistics = (connections: 0, serverChanges: 0)
@@ -47,7 +47,7 @@ final class ConnectionPool {
   private var reasonsLogged: Set<String> = []
   /// Resumed when an attempt to connect has succeeded or failed.
   private let attempts: Waiters
-  /// Readers that let the writer connect first.
+  /// Reader connectors wait here until the writer and control connectors have connected.
   private let connecting: Waiters
   private let readStarted: Waiters
 
@@ -57,32 +57,33 @@ final class ConnectionPool {
     attempts = Waiters(on: context.loop)
     connecting = Waiters(on: context.loop)
     readStarted = Waiters(on: context.loop)
-    writerIdentity = Writer(
+    writerIdentity = WriterIdentity(
       session: context.session, node: context.options.node.rawValue, number: 0,
       createsForOwners: context.options.createsForOwners, keepsTimes: context.options.keepsTimes)
     writer = Connector(
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
       setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpWriter(new) },
-      isUp: { [unowned self] in writerIsUp() }, isDown: { [unowned self] in writerIsDown($0) })
+      onConnect: { [unowned self] in writerConnected() }, onFailure: { [unowned self] in writerFailed($0) })
     control = Connector(
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
       setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpControl(new) },
-      isUp: { [unowned self] in controlIsUp() }, isDown: { [unowned self] in controlIsDown($0) })
+      onConnect: { [unowned self] in controlConnected() }, onFailure: { [unowned self] in controlFailed($0) })
     readers = (0..<max(1, context.options.connections - 2)).map { _ in
       Connector(
         on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await openReader() },
         setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpFollower(new, as: .reader) },
-        isUp: { [unowned self] in isUp() }, isDown: { [unowned self] in isDown($0) })
+        onConnect: { [unowned self] in connected() }, onFailure: { [unowned self] in failed($0) })
     }
   }
 
+  /// The connectors that must lead to the same server as the writer.
   private var followers: [Connector] { [control] + readers }
   private var all: [Connector] { [writer] + followers }
 
   /// Connects all but the writer, which needs a lease, and waits up to 10 seconds for them.
   func start() async {
     for connector in followers { connector.start() }
-    context.spawnBackground { await self.watchSilence() }
+    context.spawnBackground { await self.watchForDeadSessions() }
     context.spawnBackground { await self.watchSlowReads() }
     await attempts.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
   }
@@ -120,10 +121,10 @@ final class ConnectionPool {
     var refusals = 0
     while refusals < 3, ContinuousClock.now < deadline {
       guard let connector = await ready(readers, or: writer, until: deadline) else { break }
-      connector.use += 1
-      defer { connector.use -= 1 }
+      connector.activeCalls += 1
+      defer { connector.activeCalls -= 1 }
       readStarted.resumeAll()
-      let isLong = limit > SessionSettings.readingTime
+      let isLong = limit > SessionSettings.readTimeout
       let time = Statement(sql: "SET LOCAL statement_timeout = \(limit.components.seconds * 1000)")
       let all = isLong ? [.begin, time] + statements + [.commit] : statements
       switch await connector.connection!.run(all, within: ContinuousClock.now.duration(to: deadline), isRead: true) {
@@ -132,7 +133,7 @@ final class ConnectionPool {
         if isClosed { throw .closed }
         outage = error
         if connector.connection != nil { refusals += 1 }
-        if error.isLockedOut || error.isUnanswered { throw .database(error) }
+        if error.isLockTimeout || error.isUnanswered { throw .database(error) }
         if case .refused = error, !error.isOutage, !error.isConflict { throw .database(error) }
       }
     }
@@ -155,7 +156,7 @@ final class ConnectionPool {
   }
 
   /// The error for a write while the schema is not writable.
-  var foreignSchema: JobStoreError {
+  var schemaMismatch: JobStoreError {
     .unavailable(
       "the database's schema is version \(schema.version), and this node knows \(Schema.migrations.count): it only reads",
       retryAfterMilliseconds: 60_000)
@@ -191,7 +192,7 @@ final class ConnectionPool {
     if let state = try await Schema.read(connection) { schema = state }
     guard schema.isWritable else {
       onEvent(.schemaTooNew)
-      throw .notConnected("\(foreignSchema)")
+      throw .notConnected("\(schemaMismatch)")
     }
     // Block until any transaction of the previous connection releases the fence.
     let wait = Statement(
@@ -230,7 +231,7 @@ final class ConnectionPool {
   }
 
   /// Called when any connector has connected.
-  private func isUp() {
+  private func connected() {
     statistics.connections += 1
     followWriter()
     for connector in all { connector.retryNow() }
@@ -240,14 +241,14 @@ final class ConnectionPool {
   }
 
   /// Logs each new reason for a failure to connect once.
-  private func isDown(_ error: PostgresError) {
+  private func failed(_ error: PostgresError) {
     attempts.resumeAll()
     guard reasonsLogged.count < 20, reasonsLogged.insert("\(error)").inserted else { return }
     context.logger.error("cannot connect to the database, retrying", metadata: ["reason": "\(error)"])
   }
 
-  private func writerIsUp() {
-    isUp()
+  private func writerConnected() {
+    connected()
     if wasDown {
       wasDown = false
       context.logger.notice("the database accepts writes again")
@@ -257,26 +258,26 @@ final class ConnectionPool {
     onEvent(.writerConnected)
   }
 
-  private func writerIsDown(_ error: PostgresError) {
+  private func writerFailed(_ error: PostgresError) {
     if !wasDown {
       reasonsLogged.insert("\(error)")
       context.logger.error("the database is not available", metadata: ["reason": "\(error)"])
     }
     wasDown = true
     freeConnection(error)
-    isDown(error)
+    failed(error)
     onEvent(.writerFailed(error))
   }
 
-  private func controlIsUp() {
-    isUp()
+  private func controlConnected() {
+    connected()
     connecting.resumeAll()
     onEvent(.controlConnected)
   }
 
-  private func controlIsDown(_ error: PostgresError) {
+  private func controlFailed(_ error: PostgresError) {
     freeConnection(error)
-    isDown(error)
+    failed(error)
   }
 
   /// Closes a reader connection if the server is out of connections, to free one for the writer or control connector.
@@ -318,10 +319,10 @@ final class ConnectionPool {
   /// server, so a ping on another connection tells the two cases apart.
   private func watchSlowReads() async {
     let slow = Duration.milliseconds(500)
-    while await readStarted.waitUnlessCancelled(while: { readers.allSatisfy { $0.use == 0 } }),
+    while await readStarted.waitUnlessCancelled(while: { readers.allSatisfy { $0.activeCalls == 0 } }),
       (try? await context.loop.sleep(for: slow)) != nil
     {
-      guard readers.contains(where: { $0.use > 0 && !$0.isAnswering(within: slow) }) else { continue }
+      guard readers.contains(where: { $0.activeCalls > 0 && !$0.isAnswering(within: slow) }) else { continue }
       let other = control.connection ?? writer.connection
       if case .success? = await other?.run([Statement(sql: "SELECT 1")], within: Self.timeout - slow) { continue }
       for reader in readers { reader.connection?.failReads(.unanswered("the server does not answer")) }
@@ -330,7 +331,7 @@ final class ConnectionPool {
 
   /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond. A
   /// connection that waits for a lock or a standby is kept, because dropping it would orphan its session.
-  private func watchSilence() async {
+  private func watchForDeadSessions() async {
     while (try? await context.loop.sleep(for: .seconds(5))) != nil {
       for connector in [writer!] + readers {
         guard let connection = connector.connection, let since = connection.busySince,
@@ -340,8 +341,8 @@ final class ConnectionPool {
           let query = Statement(
             sql: "SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state IS DISTINCT FROM 'idle'",
             parameters: [.int(session)])
-          guard let asked = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
-            case .success(let results) = await asked.run([query], within: .seconds(3)), results[0].count == 0
+          guard let idle = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
+            case .success(let results) = await idle.run([query], within: .seconds(3)), results[0].count == 0
           else { continue }
         } else if since.duration(to: .now) < .seconds(60) {
           continue

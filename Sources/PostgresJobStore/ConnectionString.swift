@@ -9,10 +9,10 @@ public enum ConnectionString {
   /// - Returns: why it is invalid, phrased to follow a colon; `nil` if it is valid.
   public static func problem(with text: String) -> String? {
     if text.utf8.contains(0) { return "it contains NUL" }
-    var complaint: UnsafeMutablePointer<CChar>?
-    guard let options = PQconninfoParse(text, &complaint) else {
-      defer { PQfreemem(complaint) }
-      return complaint.map { words(for: String(cString: $0)) } ?? "out of memory"
+    var parseError: UnsafeMutablePointer<CChar>?
+    guard let options = PQconninfoParse(text, &parseError) else {
+      defer { PQfreemem(parseError) }
+      return parseError.map { explanation(for: String(cString: $0)) } ?? "out of memory"
     }
     defer { PQconninfoFree(options) }
     return problem(inURL: text) ?? problem(in: values(of: options))
@@ -31,7 +31,7 @@ public enum ConnectionString {
 
   /// Redacts a connection error from libpq. Errors raised before the attempt to connect quote option values, so they
   /// are truncated at the first value.
-  static func shown(_ message: String) -> String {
+  static func redacted(_ message: String) -> String {
     let lines = message.split(whereSeparator: \.isNewline).map(withoutRefusedValue)
     let line = PostgresError.inOneLine(lines.joined(separator: "\n"))
     if ["connection to server", "could not translate host name"].contains(where: line.hasPrefix) { return line }
@@ -46,9 +46,9 @@ public enum ConnectionString {
   }
 
   /// Maps an error from `PQconninfoParse` to a safe message, by its prefix.
-  private static func words(for complaint: String) -> String {
+  private static func explanation(for parseError: String) -> String {
     let quoting = "a value with a space is written in single quotes, in a URL with %20"
-    let known: [(beginning: String, words: String)] = [
+    let known: [(prefix: String, text: String)] = [
       (
         "invalid percent-encoded token",
         "a \"%\" in it is not followed by two hexadecimal digits; the sign itself is written %25"
@@ -64,7 +64,7 @@ public enum ConnectionString {
       ("end of string reached", "the \"]\" of an IPv6 address is missing"),
       ("IPv6 host address", "the IPv6 address between \"[\" and \"]\" is missing"),
     ]
-    return known.first { complaint.hasPrefix($0.beginning) }?.words ?? "libpq cannot read it"
+    return known.first { parseError.hasPrefix($0.prefix) }?.text ?? "libpq cannot read it"
   }
 
   /// Detects an unescaped "@" or "/" in a password. libpq would parse part of the password as the host or database
@@ -84,7 +84,7 @@ public enum ConnectionString {
   private static func problem(in values: [String: String]) -> String? {
     if values["dbname"]?.contains("://") == true { return "the database's name in it is a URL" }
     if values["port", default: ""].split(separator: ",").allSatisfy(isPort) { return nil }
-    return "its port is no number from 1 to 65535; in a URL write %2F for a \"/\" in the password"
+    return "its port is not a number from 1 to 65535; in a URL write %2F for a \"/\" in the password"
   }
 
   private static func isPort(_ text: Substring) -> Bool {

@@ -10,24 +10,24 @@ final class Connector: @unchecked Sendable {
   private let open: () async throws(PostgresError) -> PostgresConnection
   /// Prepares a fresh connection for use.
   private let setUp: (PostgresConnection) async throws(PostgresError) -> Void
-  private let isUp: () -> Void
-  private let isDown: (PostgresError) -> Void
+  private let onConnect: () -> Void
+  private let onFailure: (PostgresError) -> Void
   private var current: PostgresConnection?
   /// The connection, while there is one that has not ended.
   var connection: PostgresConnection? { current?.end == nil ? current : nil }
   /// The number of calls in flight, maintained by the callers.
-  var use = 0
+  var activeCalls = 0
   /// How long the current call has been in flight.
   private var age: Duration { connection?.busySince?.duration(to: .now) ?? .zero }
   /// An estimate of the work ahead of a new call. A slow call tends to stay slow, so each 100 ms of its age counts as
   /// one more call.
-  var load: Int { max(use, connection?.busySince == nil ? 0 : 1) + Int(age / .milliseconds(100)) }
+  var load: Int { max(activeCalls, connection?.busySince == nil ? 0 : 1) + Int(age / .milliseconds(100)) }
   /// Whether the connector is connected, and is idle or has been busy for less than `time`.
   func isAnswering(within time: Duration) -> Bool { connection != nil && age < time }
   /// Why connecting failed; `nil` while connected and during the first attempt to reconnect.
   private(set) var outage: PostgresError? = .notConnected("not connected yet")
   private var task: Task<Void, Never>?
-  /// Resumed when the connection has ended, it is worth another try, or the connector is closed.
+  /// Resumed when the connection has ended, `retryNow` is called, or the connector is closed.
   private let changes: Waiters
   /// Why the connection that was used last has ended.
   private var lastEnd: PostgresError?
@@ -36,18 +36,18 @@ final class Connector: @unchecked Sendable {
 
   /// - Parameters:
   ///   - setUp: prepares a new connection, and throws if it is unusable.
-  ///   - isDown: called after each failed attempt to connect.
+  ///   - onFailure: called after each failed attempt to connect.
   init(
     on loop: EventLoop, open: @escaping () async throws(PostgresError) -> PostgresConnection,
-    setUp: @escaping (PostgresConnection) async throws(PostgresError) -> Void, isUp: @escaping () -> Void,
-    isDown: @escaping (PostgresError) -> Void
+    setUp: @escaping (PostgresConnection) async throws(PostgresError) -> Void, onConnect: @escaping () -> Void,
+    onFailure: @escaping (PostgresError) -> Void
   ) {
     self.loop = loop
     changes = Waiters(on: loop)
     self.open = open
     self.setUp = setUp
-    self.isUp = isUp
-    self.isDown = isDown
+    self.onConnect = onConnect
+    self.onFailure = onFailure
   }
 
   /// Whether `start` has been called.
@@ -73,7 +73,7 @@ final class Connector: @unchecked Sendable {
       } catch {
         guard !isClosed else { return }
         outage = error
-        isDown(error)
+        onFailure(error)
         await backOff(pause)
         pause = min(pause * 2, .seconds(1))
       }
@@ -101,7 +101,7 @@ final class Connector: @unchecked Sendable {
       self?.lastEnd = reason
       self?.changes.resumeAll()
     }
-    isUp()
+    onConnect()
     await changes.wait(while: { lastEnd == nil && !isClosed })
     current = nil
     return lastEnd ?? .lost("the connection was closed")

@@ -12,7 +12,7 @@ final class EndWatcher {
   private let records: RecordReader
   private let ends: JobEnds
   /// Whether the initial read for some waiter failed and must be repeated after reconnecting.
-  private(set) var hasUnseenWaits = false
+  private(set) var needsRecheck = false
 
   init(_ context: StoreContext, pool: ConnectionPool, records: RecordReader) {
     self.context = context
@@ -29,50 +29,50 @@ final class EndWatcher {
   func close() { ends.close() }
 
   func connected() {
-    guard hasUnseenWaits else { return }
-    hasUnseenWaits = false
-    context.spawn { await self.compareAll() }
+    guard needsRecheck else { return }
+    needsRecheck = false
+    context.spawn { await self.checkAll() }
   }
 
   /// Handles another node's notification that these jobs have ended or, with `isAny`, that any job may have.
   func notified(of ended: [JobID], isAny: Bool) {
     let waited = ended.filter { ends.count(of: $0) > 0 }
     if isAny {
-      context.spawn { await self.compareAll() }
+      context.spawn { await self.checkAll() }
     } else if !waited.isEmpty {
-      context.spawn { await self.compare(waited) }
+      context.spawn { await self.check(waited) }
     }
   }
 
   func pollPeriodically() async {
-    while (try? await context.loop.sleep(for: context.options.pollInterval)) != nil { await compareAll() }
+    while (try? await context.loop.sleep(for: context.options.pollInterval)) != nil { await checkAll() }
   }
 
   func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord {
     if pool.isClosed { throw .closed }
     return try await ends.wait(for: id) { end in
-      context.spawn { await self.look(for: end, of: id) }
+      context.spawn { await self.resolveIfEnded(end, of: id) }
     }
   }
 
   /// Resolves a new wait at once if the job has already ended or does not exist.
-  private func look(for end: Promise<JobEnds.End>, of id: JobID) async {
+  private func resolveIfEnded(_ end: Promise<JobEnds.End>, of id: JobID) async {
     do throws(JobStoreError) {
       if let found = JobEnds.end(id, found: try await records.find(id)) { end.resolve(found) }
     } catch {
       // Keep waiting during an outage; the store checks again when it reconnects.
-      hasUnseenWaits = true
+      needsRecheck = true
     }
   }
 
   /// Wakes the waiters of any of these jobs that have ended or been deleted.
-  func compare(_ ids: [JobID]) async {
+  func check(_ ids: [JobID]) async {
     // Concurrent lookups share one statement.
-    let lookups = ids.filter { ends.count(of: $0) > 0 }.map { id in context.spawn { await self.compare(id) } }
+    let lookups = ids.filter { ends.count(of: $0) > 0 }.map { id in context.spawn { await self.check(id) } }
     for lookup in lookups { await lookup.value }
   }
 
-  private func compare(_ id: JobID) async {
+  private func check(_ id: JobID) async {
     do throws(JobStoreError) {
       if let end = JobEnds.end(id, found: try await records.find(id)) { ends.resolve(id, end) }
     } catch {
@@ -81,7 +81,7 @@ final class EndWatcher {
   }
 
   /// Checks all awaited jobs against the database, in batches.
-  func compareAll() async {
+  func checkAll() async {
     let ids = Array(ends.jobs)
     for start in stride(from: 0, to: ids.count, by: 1000) {
       let part = ids[start...].prefix(1000)
@@ -90,7 +90,7 @@ final class EndWatcher {
         parameters: [.names(part)])
       guard let rows = try? await pool.read([query])[0].rows else { return }
       let unfinished = Set(rows.map { JobID(trusted: $0.text(0)!) })
-      await compare(part.filter { !unfinished.contains($0) })
+      await check(part.filter { !unfinished.contains($0) })
     }
   }
 }

@@ -6,7 +6,7 @@ import Supervisor
 struct EndedCounts {
   private var known: [RunnerName: (jobs: EndedJobs, at: ContinuousClock.Instant)] = [:]
   /// Smaller counts take a millisecond or two and are not cached.
-  static let few = 10_000
+  static let minimumCached = 10_000
 
   /// How long a count stays cached: 100 times the cost of counting, at about 20 million rows per second.
   private static func lifetime(of jobs: EndedJobs) -> Duration { .microseconds(5 * jobs.total) }
@@ -19,7 +19,7 @@ struct EndedCounts {
   }
 
   mutating func note(_ counts: [RunnerName: EndedJobs], at now: ContinuousClock.Instant) {
-    for (name, jobs) in counts where jobs.total >= Self.few { known[name] = (jobs, now) }
+    for (name, jobs) in counts where jobs.total >= Self.minimumCached { known[name] = (jobs, now) }
   }
 }
 
@@ -31,12 +31,12 @@ final class EndedJobCounter {
   init(pool: ConnectionPool) { self.pool = pool }
 
   /// The timeout for counting. After it, a runner's status falls back to the jobs that ended at its owner.
-  private static var countingTime: Duration { .seconds(1) }
+  private static var timeout: Duration { .seconds(1) }
 
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let fresh = endedCounts.fresh(of: runners, at: .now)
-    let asked = runners.filter { fresh[$0] == nil }
-    guard !asked.isEmpty else { return fresh }
+    let uncached = runners.filter { fresh[$0] == nil }
+    guard !uncached.isEmpty else { return fresh }
     // The status is not a constant here, so only the index by runner can serve the query (`Schema`).
     let query = Statement(
       name: "ended",
@@ -44,9 +44,9 @@ final class EndedJobCounter {
         SELECT x.runner, s.status, (SELECT count(*) FROM hero_jobs j WHERE j.runner = x.runner AND j.status = s.status)
         FROM unnest($1::text[]) AS x(runner) CROSS JOIN unnest($2::bigint[]) AS s(status)
         """,
-      parameters: [.names(asked), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
+      parameters: [.names(uncached), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
     var found: [RunnerName: EndedJobs] = [:]
-    for row in try await pool.read([query], within: Self.countingTime)[0].rows {
+    for row in try await pool.read([query], within: Self.timeout)[0].rows {
       found[row.name(0), default: EndedJobs()].add(JobStatus(number: row.int(1)!), Int(row.int(2)!))
     }
     endedCounts.note(found, at: .now)

@@ -57,6 +57,7 @@ struct LeaseWatch: Sendable {
   struct Row: Hashable, Sendable {
     let session: Int64
     let node: NodeName
+    /// A random value that changes with each renewal.
     let beat: Int64
     let length: Duration
   }

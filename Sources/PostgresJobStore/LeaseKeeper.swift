@@ -44,7 +44,7 @@ final class LeaseKeeper {
     guard pool.schema.isWritable else { return loseToNewerSchema() }
     let begun = ContinuousClock.now
     // Ended leases are safe to delete: a process that resumes inserts its row again. Locked rows are skipped.
-    let forget = Statement(
+    let deleteStale = Statement(
       sql: """
         DELETE FROM hero_nodes WHERE instance = $1
           OR session IN (SELECT session FROM hero_nodes WHERE is_over FOR UPDATE SKIP LOCKED)
@@ -52,7 +52,7 @@ final class LeaseKeeper {
     let deadline = begun + .seconds(10)
     while true {
       let connection = await pool.ready([pool.control], until: deadline)?.connection
-      let answer = await connection?.run([.begin, forget, addition, .commit], within: .seconds(5))
+      let answer = await connection?.run([.begin, deleteStale, insertLease, .commit], within: .seconds(5))
       if case .success(let results)? = answer {
         noteTime(results[2])
         break
@@ -76,7 +76,7 @@ final class LeaseKeeper {
   /// A random value for each renewal, so that none repeats even after failover to a server that missed the last one.
   private static var beat: Parameter { .int(.random(in: 0 ... .max)) }
 
-  private var addition: Statement {
+  private var insertLease: Statement {
     Statement(
       sql: """
         INSERT INTO hero_nodes (session, name, instance, address, writer, length, beat)
@@ -165,7 +165,7 @@ final class LeaseKeeper {
     }
     if pool.isClosed { return true }
     let added = ContinuousClock.now
-    _ = try await connection.run([addition], within: limit).get()
+    _ = try await connection.run([insertLease], within: limit).get()
     return renewed(added)
   }
 

@@ -28,7 +28,7 @@ final class PeerLeaseMonitor {
   }
 
   func end(_ leases: [NodeLease]) async throws(JobStoreError) -> [NodeLease] {
-    guard pool.schema.isWritable else { throw pool.foreignSchema }
+    guard pool.schema.isWritable else { throw pool.schemaMismatch }
     // Use the connection that read the leases. Another may lead to a promoted standby that missed the last renewals,
     // where an active lease still has the beat that was read here long ago.
     guard let connection = pool.control.connection else { throw .database(pool.control.outage) }

@@ -1,7 +1,7 @@
 import JobStoreSupport
 import Supervisor
 
-/// One accepted step that is not on disk yet, with whoever waits for it.
+/// An accepted change to one job that is not committed yet, and the caller that waits for it.
 struct PendingStep: QueuedStep {
   enum Kind {
     case create(JobRecord, JobOutput?)
@@ -36,7 +36,7 @@ struct PendingStep: QueuedStep {
   var isCreation: Bool { if case .create = kind { true } else { false } }
 
   /// A copy marked as sent with an unknown outcome.
-  var doubted: PendingStep {
+  var markedInDoubt: PendingStep {
     var step = self
     step.isInDoubt = true
     return step

@@ -16,22 +16,22 @@ enum Pooler {
       sql: "SELECT pg_backend_pid()::bigint, set_config('hero.session', $1, false)", parameters: [.text(token)])
     // A database without these functions is not PostgreSQL, so its poolers do not apply.
     guard let row = try? await first.run([mark], within: .seconds(5)).get()[0].first, let session = row.int(0),
-      session != first.announcedSession
+      session != first.announcedBackendPID
     else { return }
     let second = try await another()
     defer { second.close() }
-    let look = Statement(sql: "SELECT coalesce(current_setting('hero.session', true), '')")
+    let readMark = Statement(sql: "SELECT coalesce(current_setting('hero.session', true), '')")
     // The open transaction holds a session. A transaction-mode pooler reuses the one that `first` has marked.
-    switch await second.run([.begin, look], within: .seconds(5)) {
+    switch await second.run([.begin, readMark], within: .seconds(5)) {
     case .success(let results): if results[1].first?.text(0) == token { throw inTransactionMode }
     case .failure(.unanswered):
       throw .notConnected(
-        "the pooler before the database gives this node no second connection; its pool must have room for all connections"
+        "the connection pooler gives this node no second connection; its pool must be large enough for all connections"
           + " of all nodes (default_pool_size of PgBouncer)")
     case .failure(let error): throw error
     }
     for _ in 0..<3 {
-      guard case .success(let results) = await first.run([look], within: .seconds(5)),
+      guard case .success(let results) = await first.run([readMark], within: .seconds(5)),
         results[0].first?.text(0) == token
       else { throw inTransactionMode }
     }

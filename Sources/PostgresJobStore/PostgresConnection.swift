@@ -53,7 +53,7 @@ final class PostgresConnection: @unchecked Sendable {
   /// The host and port that libpq chose from the connection string.
   let hostAndPort: String
   /// The backend process ID announced in the handshake. Behind a pooler it differs from `pg_backend_pid()`.
-  let announcedSession: Int64
+  let announcedBackendPID: Int64
   /// Freed when the connection ends, so check `end` before each use.
   private let handle: OpaquePointer
   private let watch: DescriptorWatch
@@ -121,15 +121,15 @@ final class PostgresConnection: @unchecked Sendable {
     _ url: String, _ defaults: [(String, String)], _ hosts: [(String, String)]
   ) throws(PostgresError) -> Opened {
     // Later entries override earlier ones, so the URL overrides the defaults.
-    let words = defaults + [("dbname", url)] + hosts
-    let keys = words.map { strdup($0.0) } + [nil]
-    let values = words.map { strdup($0.1) } + [nil]
+    let options = defaults + [("dbname", url)] + hosts
+    let keys = options.map { strdup($0.0) } + [nil]
+    let values = options.map { strdup($0.1) } + [nil]
     defer { for word in keys + values { free(word) } }
     let handle = PQconnectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, 1)
     guard let handle else { throw .notConnected("out of memory") }
     PQsetNoticeReceiver(handle, { _, _ in }, nil)
     guard PQstatus(handle) == CONNECTION_OK else {
-      let reason = ConnectionString.shown(String(cString: PQerrorMessage(handle)))
+      let reason = ConnectionString.redacted(String(cString: PQerrorMessage(handle)))
       PQfinish(handle)
       throw .notConnected(reason)
     }
@@ -151,7 +151,7 @@ final class PostgresConnection: @unchecked Sendable {
     self.loop = loop
     let host = PQhost(handle).map { String(cString: $0) } ?? ""
     hostAndPort = "\(host):\(PQport(handle).map { String(cString: $0) } ?? "")"
-    announcedSession = Int64(PQbackendPID(handle))
+    announcedBackendPID = Int64(PQbackendPID(handle))
     // Keep server notices off standard error, which is the node's log.
     PQsetNoticeReceiver(
       handle,
@@ -219,13 +219,15 @@ final class PostgresConnection: @unchecked Sendable {
       if let name = statement.name, prepared[name] == nil {
         prepared[name] = statement.sql
         let types = statement.parameters.map(\.type)
-        guard PQsendPrepare(handle, name, statement.sql, Int32(types.count), types) == 1 else { return failNow() }
+        guard PQsendPrepare(handle, name, statement.sql, Int32(types.count), types) == 1 else {
+          return failWithLastError()
+        }
         flight!.messages.append(name)
       }
-      guard send(statement) else { return failNow() }
+      guard send(statement) else { return failWithLastError() }
       flight!.messages.append(nil)
     }
-    guard PQpipelineSync(handle) == 1 else { return failNow() }
+    guard PQpipelineSync(handle) == 1 else { return failWithLastError() }
     flush()
   }
 
@@ -270,26 +272,26 @@ final class PostgresConnection: @unchecked Sendable {
     switch PQflush(handle) {
     case 0: try? watchSocket()
     case 1: try? watchSocket(alsoToWrite: true)
-    default: failNow()
+    default: failWithLastError()
     }
   }
 
   private func read() {
-    guard PQconsumeInput(handle) == 1 else { return failNow() }
+    guard PQconsumeInput(handle) == 1 else { return failWithLastError() }
     takeResults()
     while end == nil, let notification = PQnotifies(handle) {
       let payload = String(cString: notification.pointee.extra)
       PQfreemem(notification)
       onNotification?(payload)
     }
-    if end == nil, PQstatus(handle) != CONNECTION_OK { failNow() }
+    if end == nil, PQstatus(handle) != CONNECTION_OK { failWithLastError() }
   }
 
   private func takeResults() {
     while end == nil, flight != nil, PQisBusy(handle) == 0 {
       guard let result = PQgetResult(handle) else {
         // The end of one message's results.
-        if flight!.messages.popFirst() == nil { return failNow() }
+        if flight!.messages.popFirst() == nil { return failWithLastError() }
         continue
       }
       let status = PQresultStatus(result)
@@ -343,13 +345,13 @@ final class PostgresConnection: @unchecked Sendable {
     let answer: Answer = flight.error.map { .failure($0) } ?? .success(flight.results)
     flight.call.answer(answer)
     // Queued reads would each wait out their own `lock_timeout`, one after another.
-    if let error = flight.error, error.isLockedOut, flight.call.isRead { failReads(error) }
+    if let error = flight.error, error.isLockTimeout, flight.call.isRead { failReads(error) }
     sendNext()
   }
 
   // MARK: End
 
-  private func failNow() {
+  private func failWithLastError() {
     guard end == nil else { return }
     let reason = Self.message(of: handle)
     fail(reason.isEmpty ? "the server closed the connection" : reason)
@@ -360,7 +362,7 @@ final class PostgresConnection: @unchecked Sendable {
     guard end == nil else { return }
     terminate(.lost(reason))
     onEnd?(.lost(reason))
-    forget()
+    clearHandlers()
   }
 
   /// Closes the connection. A call in flight fails with `lost`.
@@ -368,7 +370,7 @@ final class PostgresConnection: @unchecked Sendable {
     loop.preconditionCurrent()
     guard end == nil else { return }
     terminate(.lost("the connection was closed"))
-    forget()
+    clearHandlers()
   }
 
   private func terminate(_ error: PostgresError) {
@@ -381,7 +383,7 @@ final class PostgresConnection: @unchecked Sendable {
     waiting = []
   }
 
-  private func forget() {
+  private func clearHandlers() {
     onEnd = nil
     onNotification = nil
   }

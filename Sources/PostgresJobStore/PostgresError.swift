@@ -55,10 +55,10 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   var isUnanswered: Bool { if case .unanswered = self { true } else { false } }
 
   /// Whether the statement timed out waiting for a lock.
-  var isLockedOut: Bool { state == "55P03" }
+  var isLockTimeout: Bool { state == "55P03" }
 
   /// Whether the transaction's outcome is unknown: a lost connection, a timeout or SQLSTATE 40003.
-  var isDoubtful: Bool {
+  var isInDoubt: Bool {
     switch self {
     case .lost, .unanswered: true
     case .refused(let state, _): state == "40003"
@@ -77,7 +77,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Whether another node created the same table concurrently, in a database without advisory locks.
   var isDuplicate: Bool { state == "23505" || state == "42P07" }
   /// Whether a table or column is missing, so that the schema is not the expected one.
-  var isForeignSchema: Bool { state == "42P01" || state == "42703" }
+  var isMissingTableOrColumn: Bool { state == "42P01" || state == "42703" }
 }
 
 extension JobStoreError {

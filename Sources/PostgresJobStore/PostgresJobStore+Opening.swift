@@ -57,10 +57,10 @@ extension PostgresJobStore {
         return try await options.connect(on: loop)
       } catch {
         // These match English messages only, so localized errors are always retried.
-        let lasting = [
+        let permanent = [
           "connection string", "does not exist", "authentication failed", "pg_hba.conf", "ertificate", "SSL",
         ]
-        guard ContinuousClock.now < deadline, !lasting.contains(where: "\(error)".contains) else { throw error }
+        guard ContinuousClock.now < deadline, !permanent.contains(where: "\(error)".contains) else { throw error }
         if last != error { logger.warning("waiting for the database", metadata: ["reason": "\(error)"]) }
         last = error
         try? await loop.sleep(for: .milliseconds(200))

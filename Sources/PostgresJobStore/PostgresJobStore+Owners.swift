@@ -215,10 +215,10 @@ extension PostgresJobStore {
           ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
           """, parameters: [.int(session), token, names, maxima, ids, starts, event(.failed), node]),
     ])
-    for runner in runners { backlogs.reopen(runner.name, at: nil) }
+    for runner in runners { backlogs.rewind(runner.name, at: nil) }
     let failed = results[2].rows.map { JobID(trusted: $0.text(0)!) }
     guard !failed.isEmpty else { return }
-    await ends.compare(failed)
+    await ends.check(failed)
     notifier.announce(ended: failed)
   }
 }

@@ -67,15 +67,15 @@ extension PostgresJobStore {
   }
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
-    let rows = try await pool.read([try Self.statement(query)], within: SessionSettings.readingTime)[0]
+    let rows = try await pool.read([try Self.statement(query)], within: SessionSettings.readTimeout)[0]
     let page = Array(rows.rows.prefix(max(0, query.limit)))
     let (jobs, positions) = (page.map(JobColumns.record), page.map { JobColumns.cursor($0) })
     let found = rows.first.map { Int($0.int(JobColumns.count)!) } ?? 0
-    return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowsAtOnce(query))
+    return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowLimit(query))
   }
 
   /// The number of rows to fetch. One extra row reveals whether another page follows.
-  private static func rowsAtOnce(_ query: JobQuery) -> Int { min(query.limit, 1000) + 1 }
+  private static func rowLimit(_ query: JobQuery) -> Int { min(query.limit, 1000) + 1 }
 
   /// Builds the listing query, unprepared so that the planner sees its values. Each status has a subquery that reads an
   /// index in sort order, and the server merges them. Each subquery can use only the most selective index (`Schema`).
@@ -120,7 +120,7 @@ extension PostgresJobStore {
         return """
           (SELECT \(columns), \(size) AS size
           FROM hero_jobs AS j WHERE \(filter.joined(separator: " AND "))
-          \(order) LIMIT \(rowsAtOnce(query)))
+          \(order) LIMIT \(rowLimit(query)))
           """
       }
     }
@@ -130,7 +130,7 @@ extension PostgresJobStore {
       sql: """
         SELECT \(JobColumns.all), j.found FROM (
           SELECT j.*, count(*) OVER () AS found, sum(j.size) OVER (\(order)) AS total FROM (
-            SELECT * FROM (\(lists.joined(separator: " UNION ALL "))) AS j \(order) LIMIT \(rowsAtOnce(query))
+            SELECT * FROM (\(lists.joined(separator: " UNION ALL "))) AS j \(order) LIMIT \(rowLimit(query))
           ) AS j
         ) AS j WHERE j.total - j.size <= $\(parameters.count) \(order)
         """, parameters: parameters)

@@ -156,14 +156,14 @@ public actor PostgresJobStore: SharedJobStore {
   private func catchUp() async {
     await lease.renew()
     // Make up for notifications missed while disconnected.
-    backlogs.reopenAll()
-    await ends.compareAll()
+    backlogs.rewindAll()
+    await ends.checkAll()
     notifier.sendSoon()
   }
 
   private func received(_ payload: String) {
     guard let (ended, queued, isAny) = Notifications.decode(payload, for: session) else { return }
-    for runner in queued { backlogs.reopen(runner, at: nil) }
+    for runner in queued { backlogs.rewind(runner, at: nil) }
     if !queued.isEmpty {
       observer?(.queued(queued))
       arrivals.checkSoon(queued)
@@ -186,7 +186,7 @@ public actor PostgresJobStore: SharedJobStore {
       }
       if case .create = step.kind, record.status.isFinal { ends.resolve(step.id, .success(record)) }
     case .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack):
-      backlogs.reopen(runner, at: record.position)
+      backlogs.rewind(runner, at: record.position)
       observer?(.queued([runner]))
       notifier.announce(queued: runner)
     case .transition(.finish):
@@ -219,7 +219,7 @@ public actor PostgresJobStore: SharedJobStore {
   /// Returns why the store does not accept writes, or `nil` if it does.
   public func unavailability() async -> String? {
     if pool.isClosed { return "the store is closed" }
-    if !pool.schema.isWritable, case .unavailable(let reason, _) = pool.foreignSchema { return reason }
+    if !pool.schema.isWritable, case .unavailable(let reason, _) = pool.schemaMismatch { return reason }
     if let outage = pool.writer.outage { return "the database is not available: \(outage)" }
     if let stall = stalls.stall { return "the database is not available: \(stall)" }
     return lease.lossReason

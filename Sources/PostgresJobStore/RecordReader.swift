@@ -37,12 +37,12 @@ final class RecordReader {
     context.spawn { await self.readAll() }
   }
 
-  private static let readsAtOnce = 256
+  private static let batchSize = 256
 
   private func readAll() async {
     while !reads.isEmpty {
       // Limit the batch, because the records include their payloads.
-      let ids = Array(reads.keys.prefix(Self.readsAtOnce))
+      let ids = Array(reads.keys.prefix(Self.batchSize))
       var asked: [JobID: [Lookup]] = [:]
       for id in ids { asked[id] = reads.removeValue(forKey: id) }
       let query = Statement(

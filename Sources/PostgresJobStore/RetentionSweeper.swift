@@ -13,7 +13,7 @@ final class RetentionSweeper {
     self.pool = pool
   }
 
-  private static var jobsAtOnce: Int { 500 }
+  private static var batchSize: Int { 500 }
 
   func sweepPeriodically() async {
     // Add jitter, so that nodes that start together do not all scan at once.
@@ -58,13 +58,13 @@ final class RetentionSweeper {
       sql: """
         DELETE FROM hero_jobs WHERE id IN (
           SELECT id FROM hero_jobs WHERE status IN (3, 4, 5) AND completed_at < \(instant) ORDER BY completed_at
-          LIMIT \(Self.jobsAtOnce) FOR UPDATE SKIP LOCKED)
+          LIMIT \(Self.batchSize) FOR UPDATE SKIP LOCKED)
         """, parameters: [parameter])
     while !Task.isCancelled, let connection = pool.writer.connection,
       case .success(let results) = await connection.run([delete])
     {
       expiredJobs += results[0].affected
-      if results[0].affected < Self.jobsAtOnce { return }
+      if results[0].affected < Self.batchSize { return }
     }
   }
 

@@ -17,7 +17,8 @@ enum SQL {
     "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
   }
 
-  /// Returns SQL that logs the rows of the CTE `told`: `id`, `runner`, `caller_id`, `at`, `events` and `options`.
+  /// Returns SQL that logs the changed jobs in a CTE named `told`, whose columns are
+  /// `id`, `runner`, `caller_id`, `at`, `events` and `options`.
   /// - Parameter node: an SQL expression for the node's name.
   static func logEvents(by node: String) -> String {
     """

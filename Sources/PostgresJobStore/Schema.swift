@@ -230,7 +230,7 @@ enum Schema {
     switch await connection.run([query]) {
     case .success(let results):
       return results[0].first.map { State(version: Int($0.int(0)!), oldestWriter: Int($0.int(1)!)) }
-    case .failure(let error) where error.isForeignSchema: return nil
+    case .failure(let error) where error.isMissingTableOrColumn: return nil
     case .failure(let error): throw error
     }
   }

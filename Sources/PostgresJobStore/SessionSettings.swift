@@ -3,12 +3,12 @@ enum SessionSettings: Sendable {
   case writer, reader, control, migration
 
   /// The statement timeout of reader sessions.
-  static let readingTime = Duration.seconds(30)
+  static let readTimeout = Duration.seconds(30)
 
-  /// The plan of a prepared statement is kept, and one that was made while the table was small would read all jobs each
-  /// time. The cost that the planner adds for a scan that it cannot avoid would turn on the JIT compiler.
+  /// Forbids sequential scans: a plan that was cached while the table was small would later read all jobs. JIT is off
+  /// because the cost penalty of an unavoidable scan would trigger it.
   private static let byIndex: [(name: String, value: String)] = [("enable_seqscan", "off"), ("jit", "off")]
-  /// Writes join a few ids with the table, of which any other join would read a whole index.
+  /// Writes join a few IDs with the jobs table. Any join other than a nested loop would read a whole index.
   private static let byKey: [(name: String, value: String)] =
     byIndex + [("enable_hashjoin", "off"), ("enable_mergejoin", "off")]
 
@@ -18,7 +18,7 @@ enum SessionSettings: Sendable {
       ("idle_session_timeout", "0"), ("idle_in_transaction_session_timeout", "5s"), ("transaction_timeout", "0"),
       ("client_connection_check_interval", "2s"), ("tcp_keepalives_idle", "5"), ("tcp_keepalives_interval", "2"),
       ("tcp_keepalives_count", "3"), ("tcp_user_timeout", "10000"),
-      // Guards wait for the locks of others, and then see what those have changed.
+      // A statement that has waited for another transaction's lock must see that transaction's changes.
       ("default_transaction_isolation", "read committed"),
     ]
     // `lock_timeout` makes the server abort a blocked statement, which frees its session.
@@ -27,7 +27,7 @@ enum SessionSettings: Sendable {
     case .writer: return common + Self.byKey + [("lock_timeout", "3s"), ("statement_timeout", "0")]
     // The only write on a reader connection is a lease renewal.
     case .reader:
-      let time = "\(SessionSettings.readingTime.components.seconds)s"
+      let time = "\(SessionSettings.readTimeout.components.seconds)s"
       return common + Self.byIndex + [
         ("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local"),
       ]

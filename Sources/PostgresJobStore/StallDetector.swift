@@ -19,7 +19,7 @@ final class StallDetector {
   private(set) var stall: String?
   /// The number of stalls so far.
   private(set) var count = 0
-  private var isExpecting = false
+  private var isArmed = false
   private var isProbing = false
   private var lastAnswer = ContinuousClock.now
   private var timer: Timer?
@@ -35,17 +35,17 @@ final class StallDetector {
   func expectAnswer() {
     // Idle time does not count towards the timeout.
     if isIdle() { lastAnswer = .now }
-    if !isExpecting { checkTimeout(after: ConnectionPool.timeout) }
+    if !isArmed { checkTimeout(after: ConnectionPool.timeout) }
   }
 
   private func checkTimeout(after time: Duration) {
-    isExpecting = true
+    isArmed = true
     timer = timer ?? Timer(on: context.loop)
     timer?.schedule(after: time) { [weak self] in self?.checkTimeout() }
   }
 
   private func checkTimeout() {
-    isExpecting = false
+    isArmed = false
     guard !isIdle() else { return }
     let waited = lastAnswer.duration(to: .now)
     guard waited >= ConnectionPool.timeout else { return checkTimeout(after: ConnectionPool.timeout - waited) }
@@ -92,7 +92,7 @@ final class StallDetector {
       case .success where isIdle(): return answered()
       // Pending steps may need more space than the probe, so let their commit end the stall.
       case .success: break
-      case .failure(let error) where error.isLockedOut || error.isOutage || error.isShortage: break
+      case .failure(let error) where error.isLockTimeout || error.isOutage || error.isShortage: break
       // The database does not support such locks.
       case .failure: return answered()
       }

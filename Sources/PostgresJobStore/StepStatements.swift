@@ -7,20 +7,21 @@ import Supervisor
 /// and retention uses the database's clock. Only imported jobs keep their original timestamps.
 struct StepStatements {
   private let steps: [PendingStep]
-  private let writer: Writer
+  private let writer: WriterIdentity
   // `place` is the step's index in `steps`.
-  private(set) var creations: [(PendingStep, JobRecord, JobOutput?, place: Int)] = []
-  private var enqueues: [(PendingStep, Timestamp, place: Int)] = []
-  private var retries: [(PendingStep, Timestamp, place: Int)] = []
-  private var starts: [(PendingStep, Timestamp, JobLease?)] = []
-  private var spawns: [(PendingStep, ProcessIdentity, Timestamp)] = []
+  private(set) var creations: [(step: PendingStep, record: JobRecord, output: JobOutput?, place: Int)] = []
+  private var enqueues: [(step: PendingStep, at: Timestamp, place: Int)] = []
+  private var retries: [(step: PendingStep, at: Timestamp, place: Int)] = []
+  private var starts: [(step: PendingStep, at: Timestamp, lease: JobLease?)] = []
+  private var spawns: [(step: PendingStep, process: ProcessIdentity, at: Timestamp)] = []
   // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
-  private var requeues: [(PendingStep, Timestamp, undone: Int64, notBefore: Timestamp?)] = []
-  private var hurries: [(PendingStep, Timestamp)] = []
-  private var finishes: [(PendingStep, JobStatus, JobResult, JobOutput?, Timestamp)] = []
+  private var requeues: [(step: PendingStep, at: Timestamp, undone: Int64, notBefore: Timestamp?)] = []
+  private var hurries: [(step: PendingStep, at: Timestamp)] = []
+  private var finishes: [(step: PendingStep, status: JobStatus, result: JobResult, output: JobOutput?, at: Timestamp)] =
+    []
   private var deletions: [PendingStep] = []
 
-  init(_ steps: [PendingStep], by writer: Writer) {
+  init(_ steps: [PendingStep], by writer: WriterIdentity) {
     self.steps = steps
     self.writer = writer
     for (place, step) in steps.enumerated() {
@@ -53,7 +54,7 @@ struct StepStatements {
     if !enqueues.isEmpty { all.append(enqueue) }
     if !retries.isEmpty { all += moveOutputs + [retry] }
     if !finishes.isEmpty { all.append(finish) }
-    if finishes.contains(where: { $0.3?.replacesPieces == true }) { all.append(deletePieces) }
+    if finishes.contains(where: { $0.output?.replacesPieces == true }) { all.append(deletePieces) }
     if !requeues.isEmpty { all.append(requeue) }
     if !hurries.isEmpty { all.append(hurry) }
     if !starts.isEmpty { all.append(start) }
@@ -101,9 +102,9 @@ struct StepStatements {
   private static let status = "(j.status * 1)"
 
   private var insert: Statement {
-    let records = creations.map(\.1)
+    let records = creations.map(\.record)
     let jobs = records.map(\.job)
-    let outputs = creations.map { $0.2 }
+    let outputs = creations.map { $0.output }
     return Statement(
       name: areForOwners ? "insert for owners" : "insert",
       sql: """
@@ -127,18 +128,18 @@ struct StepStatements {
         RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
         """,
       parameters: [
-        .int(writer.session), Self.ids(creations.map(\.0)), .texts(jobs.map(\.runner.rawValue)),
+        .int(writer.session), Self.ids(creations.map(\.step)), .texts(jobs.map(\.runner.rawValue)),
         .texts(jobs.map(\.executor.rawValue)), .datas(jobs.map { Array($0.callerID.utf8) }),
         .datas(jobs.map { Array($0.contextID.utf8) }), .datas(jobs.map { Array($0.payload.utf8) }),
         .doubles(jobs.map(\.timeoutSeconds)), .datas(jobs.map { JobColumns.encode($0.environment) }),
         .ints(records.map(\.status.number)), .ints(records.map { Int64($0.attempt) }),
         Self.times(records.map(\.createdAt)), Self.times(records.map(\.updatedAt)),
         .times(records.map { $0.startedAt?.milliseconds }), .times(records.map { $0.completedAt?.milliseconds }),
-        .datas(records.map { $0.result.map { Array($0.text.utf8) } }), Self.tokens(creations.map(\.0)),
+        .datas(records.map { $0.result.map { Array($0.text.utf8) } }), Self.tokens(creations.map(\.step)),
         .datas(zip(records, outputs).map { JobColumns.stdout($1, $0.result) }),
         .datas(outputs.map { $0?.stderr }), .ints(outputs.map { $0?.storedGaps.stdout }),
         .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
-        .bool(writer.createsForOwners), .texts(creations.map { history($0.1, by: $0.0.who) }),
+        .bool(writer.createsForOwners), .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
       ])
   }
@@ -154,15 +155,15 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) = 0 AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(enqueues.map(\.0)), Self.tokens(enqueues.map(\.0)),
-        Self.times(enqueues.map(\.1)), .ints(enqueues.map { Int64($0.place) }), events(enqueues.map(\.0)),
+        .int(writer.session), Self.ids(enqueues.map(\.step)), Self.tokens(enqueues.map(\.step)),
+        Self.times(enqueues.map(\.at)), .ints(enqueues.map { Int64($0.place) }), events(enqueues.map(\.step)),
       ])
   }
 
   /// Moves the last attempt's output to `hero_pieces` before a finished job is retried.
   private var moveOutputs: [Statement] {
     let isStored = "j.id = ANY($1) AND \(Self.status) IN (3, 4, 5) AND (\(Self.status) = 3 OR j.stderr IS NOT NULL)"
-    let ids = Self.ids(retries.map(\.0))
+    let ids = Self.ids(retries.map(\.step))
     return [
       Statement(
         name: "drop pieces",
@@ -193,8 +194,9 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) IN (3, 4, 5) AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(retries.map(\.0)), Self.tokens(retries.map(\.0)), Self.times(retries.map(\.1)),
-        .ints(retries.map { Int64($0.place) }), events(retries.map(\.0)),
+        .int(writer.session), Self.ids(retries.map(\.step)), Self.tokens(retries.map(\.step)),
+        Self.times(retries.map(\.at)),
+        .ints(retries.map { Int64($0.place) }), events(retries.map(\.step)),
       ])
   }
 
@@ -210,8 +212,8 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), .text(writer.node), Self.ids(starts.map(\.0)), Self.tokens(starts.map(\.0)),
-        Self.times(starts.map(\.1)), events(starts.map(\.0)), .texts(starts.map { $0.2?.text }),
+        .int(writer.session), .text(writer.node), Self.ids(starts.map(\.step)), Self.tokens(starts.map(\.step)),
+        Self.times(starts.map(\.at)), events(starts.map(\.step)), .texts(starts.map { $0.lease?.text }),
       ])
   }
 
@@ -226,9 +228,10 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(spawns.map(\.0)), Self.tokens(spawns.map(\.0)), Self.times(spawns.map(\.2)),
-        .ints(spawns.map { Int64($0.1.pid) }), .ints(spawns.map { Int64(bitPattern: $0.1.startTicks) }),
-        .texts(spawns.map(\.1.bootID)),
+        .int(writer.session), Self.ids(spawns.map(\.step)), Self.tokens(spawns.map(\.step)),
+        Self.times(spawns.map(\.at)),
+        .ints(spawns.map { Int64($0.process.pid) }), .ints(spawns.map { Int64(bitPattern: $0.process.startTicks) }),
+        .texts(spawns.map(\.process.bootID)),
       ])
   }
 
@@ -245,12 +248,13 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(requeues.map(\.0)), Self.tokens(requeues.map(\.0)),
-        Self.times(requeues.map(\.1)), .ints(requeues.map(\.undone)), events(requeues.map(\.0)),
+        .int(writer.session), Self.ids(requeues.map(\.step)), Self.tokens(requeues.map(\.step)),
+        Self.times(requeues.map(\.at)), .ints(requeues.map(\.undone)), events(requeues.map(\.step)),
         .times(requeues.map { $0.notBefore?.milliseconds }),
       ])
   }
 
+  /// Cancels the delay of queued jobs.
   private var hurry: Statement {
     Statement(
       name: "hurry",
@@ -260,7 +264,8 @@ struct StepStatements {
         WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(hurries.map(\.0)), Self.tokens(hurries.map(\.0)), Self.times(hurries.map(\.1)),
+        .int(writer.session), Self.ids(hurries.map(\.step)), Self.tokens(hurries.map(\.step)),
+        Self.times(hurries.map(\.at)),
       ])
   }
 
@@ -279,18 +284,18 @@ struct StepStatements {
           OR \(Self.status) IN (0, 1) AND \(Self.isOurs("j.runner", "$1"))) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(finishes.map(\.0)), Self.tokens(finishes.map(\.0)),
-        Self.times(finishes.map(\.4)), .ints(finishes.map(\.1.number)),
-        .datas(finishes.map { Array($0.2.text.utf8) }),
-        .datas(finishes.map { JobColumns.stdout($0.3, $0.2) }),
-        .datas(finishes.map { $0.3?.stderr }), .ints(finishes.map { $0.3?.storedGaps.stdout }),
-        .ints(finishes.map { $0.3?.storedGaps.stderr }), events(finishes.map(\.0)),
+        .int(writer.session), Self.ids(finishes.map(\.step)), Self.tokens(finishes.map(\.step)),
+        Self.times(finishes.map(\.at)), .ints(finishes.map(\.status.number)),
+        .datas(finishes.map { Array($0.result.text.utf8) }),
+        .datas(finishes.map { JobColumns.stdout($0.output, $0.result) }),
+        .datas(finishes.map { $0.output?.stderr }), .ints(finishes.map { $0.output?.storedGaps.stdout }),
+        .ints(finishes.map { $0.output?.storedGaps.stderr }), events(finishes.map(\.step)),
       ])
   }
 
   /// Deletes the output pieces of finished attempts whose complete output is now in the job's row.
   private var deletePieces: Statement {
-    let ended = finishes.filter { $0.3?.replacesPieces == true }.map(\.0)
+    let ended = finishes.filter { $0.output?.replacesPieces == true }.map(\.step)
     return Statement(
       name: "delete pieces",
       sql: """

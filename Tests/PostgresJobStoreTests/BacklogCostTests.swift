@@ -79,9 +79,9 @@ struct BacklogCostTests {
       let store = try await fixture.open()
       _ = try await store.claim([runner], consented: false)
       _ = try await store.backlog(of: [runner.name], limit: 100)
-      #expect(await store.readings.scan.floors.keys.map(\.self) == [runner.name])
+      #expect(await store.floors.scan.floors.keys.map(\.self) == [runner.name])
       try await store.forget(runner.name)
-      #expect(await store.readings.scan.floors.isEmpty)
+      #expect(await store.floors.scan.floors.isEmpty)
     }
   }
 
@@ -105,7 +105,7 @@ struct BacklogCostTests {
     _ store: PostgresJobStore, _ connection: PostgresConnection, _ fixture: StoreFixture
   ) async throws -> [String: Int] {
     #expect(try await store.create(.queued(.sample("next"))).isNew)
-    let scan = await store.readings.scan
+    let scan = await store.floors.scan
     let writer = await store.writer
     var statements = BacklogReader.checks(scan, store.session)
     let id = JobID(trusted: "next")

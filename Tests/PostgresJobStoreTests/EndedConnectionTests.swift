@@ -13,11 +13,11 @@ struct EndedConnectionTests {
     try await StoreFixture.with(url: url) { fixture in
       let connection = try await PostgresConnection.open({ fixture.url }, defaults: [], on: fixture.loop)
       await Task(executorPreference: fixture.loop) {
-        let (place, session) = (connection.hostAndPort, connection.announcedSession)
+        let (place, session) = (connection.hostAndPort, connection.announcedBackendPID)
         #expect(place.hasPrefix("127.0.0.1:") && session > 0)
         #expect(connection.parameter("server_encoding") == "UTF8")
         connection.fail("the server has ended")
-        #expect(connection.hostAndPort == place && connection.announcedSession == session)
+        #expect(connection.hostAndPort == place && connection.announcedBackendPID == session)
         #expect(connection.parameter("server_encoding") == nil)
         await #expect(throws: PostgresError.self) { try await DatabaseServer.ask(connection) }
       }.value

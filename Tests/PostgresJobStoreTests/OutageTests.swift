@@ -120,7 +120,7 @@ struct OutageTests {
       #expect(await eventually { await store.unavailability() != nil })
       let waits = ["running", "done", "none"].map { id in Task { try await store.finished(JobID(trusted: id)) } }
       #expect(await eventually { await store.waits == 3 })
-      #expect(await eventually { await store.hasUnseenWaits })
+      #expect(await eventually { await store.needsRecheck })
       await proxy.setDown(false)
       #expect(try await waits[1].value.status == .completed)
       await expect(.notFound(JobID(trusted: "none"))) { _ = try await waits[2].value }

@@ -8,7 +8,7 @@ struct PostgresErrorTests {
     let errors: [PostgresError] =
       [.notConnected("unsent"), .lost("lost"), .unanswered("late")] + states.map { .refused(state: $0, message: "") }
     func matching(_ test: (PostgresError) -> Bool) -> [String] { errors.filter(test).map { $0.state ?? "\($0)" } }
-    #expect(matching(\.isDoubtful) == ["lost", "late", "40003"])
+    #expect(matching(\.isInDoubt) == ["lost", "late", "40003"])
     #expect(matching(\.isOutage) == ["unsent", "lost", "08006", "25006", "53300"])
     #expect(matching(\.isConflict) == ["40P01"])
     #expect(matching(\.isShortage) == ["53100"])

@@ -255,12 +255,12 @@ struct StallTests {
       #expect(await eventually { await onLoop { slow.load > 0 } })
       // One read is asked there.
       let unlucky = await onLoop {
-        other.use += 1000
-        defer { other.use -= 1000 }
+        other.activeCalls += 1000
+        defer { other.activeCalls -= 1000 }
         let read = Task(executorPreference: fixture.loop) {
           await attempt { () async throws(JobStoreError) in try await store.record(JobID(trusted: "job-0")) }
         }
-        #expect(await fixture.eventuallyOnLoop { slow.use == 1 })
+        #expect(await fixture.eventuallyOnLoop { slow.activeCalls == 1 })
         return read
       }
       #expect(await eventually { await onLoop { slow.load > 10 } })
@@ -389,7 +389,7 @@ struct StallTests {
       let number = await store.writer.number
       let batch = Batch(
         [],
-        by: Writer(
+        by: WriterIdentity(
           session: store.session, node: "n1", number: number - 1, createsForOwners: false, keepsTimes: false))
       await Task(executorPreference: fixture.loop) {
         let answer = await connection.run(batch.statements)

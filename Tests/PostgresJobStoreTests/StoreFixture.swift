@@ -69,15 +69,15 @@ final class StoreFixture: Sendable {
 extension PostgresJobStore {
   /// How many calls wait for the end of a job.
   var waits: Int { ends.count }
-  var hasUnseenWaits: Bool { ends.hasUnseenWaits }
+  var needsRecheck: Bool { ends.needsRecheck }
   var writerConnector: Connector { pool.writer }
   var controlConnector: Connector { pool.control }
   var readers: [Connector] { pool.readers }
-  var writer: Writer { pool.writerIdentity }
+  var writer: WriterIdentity { pool.writerIdentity }
   var schema: Schema.State { pool.schema }
   var isClosed: Bool { pool.isClosed }
   var steps: (inFlight: [PendingStep], waiting: [PendingStep]) { (committer.steps.inFlight, committer.steps.waiting) }
-  var readings: BacklogReadings { backlogs.readings }
+  var floors: BacklogFloors { backlogs.floors }
 
   @discardableResult
   func renew() async -> Bool { await lease.renew() }

@@ -1,25 +1,25 @@
 import Supervisor
 
-/// Remembers where each runner's backlog began at the last scan, so that the next scan can start there.
+/// Remembers where each runner's backlog began at the last scan (its floor), so that the next scan can start there.
 ///
 /// The index of unfinished jobs keeps a dead entry for every state that a job has left, for as long as any transaction
 /// on the server (a backup, a report) may still see it. A scan from the start walks over all of them. Positions only
 /// grow, and only the owner starts a runner's jobs. So only a requeued job can wait below the last known head, and a
-/// job can run elsewhere only if it already did when the runner was first read. Requeues are reported through `reopen`.
+/// job can run elsewhere only if it already did when the runner was first read. Requeues are reported through `rewind`.
 /// Because such a notification can be lost, a full scan runs periodically.
-struct BacklogReadings {
-  private struct Reading {
+struct BacklogFloors {
+  private struct Entry {
     /// No job waits below this position.
     var floor: Int64
     /// Jobs that other processes were running.
     var elsewhere: Set<JobID>
   }
-  private var readings: [RunnerName: Reading] = [:]
+  private var entries: [RunnerName: Entry] = [:]
   /// The highest position that this process has assigned.
   private var lastPosition: Int64 = 0
   private var checks = 0
   /// Counts requeues. A scan that began at a lower count is stale.
-  private(set) var reopenings = 0
+  private(set) var rewinds = 0
 
   private static let checksBetweenFullScans = 20
 
@@ -31,60 +31,60 @@ struct BacklogReadings {
     let elsewhere: [JobID]
     /// The highest position that this process had assigned when the scan began.
     fileprivate let lastPosition: Int64
-    fileprivate let reopenings: Int
+    fileprivate let rewinds: Int
   }
 
   mutating func nextScan() -> Scan {
     checks += 1
-    if checks % Self.checksBetweenFullScans == 0 { reopenAll() }
+    if checks % Self.checksBetweenFullScans == 0 { rewindAll() }
     return scan
   }
 
   /// The inputs for a scan that starts now.
   var scan: Scan {
     Scan(
-      floors: readings.mapValues(\.floor), elsewhere: readings.values.flatMap(\.elsewhere), lastPosition: lastPosition,
-      reopenings: reopenings)
+      floors: entries.mapValues(\.floor), elsewhere: entries.values.flatMap(\.elsewhere), lastPosition: lastPosition,
+      rewinds: rewinds)
   }
 
   /// Records a position that this process has committed.
   mutating func assigned(_ position: Int64?) { lastPosition = max(lastPosition, position ?? 0) }
 
   /// Records a consistent snapshot of these runners' running jobs and first waiting jobs.
-  /// - Parameter reopenings: the value of `reopenings` when the read began.
-  mutating func read(_ runners: [RunnerName], _ backlog: SharedBacklog, since reopenings: Int) {
+  /// - Parameter rewinds: the value of `rewinds` when the read began.
+  mutating func read(_ runners: [RunnerName], _ backlog: SharedBacklog, since rewinds: Int) {
     let heads = Dictionary(backlog.waiting.map { ($0.runner, $0.position) }, uniquingKeysWith: { first, _ in first })
     let elsewhere = Dictionary(grouping: backlog.running.filter { !$0.isMine }, by: \.runner)
     for runner in runners {
-      let floor = heads[runner] ?? readings[runner]?.floor ?? 0
-      readings[runner] = Reading(
-        floor: reopenings == self.reopenings ? floor : 0, elsewhere: Set((elsewhere[runner] ?? []).map(\.id)))
+      let floor = heads[runner] ?? entries[runner]?.floor ?? 0
+      entries[runner] = Entry(
+        floor: rewinds == self.rewinds ? floor : 0, elsewhere: Set((elsewhere[runner] ?? []).map(\.id)))
     }
   }
 
   /// Advances the floors to the first waiting jobs that a scan found, unless the scan is stale.
   mutating func found(_ first: [WaitingJob], by scan: Scan) {
-    guard scan.reopenings == reopenings else { return }
+    guard scan.rewinds == rewinds else { return }
     var heads: [RunnerName: Int64] = [:]
     for job in first { heads[job.runner] = job.position }
-    for (runner, floor) in scan.floors where readings[runner] != nil {
-      readings[runner]!.floor = heads[runner] ?? max(floor, scan.lastPosition)
+    for (runner, floor) in scan.floors where entries[runner] != nil {
+      entries[runner]!.floor = heads[runner] ?? max(floor, scan.lastPosition)
     }
   }
 
   /// Lowers a runner's floor to a requeued job's position, or to 0 if the position is unknown.
-  mutating func reopen(_ runner: RunnerName, at position: Int64?) {
-    reopenings += 1
-    guard let reading = readings[runner] else { return }
-    readings[runner]!.floor = min(reading.floor, position ?? 0)
+  mutating func rewind(_ runner: RunnerName, at position: Int64?) {
+    rewinds += 1
+    guard let entry = entries[runner] else { return }
+    entries[runner]!.floor = min(entry.floor, position ?? 0)
   }
 
   /// Resets all floors, in case a requeue notification was lost.
-  mutating func reopenAll() {
-    for runner in readings.keys { reopen(runner, at: nil) }
+  mutating func rewindAll() {
+    for runner in entries.keys { rewind(runner, at: nil) }
   }
 
   mutating func forget(_ runners: [RunnerName]) {
-    for runner in runners { readings[runner] = nil }
+    for runner in runners { entries[runner] = nil }
   }
 }
