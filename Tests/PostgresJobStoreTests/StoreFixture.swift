@@ -3,6 +3,7 @@ import Foundation
 import Logging
 import PostgresServer
 import Supervisor
+import Synchronization
 
 @testable import PostgresJobStore
 
@@ -42,6 +43,21 @@ final class StoreFixture: Sendable {
     let store = try await openWithoutLease(options)
     try await store.begin()
     return store
+  }
+
+  /// A store that renews only when the test says so: a periodic renewal would revive a lease that the test has ended.
+  func openWithLongLease(node: String, instance: String? = nil) async throws -> PostgresJobStore {
+    var options = self.options(node: node, instance: instance)
+    options.lease = .seconds(3600)
+    return try await open(options)
+  }
+
+  /// Runs `body` on the actor of a new store, where its parts can be called.
+  static func onStore(_ body: @escaping @Sendable (isolated PostgresJobStore) async throws -> Void) async throws {
+    try await with { fixture in
+      let store = try await fixture.open()
+      try await Task(executorPreference: fixture.loop) { try await body(store) }.value
+    }
   }
 
   func openWithoutLease(_ options: PostgresJobStore.Options? = nil) async throws -> PostgresJobStore {
@@ -96,4 +112,34 @@ private actor OpenStores {
   }
 
   func closeAll() async { while let store = stores.first { await close(store) } }
+}
+
+/// Runs `body` with a store that reaches its database through a proxy.
+func withProxy(
+  lease: Duration = .seconds(600),
+  _ body: (StoreFixture, PostgresJobStore, CuttingProxy) async throws -> Void
+) async throws {
+  let server = try PostgresServer.shared.get()
+  let url = try server.makeDatabase()
+  try await StoreFixture.with(url: url) { fixture in
+    let proxy = try await CuttingProxy.open(to: server.port, on: fixture.loop)
+    var options = fixture.options()
+    options.url = url.replacing(":\(server.port)/", with: ":\(await proxy.port())/")
+    options.lease = lease
+    let store = try await fixture.open(options)
+    do { try await body(fixture, store, proxy) } catch {
+      await fixture.close(store)
+      await proxy.close()
+      throw error
+    }
+    await fixture.close(store)
+    await proxy.close()
+  }
+}
+
+/// The events that a store has reported.
+final class Events: Sendable {
+  private let events = Mutex<[SharedStoreEvent]>([])
+  func add(_ event: SharedStoreEvent) { events.withLock { $0.append(event) } }
+  func contains(_ isIt: (SharedStoreEvent) -> Bool) -> Bool { events.withLock { $0.contains(where: isIt) } }
 }

@@ -9,7 +9,7 @@ import Testing
 // What it costs to find the next job, counted in pages that the database looks at.
 
 @Suite("The cost of the next job", .timeLimit(.minutes(10)))
-struct BacklogCostTests {
+struct BacklogReaderTests {
   private let runner = RegisteredRunner(name: RunnerName(trusted: "runner"), queue: QueueName(trusted: "runner"))
 
   @Test("does not depend on how many have ended, beside a transaction that keeps all they left behind")

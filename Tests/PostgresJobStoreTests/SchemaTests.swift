@@ -7,7 +7,7 @@ import Testing
 @testable import PostgresJobStore
 
 @Suite("The tables in the database", .timeLimit(.minutes(10)))
-struct MigrationTests {
+struct SchemaTests {
   @Test("are made once by ten nodes that start together")
   func together() async throws {
     try await StoreFixture.with { fixture in

@@ -11,7 +11,7 @@ import Testing
 // Jobs that a node queues for a runner whose owner it cannot reach: two processes that share the database, and nothing else.
 
 @Suite("Jobs for another owner", .timeLimit(.minutes(10)))
-struct ArrivalTests {
+struct ArrivalReaderTests {
   private static let name = RunnerName(trusted: "runner")
 
   /// - Parameter body: gets the owner, what it was told, and another node's store.

@@ -5,7 +5,7 @@ import Testing
 @testable import PostgresJobStore
 
 @Suite("A connection that has ended", .timeLimit(.minutes(10)))
-struct EndedConnectionTests {
+struct PostgresConnectionTests {
   /// A server may end while a fresh connection is still asked who it is to.
   @Test("still says where it was made, and is an error to whoever asks it, not the end of the program")
   func ended() async throws {

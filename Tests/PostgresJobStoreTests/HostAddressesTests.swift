@@ -6,7 +6,7 @@ import Testing
 @testable import PostgresJobStore
 
 @Suite("The hosts of a connection string", .timeLimit(.minutes(5)))
-struct HostAddressTests {
+struct HostAddressesTests {
   /// A name server that can be silenced.
   private final class Names: Sendable {
     private let state = Mutex((addresses: ["a": ["10.0.0.1", "fd00::1"], "b": ["10.0.0.2"]], isSilent: false))
