@@ -66,7 +66,8 @@ final class Committer {
   }
 
   /// Runs statements in one transaction on the writer connection. On a reader connection they would bypass the fence.
-  func write(_ statements: [Statement]) async throws(JobStoreError) -> [QueryResult] {
+  /// - Parameter onDoubt: called for each attempt that may have committed although its results were lost.
+  func write(_ statements: [Statement], onDoubt: () -> Void = {}) async throws(JobStoreError) -> [QueryResult] {
     guard !pool.isClosed else { throw .closed }
     guard pool.schema.isWritable else { throw pool.schemaMismatch }
     if let stall = stalls.stall { throw .database(.unanswered(stall)) }
@@ -78,6 +79,7 @@ final class Committer {
       switch await connection.run([.begin] + statements + [.commit], within: time) {
       case .success(let results): return Array(results.dropFirst().dropLast())
       case .failure(let error):
+        if error.isInDoubt { onDoubt() }
         // A retry would exceed the caller's timeout.
         if error.isLockTimeout || error.isUnanswered || error.isShortage { throw .database(error) }
         if error.isOutage { pool.replaceWriter(connection, because: error) }

@@ -34,7 +34,7 @@ final class EndWatcher {
     context.spawn { await self.checkAll() }
   }
 
-  /// Handles another node's notification that these jobs have ended or, with `isAny`, that any job may have.
+  /// Handles a report that these jobs have ended or, with `isAny`, that any job may have.
   func notified(of ended: [JobID], isAny: Bool) {
     let waited = ended.filter { ends.count(of: $0) > 0 }
     if isAny {

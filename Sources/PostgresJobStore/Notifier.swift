@@ -24,6 +24,12 @@ final class Notifier {
     sendSoon()
   }
 
+  /// Announces that jobs may have ended whose IDs are unknown.
+  func announceUnknownEnds() {
+    pending.isAny = true
+    sendSoon()
+  }
+
   func announce(queued runner: RunnerName) {
     pending.queued.insert(runner)
     sendSoon()

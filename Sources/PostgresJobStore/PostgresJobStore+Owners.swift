@@ -188,7 +188,7 @@ extension PostgresJobStore {
       j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from '[^\\n]*\\n$') AS events,
         j.options
       """
-    let results = try await committer.write([
+    let statements = [
       Self.lockRunners(names),
       Statement(
         name: "requeue lost",
@@ -214,7 +214,16 @@ extension PostgresJobStore {
             WHERE j.runner = x.runner AND j.status IN (1, 2) AND \(isLost) RETURNING \(logged)
           ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
           """, parameters: [.int(session), token, names, maxima, ids, starts, event(.failed), node]),
-    ])
+    ]
+    var isInDoubt = false
+    defer {
+      // A lost response takes the IDs of the failed jobs with it: a second attempt finds nothing left to fail.
+      if isInDoubt {
+        ends.notified(of: [], isAny: true)
+        notifier.announceUnknownEnds()
+      }
+    }
+    let results = try await committer.write(statements, onDoubt: { isInDoubt = true })
     for runner in runners { backlogs.rewind(runner.name, at: nil) }
     let failed = results[2].rows.map { JobID(trusted: $0.text(0)!) }
     guard !failed.isEmpty else { return }

@@ -74,4 +74,24 @@ struct EndWatcherTests {
       #expect(try await wait.value.result == .success("x"))
     }
   }
+
+  @Test func `waiters on all nodes learn of a job that recovery failed, even if the response was lost`() async throws {
+    try await withProxy(pollInterval: .seconds(3600)) { fixture, store, proxy in
+      var options = fixture.options(node: "other")
+      options.pollInterval = .seconds(3600)
+      let stores = [store, try await fixture.open(options)]
+      let runner = RunnerSettings(name: RunnerName(trusted: "runner"), queue: QueueName(trusted: "q"), maxAttempts: 1)
+      _ = try await store.claim([RegisteredRunner(name: runner.name, queue: runner.queue)], consented: false)
+      let id = try await store.make(.sample("job"), .running).id
+      let running = try await store.backlog(of: [runner.name], limit: 1).running
+      let waits = stores.map { store in Task { try await store.finished(id) } }
+      for store in stores { #expect(await eventually { await store.statistics.reads > 0 }) }
+      await proxy.swallow("fail lost\0")
+      // The write is repeated, or fails if the writer backs off before it reconnects.
+      try? await store.recoverRunning([runner], abandoned: running)
+      #expect(await proxy.cutCount() == 1)
+      for store in stores { try #require(await eventually { await store.waits == 0 }) }
+      for wait in waits { #expect(try await wait.value.status == .failed) }
+    }
+  }
 }

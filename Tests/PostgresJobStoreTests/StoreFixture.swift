@@ -116,7 +116,7 @@ private actor OpenStores {
 
 /// Runs `body` with a store that reaches its database through a proxy.
 func withProxy(
-  lease: Duration = .seconds(600),
+  lease: Duration = .seconds(600), pollInterval: Duration = .seconds(5),
   _ body: (StoreFixture, PostgresJobStore, CuttingProxy) async throws -> Void
 ) async throws {
   let server = try PostgresServer.shared.get()
@@ -126,6 +126,7 @@ func withProxy(
     var options = fixture.options()
     options.url = url.replacing(":\(server.port)/", with: ":\(await proxy.port())/")
     options.lease = lease
+    options.pollInterval = pollInterval
     let store = try await fixture.open(options)
     do { try await body(fixture, store, proxy) } catch {
       await fixture.close(store)
