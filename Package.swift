@@ -134,7 +134,7 @@ let package = Package(
       name: "Configuration",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
-        "Supervisor", "SupervisorAPI", "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
+        "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks", .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Exports a store's jobs to a file, and imports them.
     .target(

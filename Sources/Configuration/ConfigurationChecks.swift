@@ -29,7 +29,8 @@ enum ConfigurationChecks {
 
   /// Requires unique names, because a webhook's position in the event log is stored under its name.
   private static func checkWebhooks(_ webhooks: [WebhookReading], _ findings: ConfigurationFindings) {
-    for (index, hook) in webhooks.enumerated() where webhooks[..<index].contains(where: { $0.name == hook.name }) {
+    var names: Set<String> = []
+    for hook in webhooks where !names.insert(hook.options.name).inserted {
       let path = "\(hook.path + "name")"
       findings.problem(path, "is the name of another webhook, too", findings.source(of: path))
     }

@@ -236,9 +236,9 @@ package struct ConfigurationLoader {
       findings.problem(path, "expected a secret of at least \(Secret.minimumKeyBytes) bytes (\(hook.secret))", source)
     }
     let directory = directory(of: findings.source(of: "\(hook.path + "ca_file")"))
-    return WebhookConfiguration(
-      name: hook.name, url: hook.url, secrets: secrets, filter: hook.filter, allowsPrivate: hook.allowsPrivate,
-      authorities: hook.authorities.map { absolutePath($0, relativeTo: directory) })
+    var options = hook.options
+    options.authorities = options.authorities.map { absolutePath($0, relativeTo: directory) }
+    return WebhookConfiguration(options: options, secrets: secrets)
   }
 
   private func keyFiles(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) -> [String] {

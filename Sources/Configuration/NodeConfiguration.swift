@@ -7,6 +7,7 @@ import Logging
 import PostgresJobStore
 import Supervisor
 import SupervisorAPI
+import Webhooks
 
 /// One node's configuration, valid by construction: only `ConfigurationLoader` creates it, from the file, the
 /// environment and the flags. docs/configuration.md explains every key.
@@ -162,18 +163,10 @@ package struct LogConfiguration: Sendable {
 
 /// An entry of `webhooks`.
 package struct WebhookConfiguration: Sendable {
-  /// The unique name under which the webhook's position in the event log is stored.
-  package var name: String
-  /// The HTTP or HTTPS URL that receives the messages.
-  package var url: String
+  /// The webhook's options. The node sets their secrets when it starts deliveries.
+  package var options: Webhook
   /// The signing secrets; every message is signed with each of them.
   package var secrets: [Secret]
-  /// Selects the events to deliver.
-  package var filter: EventFilter
-  /// Whether the server may have an address outside the public internet.
-  package var allowsPrivate: Bool
-  /// The absolute path of a file of trusted certificate authorities; `nil` for the system's.
-  package var authorities: String?
 }
 
 extension NodeConfiguration {

@@ -1,16 +1,13 @@
 import Supervisor
+import Webhooks
 
 /// A configured webhook, with its secret reference still unresolved.
 struct WebhookReading {
-  let name: String
-  let url: String
+  var options: Webhook
   let secret: SecretReference
-  let filter: EventFilter
-  let allowsPrivate: Bool
-  let authorities: String?
   let path: SettingPath
 
-  private static let ends = [JobEvent.Kind.completed, .failed, .timeout]
+  private static let finalEvents = [JobEvent.Kind.completed, .failed, .timeout]
 
   init?(_ entry: SettingReader) {
     var entry = entry
@@ -19,18 +16,18 @@ struct WebhookReading {
     let url = entry.required("url", .webAddress)
     let secret = entry.required("secret", .secret)
     let events = entry.value(
-      "events", .list(of: .word(Self.ends) { "job.\($0.rawValue)" }, atLeast: 1, what: "ends of jobs"),
-      default: Self.ends)
+      "events", .list(of: .word(Self.finalEvents) { "job.\($0.rawValue)" }, atLeast: 1, what: "ends of jobs"),
+      default: Self.finalEvents)
     let runner: RunnerName? = entry.optional("runner", .name)
-    var filter = EventFilter()
-    filter.kinds = Set(events)
-    filter.runners = runner.map { [$0] }
-    filter.callerID = entry.optional("caller_id", .string())
-    allowsPrivate = entry.value("allow_private", .bool, default: false)
-    authorities = entry.optional("ca_file", .path)
+    options = Webhook(name: name ?? "", url: url ?? "")
+    options.filter.kinds = Set(events)
+    options.filter.runners = runner.map { [$0] }
+    options.filter.callerID = entry.optional("caller_id", .string())
+    entry.fill(&options.allowsPrivate, "allow_private", .bool)
+    options.authorities = entry.optional("ca_file", .path)
     path = entry.path
-    guard let name, let url, let secret else { return nil }
-    (self.name, self.url, self.secret, self.filter) = (name, url, secret, filter)
+    guard name != nil, url != nil, let secret else { return nil }
+    self.secret = secret
   }
 }
 

@@ -165,9 +165,9 @@ package actor Node {
   private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
     guard !configuration.webhooks.isEmpty else { return }
     let hooks = configuration.webhooks.map { hook in
-      Webhook(
-        name: hook.name, url: hook.url, secrets: hook.secrets.map { $0.reveal() }, filter: hook.filter,
-        allowsPrivate: hook.allowsPrivate, authorities: hook.authorities)
+      var options = hook.options
+      options.secrets = hook.secrets.map { $0.reveal() }
+      return options
     }
     let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
     do throws(Webhooks.Unavailable) {

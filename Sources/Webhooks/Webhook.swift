@@ -9,24 +9,18 @@ public struct Webhook: Sendable {
   /// The HTTP or HTTPS URL to which messages are posted.
   public let url: String
   /// The signing secrets. Each adds a signature, which allows rotation.
-  public let secrets: [String]
+  public var secrets: [String] = []
   /// Selects the events to deliver.
-  public let filter: EventFilter
+  public var filter = EventFilter()
   /// Whether the URL may resolve to a non-public address.
-  public let allowsPrivate: Bool
+  public var allowsPrivate = false
   /// The path of a CA file for verifying the server; `nil` uses the system's CAs.
-  public let authorities: String?
+  public var authorities: String?
 
-  /// Creates a webhook from settings that the caller has validated.
-  public init(
-    name: String, url: String, secrets: [String], filter: EventFilter, allowsPrivate: Bool, authorities: String?
-  ) {
+  /// Creates a webhook with the default options. The caller has validated `name` and `url`.
+  public init(name: String, url: String) {
     self.name = name
     self.url = url
-    self.secrets = secrets
-    self.filter = filter
-    self.allowsPrivate = allowsPrivate
-    self.authorities = authorities
   }
 
   /// The URL's scheme, host and port. User info, path and query are omitted because they may contain secrets.
