@@ -32,7 +32,7 @@ struct JobFilter: ParsableArguments {
   func validate() throws {
     if let status, JobStatus(rawValue: status) == nil {
       let words = JobStatus.allCases.map(\.rawValue)
-      let hint = suggestion(for: status, among: words).map { "did you mean \"\($0)\"?" }
+      let hint = didYouMean(status, among: words)
       throw ValidationError("unknown status \(quoted(status)); \(hint ?? words.joined(separator: ", "))")
     }
     if let olderThan, TimeSpan(argument: olderThan)?.milliseconds == nil {

@@ -83,7 +83,7 @@ package struct UnknownCommand {
 
   /// The usage error, which lists the valid commands and suggests a close match.
   package var failure: CommandFailure {
-    let near = suggestion(for: word, among: known).map { "did you mean \"\($0)\"? " } ?? ""
+    let near = didYouMean(word, among: known).map { "\($0) " } ?? ""
     return CommandFailure(
       message: "\(group.joined(separator: " ")) has no command \(quoted(word))",
       hints: ["\(near)there are: \(known.joined(separator: ", "))"], status: .usage)

@@ -49,7 +49,7 @@ struct WorkerCommand: AsyncParsableCommand {
 
   func run() async throws {
     let runner: RunnerName = try Self.parsed("--runner", self.runner)
-    let worker: WorkerName = try Self.parsed("--name", name ?? "\(Self.hostName):\(getpid())")
+    let worker: WorkerName = try Self.parsed("--name", name ?? "\(hostName() ?? "worker"):\(getpid())")
     // Use a private directory: a node on this machine removes unknown workspaces from its own.
     let directory = try Self.makeDirectory()
     // Workspaces that could not be removed have been logged, and are left in place.
@@ -100,12 +100,6 @@ struct WorkerCommand: AsyncParsableCommand {
     do throws(InvalidName) { return try N(text) } catch {
       throw CommandFailure(message: "\(option) \(error.reason)", status: .usage)
     }
-  }
-
-  private static var hostName: String {
-    var bytes = [CChar](repeating: 0, count: 65)
-    guard gethostname(&bytes, 64) == 0 else { return "worker" }
-    return String(decoding: bytes.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
   private static func makeDirectory() throws(CommandFailure) -> String {

@@ -17,13 +17,12 @@ enum ConfigurationChecks {
 
   private static func checkKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     guard !reading.api.listen.isLoopback else { return }
-    let source = findings.source(of: "api.listen")
     let hasKeys = !(reading.auth.admin + reading.auth.user + reading.auth.register).isEmpty
     if !hasKeys, !findings.problems.contains(where: { $0.path.hasPrefix("auth") }) {
       findings.problem(
         "api.listen",
         "\(reading.api.listen) is reachable from other machines and no key is configured; "
-          + "set auth.admin_secrets, or listen on 127.0.0.1", source)
+          + "set auth.admin_secrets, or listen on 127.0.0.1")
     }
   }
 
@@ -31,24 +30,20 @@ enum ConfigurationChecks {
   private static func checkWebhooks(_ webhooks: [WebhookReading], _ findings: ConfigurationFindings) {
     var names: Set<String> = []
     for hook in webhooks where !names.insert(hook.options.name).inserted {
-      let path = "\(hook.path + "name")"
-      findings.problem(path, "is the name of another webhook, too", findings.source(of: path))
+      findings.problem("\(hook.path + "name")", "is the name of another webhook, too")
     }
   }
 
   private static func checkOpenMethods(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     guard reading.auth.configuration.openMethods == .always else { return }
-    let source = findings.source(of: "auth.open_methods")
     if !reading.api.server.corsOrigins.isEmpty {
       findings.problem(
         "auth.open_methods",
-        "true and api.cors_origins exclude each other, since every page of those origins could call without a key",
-        source)
+        "true and api.cors_origins exclude each other, since every page of those origins could call without a key")
     }
     if !reading.api.listen.isLoopback {
       findings.warning(
-        "auth.open_methods", "anyone who reaches \(reading.api.listen) may stop and remove runners without a key",
-        source)
+        "auth.open_methods", "anyone who reaches \(reading.api.listen) may stop and remove runners without a key")
     }
   }
 
@@ -75,8 +70,7 @@ enum ConfigurationChecks {
     for (name, bytes) in [("max_request_bytes", server.maxRequestBytes), ("max_response_bytes", api.maxResponseBytes)]
     where 2 * bytes > server.maxBufferedBytes {
       findings.problem(
-        "api.max_buffered_bytes", "expected at least twice api.\(name) (\(bytes)), got \(server.maxBufferedBytes)",
-        findings.source(of: "api.max_buffered_bytes"))
+        "api.max_buffered_bytes", "expected at least twice api.\(name) (\(bytes)), got \(server.maxBufferedBytes)")
     }
   }
 
@@ -92,14 +86,13 @@ enum ConfigurationChecks {
       findings.problem(
         "cluster.keys",
         "there is none, so that the jobs of executor \(quoted(isolated.name.rawValue)) could take part as a node, and run "
-          + "jobs as this one's user; make one with `hero-supervisor cluster keygen`",
-        findings.source(of: "cluster.keys"))
+          + "jobs as this one's user; make one with `hero-supervisor cluster keygen`")
       return
     }
     findings.problem(
       "cluster.keys",
       "there is none, and cluster.listen (\(listen)) is reachable from other machines; make one with "
-        + "`hero-supervisor cluster keygen`, or listen on 127.0.0.1", findings.source(of: "cluster.keys"))
+        + "`hero-supervisor cluster keygen`, or listen on 127.0.0.1")
   }
 
   private static func checkRunners(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
@@ -108,17 +101,13 @@ enum ConfigurationChecks {
     for runner in reading.runners {
       let settings = runner.settings
       if let first = seen[settings.name] {
-        let path = "\(runner.path + "name")"
-        let message = "\(quoted(settings.name.rawValue)) is the name of \(first) already"
-        findings.problem(path, message, findings.source(of: path))
+        findings.problem("\(runner.path + "name")", "\(quoted(settings.name.rawValue)) is the name of \(first) already")
       }
       seen[settings.name] = seen[settings.name] ?? runner.path
       let path = "\(runner.path + "executors")"
       for name in settings.executors?.sorted() ?? [] where !known.contains(name.rawValue) {
-        let hint = suggestion(for: name.rawValue, among: known).map { "did you mean \"\($0)\"?" }
-        let message = "no executor is called \(quoted(name.rawValue)); "
-        findings.problem(
-          path, message + (hint ?? "known: \(known.joined(separator: ", "))"), findings.source(of: path))
+        let hint = didYouMean(name.rawValue, among: known) ?? "known: \(known.joined(separator: ", "))"
+        findings.problem(path, "no executor is called \(quoted(name.rawValue)); \(hint)")
       }
     }
   }
@@ -130,11 +119,10 @@ enum ConfigurationChecks {
       guard let node = runner.node else { continue }
       let queue = runner.settings.queue
       if let first = seen[queue], first.node != node {
-        let path = "\(runner.path + "node")"
         findings.problem(
-          path,
+          "\(runner.path + "node")",
           "a queue lives on one node, and \(first.path) has put \(quoted(queue.rawValue)) on "
-            + quoted(first.node.rawValue), findings.source(of: path))
+            + quoted(first.node.rawValue))
       }
       seen[queue] = seen[queue] ?? (node, runner.path)
     }
@@ -144,11 +132,10 @@ enum ConfigurationChecks {
   private static func checkMachine(_ executor: ExecutorConfiguration, _ findings: ConfigurationFindings) {
     let path = "\(SettingPath.root + "executors" + executor.name.rawValue)"
     if let user = executor.user {
-      let source = findings.source(of: "\(path).user")
       if getpwnam(user) == nil {
-        findings.warning("\(path).user", "this machine has no user \(quoted(user))", source)
+        findings.warning("\(path).user", "this machine has no user \(quoted(user))")
       } else if geteuid() != 0, getpwnam(user).pointee.pw_uid != geteuid() {
-        findings.warning("\(path).user", "only a node that runs as root can start jobs as \(quoted(user))", source)
+        findings.warning("\(path).user", "only a node that runs as root can start jobs as \(quoted(user))")
       }
     }
     for readable in executor.sandbox?.readablePaths ?? [] where access(readable, F_OK) != 0 {

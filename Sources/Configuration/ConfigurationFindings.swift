@@ -52,7 +52,7 @@ struct EffectiveSetting: Sendable {
 
 /// Collects diagnostics and setting metadata while a configuration is read. All readers of a pass share one instance.
 final class ConfigurationFindings {
-  /// Whether this pass only collects the schema: every list gets one element, and no problems are reported.
+  /// Whether this pass only collects the schema: every list gets one element, and the caller ignores problems.
   let describesSchema: Bool
   private(set) var problems: [ConfigurationProblem] = []
   private(set) var warnings: [ConfigurationProblem] = []
@@ -61,14 +61,14 @@ final class ConfigurationFindings {
 
   init(describesSchema: Bool = false) { self.describesSchema = describesSchema }
 
-  func problem(_ path: String, _ message: String, _ source: SettingSource) {
-    guard !describesSchema else { return }
-    problems.append(ConfigurationProblem(path: path, message: message, source: source))
+  /// Records an error. `source` defaults to the layer that set `path`.
+  func problem(_ path: String, _ message: String, _ source: SettingSource? = nil) {
+    problems.append(ConfigurationProblem(path: path, message: message, source: source ?? self.source(of: path)))
   }
 
-  func warning(_ path: String, _ message: String, _ source: SettingSource) {
-    guard !describesSchema else { return }
-    warnings.append(ConfigurationProblem(path: path, message: message, source: source))
+  /// Records a warning. `source` defaults to the layer that set `path`.
+  func warning(_ path: String, _ message: String, _ source: SettingSource? = nil) {
+    warnings.append(ConfigurationProblem(path: path, message: message, source: source ?? self.source(of: path)))
   }
 
   func recordKnown(_ pattern: String, expected: String) {

@@ -77,3 +77,10 @@ package func processEnvironment() -> [String: String] {
   }
   return result
 }
+
+/// Returns this machine's name, or `nil` if it has none (gethostname(2)).
+package func hostName() -> String? {
+  var buffer = [CChar](repeating: 0, count: 256)
+  guard gethostname(&buffer, buffer.count - 1) == 0, buffer[0] != 0 else { return nil }
+  return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+}

@@ -23,9 +23,8 @@ extension SettingKind<SandboxSettings?> {
           let kind = SettingKind<Int>.int((1 << 20)...(1 << 40))
           settings.memoryBytes = kind.read(member, place, findings) ?? settings.memoryBytes
         default:
-          let hint = suggestion(for: key, among: keys).map { "did you mean \"\($0)\"?" }
-          findings.problem(
-            place, "unknown key; \(hint ?? "known here: \(keys.joined(separator: ", "))")", member.source)
+          let hint = didYouMean(key, among: keys) ?? "known here: \(keys.joined(separator: ", "))"
+          findings.problem(place, "unknown key; \(hint)", member.source)
         }
       }
       return .some(settings)

@@ -169,7 +169,7 @@ extension SettingKind {
       expected: expected,
       read: { node, path, findings in
         if let string = node.asString, let index = words.firstIndex(of: string) { return cases[index] }
-        let hint = node.asString.flatMap { suggestion(for: $0, among: words) }.map { "; did you mean \"\($0)\"?" } ?? ""
+        let hint = node.asString.flatMap { didYouMean($0, among: words) }.map { "; \($0)" } ?? ""
         findings.problem(path, "expected \(expected), got \(node.shown)\(hint)", node.source)
         return nil
       }, show: { .string(spell($0)) })

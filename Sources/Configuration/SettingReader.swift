@@ -100,9 +100,8 @@ struct SettingReader {
   func finish() {
     guard case .object(let members) = node.value else { return }
     for (key, member) in members where !keys.contains(key) {
-      let hint = suggestion(for: key, among: keys).map { "did you mean \"\($0)\"?" }
-      let known = "known here: \(keys.joined(separator: ", "))"
-      findings.problem("\(path + key)", "unknown key; \(hint ?? known)", member.source)
+      let hint = didYouMean(key, among: keys) ?? "known here: \(keys.joined(separator: ", "))"
+      findings.problem("\(path + key)", "unknown key; \(hint)", member.source)
     }
   }
 

@@ -1,11 +1,16 @@
 /// The candidate that a mistyped word most likely stands for, if any is near: at most a third of its letters wrong.
-package func suggestion(for word: String, among candidates: [String]) -> String? {
+func suggestion(for word: String, among candidates: [String]) -> String? {
   let word = word.lowercased()
   let nearest = candidates.map { ($0, editDistance(word, $0.lowercased())) }.min { $0.1 < $1.1 }
   guard let (candidate, distance) = nearest, distance <= max(1, max(word.count, candidate.count) / 3) else {
     return nil
   }
   return candidate
+}
+
+/// Returns the hint `did you mean "…"?` if one of the candidates is close to `word`.
+package func didYouMean(_ word: String, among candidates: [String]) -> String? {
+  suggestion(for: word, among: candidates).map { "did you mean \"\($0)\"?" }
 }
 
 /// How many letters must be inserted, removed, replaced or swapped with their neighbour (optimal string alignment).
