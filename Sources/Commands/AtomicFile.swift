@@ -1,7 +1,6 @@
 import Configuration
 import EventLoop
 import Glibc
-import Terminal
 
 /// Writes files atomically: a file appears under its name only once it is complete on disk (fsync).
 enum AtomicFile {
@@ -13,7 +12,7 @@ enum AtomicFile {
     let draft = "\(path).new"
     unlink(draft)
     let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw FileBytes.Failure(path: path, reason: errorText(errno), code: errno) }
+    guard descriptor >= 0 else { throw FileBytes.Failure(path: path, code: errno) }
     let writeError = write(bytes, to: descriptor, mode: mode)
     let isWritten = writeError == 0
     close(descriptor)
@@ -21,7 +20,7 @@ enum AtomicFile {
     let isNamed = isWritten && (replaces ? rename(draft, path) : link(draft, path)) == 0
     let code = isWritten ? errno : writeError
     if !isNamed || !replaces { unlink(draft) }
-    guard isNamed else { throw FileBytes.Failure(path: path, reason: errorText(code), code: code) }
+    guard isNamed else { throw FileBytes.Failure(path: path, code: code) }
     syncDirectory(of: path)
   }
 

@@ -26,15 +26,7 @@ struct AuthorityDirectory {
   /// letter or digit, and not reserved.
   static func isName(_ name: String) -> Bool {
     guard (1...64).contains(name.utf8.count), !reserved.contains(name) else { return false }
-    return name.utf8.enumerated().allSatisfy { place, byte in
-      switch byte {
-      case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-        UInt8(ascii: "0")...UInt8(ascii: "9"):
-        true
-      case UInt8(ascii: "."), UInt8(ascii: "-"), UInt8(ascii: "_"): place > 0
-      default: false
-      }
-    }
+    return name.utf8.allSatisfy(isPortableNameByte) && !".-_".contains(name[name.startIndex])
   }
 
   /// Makes a new authority in the directory, which is made too if it is missing.

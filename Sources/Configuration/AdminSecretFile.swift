@@ -1,6 +1,5 @@
 import ExactText
 import Glibc
-import Terminal
 
 /// `admin.secret` in the data directory: the generated key of a node with no configured key (mode 0600).
 package enum AdminSecretFile {
@@ -50,7 +49,7 @@ package enum SecretFile {
     let draft = "\(path).new"
     unlink(draft)
     let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw FileBytes.Failure(path: draft, reason: errorText(errno), code: errno) }
+    guard descriptor >= 0 else { throw FileBytes.Failure(path: draft, code: errno) }
     let line = Array("\(secret)\n".utf8)
     let written = write(descriptor, line, line.count) == line.count && fsync(descriptor) == 0
     let code = errno
@@ -58,7 +57,7 @@ package enum SecretFile {
     guard written, rename(draft, path) == 0 else {
       let reason = written ? errno : code
       unlink(draft)
-      throw FileBytes.Failure(path: path, reason: errorText(reason), code: reason)
+      throw FileBytes.Failure(path: path, code: reason)
     }
     return Secret(secret)
   }

@@ -1,3 +1,5 @@
+import JSONRPC
+
 /// An error or warning about the configuration, with its location.
 package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible {
   /// The JSON path, e.g. `runners[0].concurrency`; empty for the file as a whole.
@@ -46,7 +48,7 @@ struct KnownSetting: Sendable {
 struct EffectiveSetting: Sendable {
   var path: SettingPath
   /// The value to display, with secrets redacted.
-  var shown: SettingNode.Value
+  var shown: JSON
   var source: SettingSource
 }
 
@@ -77,7 +79,7 @@ final class ConfigurationFindings {
     }
   }
 
-  func recordEffective(_ path: SettingPath, _ shown: SettingNode.Value, _ source: SettingSource) {
+  func recordEffective(_ path: SettingPath, _ shown: JSON, _ source: SettingSource) {
     effective.append(EffectiveSetting(path: path, shown: shown, source: source))
   }
 

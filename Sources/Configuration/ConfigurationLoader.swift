@@ -131,7 +131,7 @@ package struct ConfigurationLoader {
   }
 
   private func fileTree(_ contents: FileBytes?) throws(ConfigurationError) -> SettingNode {
-    guard let file, let contents else { return SettingNode(.object([]), source: .builtIn) }
+    guard let file, let contents else { return .empty }
     do throws(JSONParseError) {
       return SettingNode(try JSON.parse(contents.bytes), source: .file(file))
     } catch {

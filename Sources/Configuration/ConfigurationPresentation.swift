@@ -24,7 +24,7 @@ package struct ConfigurationPresentation {
         "name": .string(configuration.nodeName.rawValue), "data_directory": .string(configuration.dataDirectory),
         "file": file,
       ],
-      "configuration": Self.tree(settings.map { ($0.path.components[...], JSON($0.shown)) }),
+      "configuration": Self.tree(settings.map { ($0.path.components[...], $0.shown) }),
       "sources": .object(JSONObject(members: settings.map { ("\($0.path)", JSON.string("\($0.source)")) })),
     ]
   }
@@ -34,7 +34,7 @@ package struct ConfigurationPresentation {
     return [
       ("(node name)", .string(configuration.nodeName.rawValue), ""),
       ("(data directory)", .string(configuration.dataDirectory), ""),
-    ] + settings.map { ("\($0.path)", JSON($0.shown), "\($0.source)") }
+    ] + settings.map { ("\($0.path)", $0.shown, "\($0.source)") }
   }
 
   /// The effective settings, without those of the unused store.

@@ -55,7 +55,7 @@ struct ConfigurationSchema {
   /// The settings that exist.
   static var known: [KnownSetting] {
     let findings = ConfigurationFindings(describesSchema: true)
-    _ = read(SettingNode(.object([]), source: .builtIn), node: .placeholder, directory: "", findings: findings)
+    _ = read(.empty, node: .placeholder, directory: "", findings: findings)
     return findings.known
   }
 
@@ -225,7 +225,7 @@ struct ConfigurationSchema {
 
   private static func readLog(_ section: inout SettingReader) -> LogConfiguration {
     var log = LogConfiguration()
-    section.fill(&log.level, "level", .logLevel)
+    section.fill(&log.level, "level", .word)
     section.fill(&log.format, "format", .word)
     log.auditFile = section.optional("audit_file", .string("a path"))
     return log
@@ -248,11 +248,6 @@ private enum GossipProfile: String, CaseIterable {
 extension Name {
   /// Stands in for a missing or invalid name, so that the remaining settings can still be validated.
   static var placeholder: Self { Self(trusted: "unnamed") }
-}
-
-extension HostPort {
-  /// The default API address, where the command line also looks for the local node.
-  package static let defaultAPI = HostPort(host: "127.0.0.1", port: 8082)
 }
 
 extension SettingKind<AddressRange> {
@@ -295,35 +290,24 @@ extension SettingKind<JobsConfiguration.ControlGroups> {
     })
 }
 
-extension SettingKind<Logger.Level> {
-  static let logLevel = SettingKind.word(Logger.Level.allCases) { $0.rawValue }
-}
-
 extension SettingKind<String> {
   /// A file path, absolute or relative to the configuration file.
   static let path = string("the path of a file")
 
   /// A name or an address as `Host` carries it, with or without a port.
-  static let hostName = simple(
-    "a host name such as \"hero.example\" or \"hero.example:8082\", or \"*\"", show: { .string($0) },
-    parse: { node in node.asString.flatMap { $0 == "*" || HostAuthority($0) != nil ? $0 : nil } })
+  static let hostName = string("a host name such as \"hero.example\" or \"hero.example:8082\", or \"*\"") {
+    $0 == "*" || HostAuthority($0) != nil
+  }
 
   /// A node label, as `name` or `name=value`.
-  static let nodeLabel = simple(
-    "a label such as \"gpu\" or \"arch=arm64\"", show: { .string($0) },
-    parse: { node in node.asString.flatMap { NodeLabels.isLabel($0) ? $0 : nil } })
+  static let nodeLabel = string("a label such as \"gpu\" or \"arch=arm64\"") { NodeLabels.isLabel($0) }
 
   /// An origin as browsers send it: a scheme, a host, perhaps a port, no path.
-  static let origin = simple(
-    "an origin such as \"https://example.com\" or \"*\"", show: { .string($0) },
-    parse: { node in
-      node.asString.flatMap { origin in
-        if origin == "*" { return origin }
-        guard let scheme = ["http://", "https://"].first(where: origin.hasPrefix) else { return nil }
-        let host = origin.dropFirst(scheme.count)
-        return host.isEmpty || host.contains("/") || host.contains(" ") ? nil : origin
-      }
-    })
+  static let origin = string("an origin such as \"https://example.com\" or \"*\"") { origin in
+    guard let scheme = ["http://", "https://"].first(where: origin.hasPrefix) else { return origin == "*" }
+    let host = origin.dropFirst(scheme.count)
+    return !host.isEmpty && !host.contains("/") && !host.contains(" ")
+  }
 }
 
 extension SettingKind<[SecretReference]> {

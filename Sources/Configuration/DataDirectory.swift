@@ -1,5 +1,4 @@
 import Glibc
-import Terminal
 
 /// Locates and prepares a node's state directory. The command line looks there for the local node's key.
 package enum DataDirectory {
@@ -33,7 +32,7 @@ package enum DataDirectory {
   package static func prepare(_ path: String) throws(FileBytes.Failure) {
     try create(path)
     var status = stat()
-    guard stat(path, &status) == 0 else { throw FileBytes.Failure(path: path, reason: errorText(errno), code: errno) }
+    guard stat(path, &status) == 0 else { throw FileBytes.Failure(path: path, code: errno) }
     guard status.st_uid == geteuid() || status.st_uid == 0 else {
       throw FileBytes.Failure(
         path: path,
@@ -58,9 +57,7 @@ package enum DataDirectory {
       return
     }
     if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try create(String(path[..<slash])) }
-    guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
-      throw FileBytes.Failure(path: path, reason: errorText(errno), code: errno)
-    }
+    guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw FileBytes.Failure(path: path, code: errno) }
   }
 }
 

@@ -1,3 +1,4 @@
+import JSONRPC
 import Supervisor
 import Terminal
 
@@ -118,8 +119,5 @@ extension SettingKind<[VariableName: String]> {
       }
       return variables
     },
-    show: { variables in
-      .object(
-        variables.keys.sorted().map { ($0.rawValue, SettingNode(SettingNode.Value.string("***"), source: .builtIn)) })
-    })
+    show: { .object(JSONObject(members: $0.keys.sorted().map { ($0.rawValue, "***") })) })
 }

@@ -23,8 +23,7 @@ package struct FileBytes {
   /// Returns a warning if other users can read this secret file.
   func exposure(at path: String) -> String? {
     guard isReadableByOthers else { return nil }
-    let mode = String(mode & 0o777, radix: 8)
-    return "\(path) is readable by other users (mode \(mode)); do `chmod 600 \(path)`"
+    return "\(path) is readable by other users (mode \(permissions)); do `chmod 600 \(path)`"
   }
 
   /// A failed file operation.
@@ -36,10 +35,10 @@ package struct FileBytes {
     /// The errno(3) value.
     package let code: Int32
 
-    /// Creates a failure for `path` with an errno(3) code.
-    package init(path: String, reason: String, code: Int32) {
+    /// Creates a failure for `path` with an errno(3) code. `reason` defaults to the text of that code.
+    package init(path: String, reason: String? = nil, code: Int32) {
       self.path = path
-      self.reason = reason
+      self.reason = reason ?? errorText(code)
       self.code = code
     }
   }
@@ -48,10 +47,10 @@ package struct FileBytes {
   /// - Parameter limit: the maximum size in bytes; a larger file fails with `EFBIG`.
   package static func read(_ path: String, limit: Int = 64 << 20) throws(Failure) -> FileBytes {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw Failure(path: path, reason: errorText(errno), code: errno) }
+    guard descriptor >= 0 else { throw Failure(path: path, code: errno) }
     defer { close(descriptor) }
     var status = stat()
-    guard fstat(descriptor, &status) == 0 else { throw Failure(path: path, reason: errorText(errno), code: errno) }
+    guard fstat(descriptor, &status) == 0 else { throw Failure(path: path, code: errno) }
     return FileBytes(bytes: try readAll(descriptor, named: path, limit: limit), mode: status.st_mode)
   }
 
@@ -65,7 +64,7 @@ package struct FileBytes {
         repeat { count = Glibc.read(descriptor, buffer.baseAddress, buffer.count) } while count < 0 && errno == EINTR
         initialized = max(count, 0)
       }
-      if count < 0 { throw Failure(path: path, reason: errorText(errno), code: errno) }
+      if count < 0 { throw Failure(path: path, code: errno) }
       if count == 0 { return bytes }
       bytes += chunk
       if bytes.count > limit { throw Failure(path: path, reason: "is larger than \(limit) bytes", code: EFBIG) }

@@ -8,11 +8,11 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
   /// The port number; in a listen address, 0 means any free port.
   package let port: UInt16
 
-  init(host: String, port: UInt16) {
-    self.host = host
-    self.port = port
-  }
+  /// The default API address, where the command line also looks for the local node.
+  package static let defaultAPI = HostPort(host: "127.0.0.1", port: 8082)
+}
 
+extension HostPort {
   /// Parses `HOST:PORT`; `nil` when the host or the port is missing or malformed.
   init?(_ text: String) {
     guard let colon = text.lastIndex(of: ":") else { return nil }
@@ -25,7 +25,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
       host = host.dropFirst().dropLast()
       guard Self.isIPv6(String(host)) else { return nil }
     } else {
-      guard !host.isEmpty, host.utf8.allSatisfy(Self.isHostByte) else { return nil }
+      guard !host.isEmpty, host.utf8.allSatisfy(isPortableNameByte) else { return nil }
     }
     self.init(host: String(host), port: port)
   }
@@ -47,15 +47,6 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
   /// Whether a node can listen on it without asking a name server.
   var isNumericOrLocalhost: Bool { host == "localhost" || Self.isIPv4(host) || Self.isIPv6(host) }
 
-  private static func isHostByte(_ byte: UInt8) -> Bool {
-    switch byte {
-    case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-      UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "-"), UInt8(ascii: "_"):
-      true
-    default: false
-    }
-  }
-
   private static func isIPv4(_ host: String) -> Bool {
     var address = in_addr()
     return inet_pton(AF_INET, host, &address) == 1
@@ -65,4 +56,10 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
     var address = in6_addr()
     return inet_pton(AF_INET6, host, &address) == 1
   }
+}
+
+/// Whether a byte is an ASCII letter or digit, `.`, `-` or `_`: POSIX's portable filename character set.
+package func isPortableNameByte(_ byte: UInt8) -> Bool {
+  let character = Character(UnicodeScalar(byte))
+  return character.isASCII && (character.isLetter || character.isNumber || ".-_".contains(character))
 }

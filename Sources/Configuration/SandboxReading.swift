@@ -31,12 +31,10 @@ extension SettingKind<SandboxSettings?> {
     },
     show: { settings in
       guard let settings else { return .bool(false) }
-      func node(_ value: SettingNode.Value) -> SettingNode { SettingNode(value, source: .builtIn) }
-      return .object([
-        ("network", node(.bool(settings.hasNetwork))),
-        ("read", node(.list(settings.readablePaths.map { node(.string($0)) }))),
-        ("tmp_bytes", node(.int(Int64(settings.memoryBytes)))),
-      ])
+      return [
+        "network": .bool(settings.hasNetwork), "read": .array(settings.readablePaths.map { .string($0) }),
+        "tmp_bytes": .int(Int64(settings.memoryBytes)),
+      ]
     })
 
   private static let expectation = "true, false, or an object with \"network\", \"read\" or \"tmp_bytes\""
@@ -45,13 +43,9 @@ extension SettingKind<SandboxSettings?> {
 
 extension SettingKind<String> {
   /// A normalized absolute path: no `.`, `..` or empty components.
-  fileprivate static let absolutePath = simple(
-    "an absolute path such as \"/opt/tool\"", show: { .string($0) },
-    parse: { node in
-      node.asString.flatMap { path in
-        let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
-        let isPlain = path.hasPrefix("/") && !parts.isEmpty && !parts.contains { ["", ".", ".."].contains($0) }
-        return isPlain && !path.utf8.contains(0) ? path : nil
-      }
-    })
+  fileprivate static let absolutePath = string("an absolute path such as \"/opt/tool\"") { path in
+    let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
+    let isPlain = path.hasPrefix("/") && !parts.isEmpty && !parts.contains { ["", ".", ".."].contains($0) }
+    return isPlain && !path.utf8.contains(0)
+  }
 }

@@ -29,7 +29,5 @@ extension SettingKind<[Schedule]> {
       }
       return schedules
     },
-    show: { schedules in
-      .list(schedules.map { SettingNode(SettingNode.Value.string($0.name.rawValue), source: .builtIn) })
-    })
+    show: { .array($0.map { .string($0.name.rawValue) }) })
 }

@@ -111,10 +111,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Whether it is the secret itself.
-  var isLiteral: Bool {
-    if case .literal = self { return true }
-    return false
-  }
+  var isLiteral: Bool { if case .literal = self { true } else { false } }
 
   /// Returns the reference with its `file:` path made absolute.
   func absolute(relativeTo directory: String) -> SecretReference {

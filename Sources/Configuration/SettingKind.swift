@@ -1,3 +1,4 @@
+import JSONRPC
 import Supervisor
 import Terminal
 
@@ -10,13 +11,11 @@ struct SettingKind<Value: Sendable>: Sendable {
   /// Parses a value; if it is invalid, reports the problem at `path` and returns `nil`.
   let read: @Sendable (SettingNode, _ path: String, ConfigurationFindings) -> Value?
   /// The value as `config show` prints it.
-  let show: @Sendable (Value) -> SettingNode.Value
-}
+  let show: @Sendable (Value) -> JSON
 
-extension SettingKind {
   /// A kind that reports every invalid value as "expected …, got …".
   static func simple(
-    _ expected: String, show: @escaping @Sendable (Value) -> SettingNode.Value,
+    _ expected: String, show: @escaping @Sendable (Value) -> JSON,
     parse: @escaping @Sendable (SettingNode) -> Value?
   ) -> SettingKind {
     SettingKind(
@@ -67,23 +66,22 @@ extension SettingNode {
 }
 
 extension SettingKind<String> {
-  static func string(_ what: String = "a non-empty string") -> SettingKind {
-    simple(what, show: { .string($0) }, parse: { node in node.asString.flatMap { $0.isEmpty ? nil : $0 } })
+  /// A string that satisfies `isValid`; by default, any non-empty one.
+  static func string(
+    _ expected: String = "a non-empty string", where isValid: @escaping @Sendable (String) -> Bool = { !$0.isEmpty }
+  ) -> SettingKind {
+    simple(expected, show: { .string($0) }, parse: { node in node.asString.flatMap { isValid($0) ? $0 : nil } })
   }
 
   /// A string without control characters, with a bounded size because it may be sent in every packet.
   static func label(_ bytes: ClosedRange<Int>) -> SettingKind {
-    simple(
-      "a string of \(bytes.lowerBound) to \(bytes.upperBound) bytes without control characters", show: { .string($0) },
-      parse: { node in
-        node.asString.flatMap { text in
-          bytes.contains(text.utf8.count) && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F } ? text : nil
-        }
-      })
+    string("a string of \(bytes.lowerBound) to \(bytes.upperBound) bytes without control characters") { text in
+      bytes.contains(text.utf8.count) && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F }
+    }
   }
 
   /// An argument of a command, which may be empty.
-  static let argument = simple("a string", show: { .string($0) }, parse: { $0.asString })
+  static let argument = string("a string") { _ in true }
 }
 
 extension SettingKind<Int> {
@@ -92,11 +90,7 @@ extension SettingKind<Int> {
       range.upperBound == .max
       ? "a whole number of at least \(range.lowerBound)"
       : "a whole number from \(range.lowerBound) to \(range.upperBound)"
-    return simple(
-      expected, show: { .int(Int64($0)) },
-      parse: { node in
-        node.asInt.flatMap { range.contains($0) ? $0 : nil }
-      })
+    return simple(expected, show: { .int(Int64($0)) }, parse: { $0.asInt.flatMap { range.contains($0) ? $0 : nil } })
   }
 }
 
@@ -106,18 +100,13 @@ extension SettingKind<Bool> {
 
 extension SettingKind<Double> {
   static func number(_ range: ClosedRange<Int>) -> SettingKind {
-    let show: @Sendable (Double) -> SettingNode.Value = { number in
-      Int64(exactly: number).map { .int($0) } ?? .double(number)
-    }
+    let bounds = Double(range.lowerBound)...Double(range.upperBound)
     return simple(
-      "a number from \(range.lowerBound) to \(range.upperBound)", show: show,
-      parse: { node in
-        node.asDouble.flatMap { $0 >= Double(range.lowerBound) && $0 <= Double(range.upperBound) ? $0 : nil }
-      })
+      "a number from \(range.lowerBound) to \(range.upperBound)",
+      show: { Int64(exactly: $0).map(JSON.int) ?? .double($0) },
+      parse: { node in node.asDouble.flatMap { bounds.contains($0) ? $0 : nil } })
   }
-}
 
-extension SettingKind<Double> {
   static func fraction(_ range: ClosedRange<Double>) -> SettingKind {
     simple(
       "a number from \(range.lowerBound) to \(Int(range.upperBound))", show: { .double($0) },
@@ -194,7 +183,7 @@ extension SettingKind {
         }
         let values = elements.enumerated().map { kind.read($1, "\(path)[\($0)]", findings) }
         return values.contains { $0 == nil } ? nil : values.compactMap { $0 }
-      }, show: { values in .list(values.map { SettingNode(kind.show($0), source: .builtIn) }) })
+      }, show: { .array($0.map(kind.show)) })
   }
 }
 

@@ -19,6 +19,9 @@ struct SettingNode: Sendable {
   var value: Value
   var source: SettingSource
 
+  /// An object that no layer has set.
+  static let empty = SettingNode(Value.object([]), source: .builtIn)
+
   init(_ value: Value, source: SettingSource) {
     self.value = value
     self.source = source
@@ -44,10 +47,7 @@ struct SettingNode: Sendable {
     return SettingNode(json, source: source)
   }
 
-  var isNull: Bool {
-    if case .null = value { return true }
-    return false
-  }
+  var isNull: Bool { if case .null = value { true } else { false } }
 
   /// The member of an object; `null` counts as absent.
   subscript(key: String) -> SettingNode? {

@@ -65,8 +65,7 @@ struct SettingReader {
   /// Reads a nested object, which is empty when absent, and reports the keys that `body` did not read.
   mutating func section<T>(_ key: String, _ body: (inout SettingReader) -> T) -> T {
     keys.append(key)
-    let child = node[key] ?? SettingNode(.object([]), source: .builtIn)
-    var reader = SettingReader(child, path: path + key, pattern: join(pattern, key), findings: findings)
+    var reader = SettingReader(node[key] ?? .empty, path: path + key, pattern: join(pattern, key), findings: findings)
     defer { reader.finish() }
     return body(&reader)
   }
@@ -117,13 +116,11 @@ struct SettingReader {
   ) -> SettingNode {
     keys.append(key)
     findings.recordKnown(join(pattern, key), expected: expected)
-    if findings.describesSchema {
-      return SettingNode(schema(SettingNode(.object([]), source: .builtIn)), source: .builtIn)
-    }
+    if findings.describesSchema { return SettingNode(schema(.empty), source: .builtIn) }
     let node = self.node[key] ?? SettingNode(empty, source: .builtIn)
     switch node.value {
-    case .list(let elements) where elements.isEmpty: findings.recordEffective(path + key, node.value, node.source)
-    case .object(let members) where members.isEmpty: findings.recordEffective(path + key, node.value, node.source)
+    case .list(let elements) where elements.isEmpty: findings.recordEffective(path + key, [], node.source)
+    case .object(let members) where members.isEmpty: findings.recordEffective(path + key, [:], node.source)
     case .text(let text): return SettingNode.parsedText(text, source: node.source) ?? node
     default: break
     }

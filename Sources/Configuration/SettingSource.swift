@@ -1,5 +1,5 @@
 /// Which layer a setting comes from. A flag beats the environment, which beats the file, which beats the default.
-package enum SettingSource: Hashable, Comparable, Sendable, CustomStringConvertible {
+package enum SettingSource: Hashable, Sendable, CustomStringConvertible {
   case builtIn
   case file(String)
   case environment(String)
@@ -23,6 +23,4 @@ package enum SettingSource: Hashable, Comparable, Sendable, CustomStringConverti
     case .flag: 3
     }
   }
-
-  package static func < (a: SettingSource, b: SettingSource) -> Bool { a.rank < b.rank }
 }

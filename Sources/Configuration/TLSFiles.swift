@@ -111,14 +111,11 @@ package struct CertificateValidity: Hashable, Sendable {
     return "the certificate expires in \((notAfter - now) / 86_400) days, on \(Self.date(notAfter)); renew it"
   }
 
-  init(notBefore: Int64, notAfter: Int64) {
-    self.notBefore = notBefore
-    self.notAfter = notAfter
-  }
-
-  /// Takes the period from the identity's certificate.
-  package init(_ identity: TLSIdentity) { self.init(notBefore: identity.notBefore, notAfter: identity.notAfter) }
-
   /// Formats seconds since 1970 as an RFC 3339 timestamp.
   package static func date(_ seconds: Int64) -> String { "\(Timestamp(milliseconds: seconds * 1000))" }
+}
+
+extension CertificateValidity {
+  /// Takes the period from the identity's certificate.
+  init(_ identity: TLSIdentity) { self.init(notBefore: identity.notBefore, notAfter: identity.notAfter) }
 }

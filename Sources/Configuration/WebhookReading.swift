@@ -33,12 +33,8 @@ struct WebhookReading {
 
 extension SettingKind<String> {
   /// The HTTP or HTTPS URL of a server to call.
-  static let webAddress = simple(
-    "an address such as \"https://example.com/hook\"", show: { .string($0) },
-    parse: { node in
-      node.asString.flatMap { text in
-        let isWeb = ["http://", "https://"].contains { text.hasPrefix($0) && text.utf8.count > $0.utf8.count }
-        return isWeb && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F } ? text : nil
-      }
-    })
+  static let webAddress = string("an address such as \"https://example.com/hook\"") { text in
+    let isWeb = ["http://", "https://"].contains { text.hasPrefix($0) && text.utf8.count > $0.utf8.count }
+    return isWeb && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }
+  }
 }

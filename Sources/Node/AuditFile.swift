@@ -53,7 +53,7 @@ final class AuditFile: Sendable {
     // A pipe without a reader must not hold the node up.
     let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY
     let number = Glibc.open(path, flags, 0o600)
-    guard number >= 0 else { throw FileBytes.Failure(path: path, reason: errorText(errno), code: errno) }
+    guard number >= 0 else { throw FileBytes.Failure(path: path, code: errno) }
     let descriptor = Descriptor(number)
     var status = stat()
     guard fstat(number, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {

@@ -15,7 +15,7 @@ struct SettingReaderTests {
       reader.fill(&option, key, seconds: 0...10)
       #expect(option == .milliseconds(expected))
     }
-    #expect(findings.effective.map { JSON($0.shown).text } == ["1.5", "7", "7"])
+    #expect(findings.effective.map { $0.shown.text } == ["1.5", "7", "7"])
     #expect(findings.problems.map(\.description) == ["invalid: expected a number from 0 to 10, got 11"])
   }
 }
