@@ -31,22 +31,17 @@ struct AuthorityDirectory {
 
   /// Makes a new authority in the directory, which is made too if it is missing.
   func create(named name: String, days: Int) throws(CommandFailure) -> CertificateAuthority {
-    guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
-      throw CommandFailure(message: "cannot make \(path): \(errorText(errno))", status: .failed)
-    }
+    guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw .failed("cannot make \(path): \(errorText(errno))") }
     let lock = try lock()
     defer { close(lock) }
     guard access(certificatePath, F_OK) != 0, access(keyPath, F_OK) != 0 else {
-      throw CommandFailure(
-        message: "there is an authority in \(path) already",
-        hints: ["choose another directory; replacing the authority would invalidate all its certificates"],
-        status: .usage)
+      throw .usage(
+        "there is an authority in \(path) already",
+        hints: ["choose another directory; replacing the authority would invalidate all its certificates"])
     }
     let authority = CertificateAuthority(named: name, days: days)
     let revocations: [UInt8]
-    do throws(InvalidPEM) { revocations = try authority.revocationList().pem } catch {
-      throw CommandFailure(message: error.reason, status: .failed)
-    }
+    do throws(InvalidPEM) { revocations = try authority.revocationList().pem } catch { throw .failed(error.reason) }
     // Write the certificate last: its presence marks the authority as complete.
     try write(authority.keyPEM, to: keyPath, mode: 0o600, replaces: false)
     try write(revocations, to: revocationsPath, mode: 0o644, replaces: true)
@@ -65,14 +60,13 @@ struct AuthorityDirectory {
     let authority = try load()
     let (certificatePath, keyPath) = ("\(directory)/\(name).pem", "\(directory)/\(name).key")
     for present in [certificatePath, keyPath] where !replaces && access(present, F_OK) == 0 {
-      throw CommandFailure(
-        message: "\(present) already exists", hints: ["--replace overwrites it"], status: .usage)
+      throw .usage("\(present) already exists", hints: ["--replace overwrites it"])
     }
     let issued: CertificateAuthority.Issued
     do throws(CertificateAuthority.Refusal) {
       issued = try authority.issue(name, for: purpose, days: days)
     } catch {
-      throw CommandFailure(message: "cannot issue \(name): \(error)", status: .usage)
+      throw .usage("cannot issue \(name): \(error)")
     }
     // Record it first: an unrecorded certificate could not be revoked.
     try note("\(issued.serial) \(CertificateValidity.date(issued.notAfter)) \(name)\n")
@@ -92,13 +86,11 @@ struct AuthorityDirectory {
       let words = line.split(separator: " ")
       return words.count == 3 && words[2] == name ? String(words[0]) : nil
     }
-    guard !serials.isEmpty else {
-      throw CommandFailure(message: "\(path) has issued no certificate for \(name)", status: .usage)
-    }
+    guard !serials.isEmpty else { throw .usage("\(path) has issued no certificate for \(name)") }
     let previous = try read(revocationsPath)
     let list: (pem: [UInt8], added: Int)
     do throws(InvalidPEM) { list = try authority.revocationList(adding: serials, to: previous) } catch {
-      throw CommandFailure(message: "\(revocationsPath): \(error.reason)", status: .failed)
+      throw .failed("\(revocationsPath): \(error.reason)")
     }
     try write(list.pem, to: revocationsPath, mode: 0o644, replaces: true)
     return (serials.count, list.added)
@@ -108,20 +100,20 @@ struct AuthorityDirectory {
     let (certificate, key) = (try read(certificatePath), try read(keyPath))
     do throws(InvalidPEM) { return try CertificateAuthority(certificate: certificate, key: key) } catch {
       let path = error.part == .key ? keyPath : certificatePath
-      throw CommandFailure(message: "\(path): \(error.reason)", status: .usage)
+      throw .usage("\(path): \(error.reason)")
     }
   }
 
   private func read(_ path: String) throws(CommandFailure) -> [UInt8] {
     do throws(FileBytes.Failure) { return try FileBytes.read(path).bytes } catch {
       let hints = error.code == ENOENT ? ["make an authority with `hero-supervisor cluster certs init --out DIR`"] : []
-      throw CommandFailure(message: "cannot read \(path): \(error.reason)", hints: hints, status: .usage)
+      throw .usage("cannot read \(path): \(error.reason)", hints: hints)
     }
   }
 
   private func write(_ bytes: [UInt8], to path: String, mode: mode_t, replaces: Bool) throws(CommandFailure) {
     do throws(FileBytes.Failure) { try AtomicFile.write(bytes, to: path, mode: mode, replaces: replaces) } catch {
-      throw CommandFailure(message: "cannot write \(path): \(error.reason)", status: .failed)
+      throw .failed("cannot write \(path): \(error.reason)")
     }
   }
 
@@ -131,7 +123,7 @@ struct AuthorityDirectory {
     let bytes = Array(line.utf8)
     defer { close(descriptor) }
     guard descriptor >= 0, Glibc.write(descriptor, bytes, bytes.count) == bytes.count, fsync(descriptor) == 0 else {
-      throw CommandFailure(message: "cannot write \(issuedPath): \(errorText(errno))", status: .failed)
+      throw .failed("cannot write \(issuedPath): \(errorText(errno))")
     }
   }
 
@@ -139,9 +131,9 @@ struct AuthorityDirectory {
   private func lock() throws(CommandFailure) -> Int32 {
     let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {
-      throw CommandFailure(
-        message: "cannot use the authority's directory \(path): \(errorText(errno))",
-        hints: ["make an authority with `hero-supervisor cluster certs init --out DIR`"], status: .usage)
+      throw .usage(
+        "cannot use the authority's directory \(path): \(errorText(errno))",
+        hints: ["make an authority with `hero-supervisor cluster certs init --out DIR`"])
     }
     return descriptor
   }

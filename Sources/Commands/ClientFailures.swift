@@ -56,7 +56,6 @@ extension CommandFailure {
 
   /// The failure for a response that violates the API contract.
   static func unexpected(_ method: String, _ answer: JSON) -> CommandFailure {
-    CommandFailure(
-      message: "\(method) answered something unexpected: \(answer.text.prefix(200))", status: .failed)
+    .failed("\(method) answered something unexpected: \(answer.text.prefix(200))")
   }
 }

@@ -68,12 +68,12 @@ struct ClientOptions: ParsableArguments {
     }
     guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.unnamed] else {
       let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
-      throw CommandFailure(
-        message: "the key is not sent to \(Self.unnamed), where any user of this machine may listen: "
+      throw .usage(
+        "the key is not sent to \(Self.unnamed), where any user of this machine may listen: "
           + "no node was named, and \(directory) has none",
         hints: [
           "name the node, such as HERO_ENDPOINTS=\(Self.unnamed), or its data directory by HERO_DATA_DIR"
-        ], status: .usage)
+        ])
     }
     return secret
   }
@@ -86,7 +86,7 @@ struct ClientOptions: ParsableArguments {
         if let warning = resolution.warning { StandardStreams.error("warning: \(warning)\n") }
         return resolution.secrets.first
       } catch {
-        throw CommandFailure(message: "--secret-file: \(error.reason)", status: .usage)
+        throw .usage("--secret-file: \(error.reason)")
       }
     }
     return environment["HERO_SECRET"].flatMap { $0.isEmpty ? nil : Secret($0) }

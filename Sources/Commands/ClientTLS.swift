@@ -12,8 +12,7 @@ extension ClientOptions {
     let certificate = try NamedFile(tlsCertificate, "--tls-certificate", "HERO_TLS_CERTIFICATE", environment)
     let key = try NamedFile(tlsKey, "--tls-key", "HERO_TLS_KEY", environment)
     guard (certificate == nil) == (key == nil) else {
-      throw CommandFailure(
-        message: "a client's certificate needs its key: give both --tls-certificate and --tls-key", status: .usage)
+      throw .usage("a client's certificate needs its key: give both --tls-certificate and --tls-key")
     }
     do throws(InvalidPEM) {
       var identity: TLSIdentity?
@@ -29,7 +28,7 @@ extension ClientOptions {
         case .key: key
         case .authorities, .revocations: authorities
         }
-      throw CommandFailure(message: "\(file?.place ?? ""): \(error.reason)", status: .usage)
+      throw .usage("\(file?.place ?? ""): \(error.reason)")
     }
   }
 
@@ -45,7 +44,7 @@ extension ClientOptions {
       guard let path = flag ?? environment[variable], !path.isEmpty else { return nil }
       place = "\(flag == nil ? variable : option): \(path)"
       do throws(FileBytes.Failure) { bytes = try FileBytes.read(path, limit: 1 << 20).bytes } catch {
-        throw CommandFailure(message: "\(place): \(error.reason)", status: .usage)
+        throw .usage("\(place): \(error.reason)")
       }
     }
   }

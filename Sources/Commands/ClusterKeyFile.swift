@@ -4,22 +4,14 @@ import Terminal
 
 /// A file of keys, one a line.
 enum ClusterKeyFile {
-  struct Failure: Error {
-    let reason: String
-    /// Whether this is a usage error: the given file is unreadable or not a key file.
-    var isUsageError = false
-  }
 
   /// Appends a key, creating the file if needed, and syncs it to disk. An existing file keeps its owner and mode,
   /// because the node may run as a different user than this command.
   /// - Returns: how many keys the file has now.
-  static func add(_ key: ClusterKey, to path: String) throws(Failure) -> Int {
-    let present: FileBytes?
+  static func add(_ key: ClusterKey, to path: String) throws(CommandFailure) -> Int {
+    let present: FileBytes
     do throws(FileBytes.Failure) { present = try FileBytes.read(path, limit: 1 << 20) } catch {
-      guard error.code == ENOENT else { throw Failure(reason: error.reason, isUsageError: true) }
-      present = nil
-    }
-    guard let present else {
+      guard error.code == ENOENT else { throw .usage("\(path): \(error.reason)") }
       try write("\(key.written())\n", to: path, flags: O_CREAT | O_EXCL, at: 0)
       return 1
     }
@@ -27,7 +19,7 @@ enum ClusterKeyFile {
     do throws(ClusterKeys.InvalidKeys) {
       count = try ClusterKeys.parse(String(decoding: present.bytes, as: UTF8.self)).count
     } catch {
-      throw Failure(reason: "it is not a key file: \(error.reasons.joined(separator: "; "))", isUsageError: true)
+      throw .usage("\(path): it is not a key file: \(error.reasons.joined(separator: "; "))")
     }
     let separator = present.bytes.isEmpty || present.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
     try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: present.bytes.count)
@@ -40,9 +32,9 @@ enum ClusterKeyFile {
   /// Appends with a single write(2), so that a concurrent reader sees the whole line or none of it. Rolls back a
   /// partial write.
   /// - Parameter end: the file's size before the write.
-  private static func write(_ text: String, to path: String, flags: Int32, at end: Int) throws(Failure) {
+  private static func write(_ text: String, to path: String, flags: Int32, at end: Int) throws(CommandFailure) {
     let descriptor = open(path, O_WRONLY | O_CLOEXEC | flags, 0o600)
-    guard descriptor >= 0 else { throw Failure(reason: errorText(errno)) }
+    guard descriptor >= 0 else { throw .failed("\(path): \(errorText(errno))") }
     defer { close(descriptor) }
     let bytes = Array(text.utf8)
     let count = Glibc.write(descriptor, bytes, bytes.count)
@@ -50,7 +42,7 @@ enum ClusterKeyFile {
       let reason = count >= 0 && count < bytes.count ? "the disk is full" : errorText(errno)
       ftruncate(descriptor, end)
       if flags & O_EXCL != 0 { unlink(path) }
-      throw Failure(reason: reason)
+      throw .failed("\(path): \(reason)")
     }
   }
 }

@@ -30,10 +30,7 @@ struct ClusterKeygen: ParsableCommand {
     guard let file else {
       return StandardStreams.out(json ? JSON.object(["key": .string(key.written())]).pretty() : key.written() + "\n")
     }
-    let count: Int
-    do throws(ClusterKeyFile.Failure) { count = try ClusterKeyFile.add(key, to: file) } catch {
-      throw CommandFailure(message: "\(file): \(error.reason)", status: error.isUsageError ? .usage : .failed)
-    }
+    let count = try ClusterKeyFile.add(key, to: file)
     if json { return StandardStreams.out(json: ["file": .string(file), "keys": .int(Int64(count))]) }
     StandardStreams.out(count == 1 ? "wrote a key to \(file)\n" : "added a key to \(file), which has \(count) now\n")
   }

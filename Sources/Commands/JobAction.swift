@@ -34,9 +34,7 @@ struct JobAction: Sendable {
     guard let wanted = status.flatMap({ JobStatus(exactly: $0) }) else { return usual }
     guard possible.contains(wanted) else {
       let words = possible.map(\.rawValue).joined(separator: ", ")
-      throw CommandFailure(
-        message: "\(method) takes no job that is \(wanted.rawValue)", hints: ["--status may be \(words)"],
-        status: .usage)
+      throw .usage("\(method) takes no job that is \(wanted.rawValue)", hints: ["--status may be \(words)"])
     }
     return [wanted]
   }

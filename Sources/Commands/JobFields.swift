@@ -92,12 +92,10 @@ struct JobFields: ParsableArguments {
         bytes = try FileBytes.readAll(STDIN_FILENO, named: name)
       }
     } catch {
-      throw CommandFailure(message: "cannot read the payload from \(name): \(error.reason)", status: .usage)
+      throw .usage("cannot read the payload from \(name): \(error.reason)")
     }
     guard let text = String(validating: bytes, as: UTF8.self) else {
-      throw CommandFailure(
-        message: "the payload in \(name) is not UTF-8 text", hints: ["encode it, for instance by base64(1)"],
-        status: .usage)
+      throw .usage("the payload in \(name) is not UTF-8 text", hints: ["encode it, for instance by base64(1)"])
     }
     return text
   }

@@ -35,9 +35,9 @@ struct JobLogCopy: Sendable {
       try await group.waitForAll()
     }
     if let attempt, attempts.last < attempt {
-      throw CommandFailure(
-        message: "job \(job) has had no attempt \(attempt) so far",
-        hints: ["`hero-supervisor job show \(job)` shows its attempts"], status: .failed)
+      throw CommandFailure.failed(
+        "job \(job) has had no attempt \(attempt) so far",
+        hints: ["`hero-supervisor job show \(job)` shows its attempts"])
     }
     return attempts.last
   }

@@ -24,9 +24,9 @@ struct JobSelection: ParsableArguments {
     let states = try action.states(filter.status)
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
-      throw CommandFailure(
-        message: "filters may match many jobs, and there is no terminal to confirm on",
-        hints: ["--dry-run shows them; --all \(action.verb)s them without confirmation"], status: .usage)
+      throw CommandFailure.usage(
+        "filters may match many jobs, and there is no terminal to confirm on",
+        hints: ["--dry-run shows them; --all \(action.verb)s them without confirmation"])
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     guard ids.isEmpty else {
@@ -42,7 +42,7 @@ struct JobSelection: ParsableArguments {
         StandardStreams.error(JobCalls.table(Array(jobs.prefix(10))))
         if jobs.count > 10 { StandardStreams.error("and \(jobs.count - 10) more\n") }
         guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))?") else {
-          throw CommandFailure(message: "nothing was done", status: .failed)
+          throw CommandFailure.failed("nothing was done")
         }
       }
       try await calls.make(action, for: jobs.map(\.id), isChosen: true)

@@ -16,18 +16,15 @@ struct ManualCommand: ParsableCommand {
   @Argument(help: "An existing directory to write them to.", completion: .directory) var directory: String
 
   func run() throws {
-    let help: JSON
-    do throws(JSONParseError) { help = try JSON.parse(HeroSupervisor._dumpHelp()) } catch {
-      throw CommandFailure(message: "the help is not valid JSON: \(error)", status: .failed)
-    }
+    let help = try JSON.parse(HeroSupervisor._dumpHelp())
     for page in ManualPage.all(of: help, date: String("\(Timestamp.now)".prefix(10))) {
       let path = "\(directory)/\(page.name).1"
       guard let file = fopen(path, "we") else {
-        throw CommandFailure(message: "cannot write \(path): \(errorText(errno))", status: .failed)
+        throw CommandFailure.failed("cannot write \(path): \(errorText(errno))")
       }
       let isWritten = fputs(page.text, file) >= 0
       guard fclose(file) == 0, isWritten else {
-        throw CommandFailure(message: "cannot write \(path): \(errorText(errno))", status: .failed)
+        throw CommandFailure.failed("cannot write \(path): \(errorText(errno))")
       }
     }
   }

@@ -20,9 +20,7 @@ struct NodeConnection: Sendable {
     let environment = processEnvironment()
     var endpoints: [Endpoint] = []
     for text in options.endpoints(environment) {
-      do throws(EndpointError) { endpoints.append(try Endpoint(parsing: text)) } catch {
-        throw CommandFailure(message: "\(error)", status: .usage)
-      }
+      do throws(EndpointError) { endpoints.append(try Endpoint(parsing: text)) } catch { throw .usage("\(error)") }
     }
     let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
     let provesNode = endpoints.allSatisfy { endpoint in
@@ -32,7 +30,7 @@ struct NodeConnection: Sendable {
     let tls = try options.tls(environment, endpoints)
     let loop: EventLoop
     do throws(UVError) { loop = try EventLoop(name: "hero-client") } catch {
-      throw CommandFailure(message: "cannot make an event loop: \(error.message)", status: .failed)
+      throw .failed("cannot make an event loop: \(error.message)")
     }
     loop.start()
     let quietClient = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop)

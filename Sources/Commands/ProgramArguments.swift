@@ -14,12 +14,12 @@ package enum ProgramArguments {
       guard let pointer = CommandLine.unsafeArgv[index] else { continue }
       let argument = bytes(pointer)
       if String(validating: argument, as: UTF8.self) != nil { continue }
-      throw CommandFailure(
-        message: "argument \(index) is not UTF-8: \(shown(argument))",
-        hints: ["encode it, for instance by base64(1), or set a UTF-8 locale where it was typed"], status: .usage)
+      throw .usage(
+        "argument \(index) is not UTF-8: \(shown(argument))",
+        hints: ["encode it, for instance by base64(1), or set a UTF-8 locale where it was typed"])
     }
     for name in unreadableVariables().sorted() where name.hasPrefix("HERO_") || name == "HOME" || name == "PATH" {
-      throw CommandFailure(message: "the environment variable \(name) is not UTF-8", status: .usage)
+      throw .usage("the environment variable \(name) is not UTF-8")
     }
   }
 
@@ -84,8 +84,8 @@ package struct UnknownCommand {
   /// The usage error, which lists the valid commands and suggests a close match.
   package var failure: CommandFailure {
     let near = didYouMean(word, among: known).map { "\($0) " } ?? ""
-    return CommandFailure(
-      message: "\(group.joined(separator: " ")) has no command \(quoted(word))",
-      hints: ["\(near)there are: \(known.joined(separator: ", "))"], status: .usage)
+    return CommandFailure.usage(
+      "\(group.joined(separator: " ")) has no command \(quoted(word))",
+      hints: ["\(near)there are: \(known.joined(separator: ", "))"])
   }
 }

@@ -34,19 +34,17 @@ struct RPCCommand: AsyncParsableCommand {
       do throws(FileBytes.Failure) {
         bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input")
       } catch {
-        throw CommandFailure(message: "cannot read standard input: \(error.reason)", status: .failed)
+        throw .failed("cannot read standard input: \(error.reason)")
       }
     }
     let json: JSON
     do throws(JSONParseError) { json = try JSON.parse(bytes) } catch {
-      throw CommandFailure(
-        message: "the params are not JSON: \(error)",
-        hints: ["write them like '[\"job-1\"]' or '{\"job_id\": \"job-1\"}'"],
-        status: .usage)
+      throw .usage(
+        "the params are not JSON: \(error)", hints: ["write them like '[\"job-1\"]' or '{\"job_id\": \"job-1\"}'"])
     }
     switch json {
     case .array, .object: return json
-    default: throw CommandFailure(message: "the params must be a JSON array or object", status: .usage)
+    default: throw .usage("the params must be a JSON array or object")
     }
   }
 }

@@ -34,9 +34,7 @@ struct StoreImport: AsyncParsableCommand {
 
   func run() async throws {
     let descriptor = file == "-" ? STDIN_FILENO : open(file, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      throw CommandFailure(message: "cannot read \(file): \(errorText(errno))", status: .usage)
-    }
+    guard descriptor >= 0 else { throw CommandFailure.usage("cannot read \(file): \(errorText(errno))") }
     let reader = ExportReader(descriptor, named: name)
     let summary = try await store.withStore(MovableStore.openForImport) { store in
       var run = ImportRun(reader, into: store)
@@ -84,17 +82,16 @@ extension ImportSummary {
     switch damage {
     case .truncated(let count)?:
       hints.append("everything before that was imported; `store export --resume` completes the file")
-      return CommandFailure(message: "\(file) is truncated after line \(count)", hints: hints, status: .failed)
+      return .failed("\(file) is truncated after line \(count)", hints: hints)
     case .line(let number, let reason)?:
       hints.append("everything before that line was imported, nothing after it")
-      return CommandFailure(message: "\(file), line \(number) \(reason)", hints: hints, status: .failed)
+      return .failed("\(file), line \(number) \(reason)", hints: hints)
     case .unreadable(let failure)?:
-      return CommandFailure(
-        message: "cannot read \(failure.path): \(failure.reason)", hints: hints, status: .failed)
+      return .failed("cannot read \(failure.path): \(failure.reason)", hints: hints)
     case nil:
       guard conflicts > 0 else { return nil }
       let noun = conflicts == 1 ? "one job or runner conflicts" : "\(conflicts) jobs or runners conflict"
-      return CommandFailure(message: "\(noun) with existing data", hints: hints, status: .failed)
+      return .failed("\(noun) with existing data", hints: hints)
     }
   }
 }

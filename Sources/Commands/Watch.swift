@@ -27,9 +27,9 @@ struct Watch {
   ///   redraw throws, the error is shown above the previous frame, and the call is retried.
   func run(_ render: (_ events: [JSON]) async throws(CommandFailure) -> String) async throws {
     guard Screen.isTerminal else {
-      throw CommandFailure(
-        message: "--watch requires standard output to be a terminal",
-        hints: ["`hero-supervisor events --follow` is for scripts"], status: .usage)
+      throw CommandFailure.usage(
+        "--watch requires standard output to be a terminal",
+        hints: ["`hero-supervisor events --follow` is for scripts"])
     }
     let silent = node.silent
     var cursor: JSON?

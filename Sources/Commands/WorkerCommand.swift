@@ -71,7 +71,7 @@ struct WorkerCommand: AsyncParsableCommand {
       let processes = ProcessGuard(
         loop: node.loop, command: ["/proc/self/exe", GuardProcess.argument, instance], logger: logger)
       do throws(UVError) { try await processes.start() } catch {
-        throw CommandFailure(message: "cannot start the guard process: \(error)", status: .failed)
+        throw CommandFailure.failed("cannot start the guard process: \(error)")
       }
       let parts: ExecutionParts
       do {
@@ -97,18 +97,16 @@ struct WorkerCommand: AsyncParsableCommand {
   }
 
   private static func parsed<N: Name>(_ option: String, _ text: String) throws(CommandFailure) -> N {
-    do throws(InvalidName) { return try N(text) } catch {
-      throw CommandFailure(message: "\(option) \(error.reason)", status: .usage)
-    }
+    do throws(InvalidName) { return try N(text) } catch { throw .usage("\(option) \(error.reason)") }
   }
 
   private static func makeDirectory() throws(CommandFailure) -> String {
     let parent = processEnvironment()["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
     var path = Array("\(parent)/hero-worker-XXXXXX".utf8CString)
     guard mkdtemp(&path) != nil else {
-      throw CommandFailure(
-        message: "cannot make a directory in \(parent): \(UVError(errno: errno, operation: "mkdtemp").message)",
-        hints: ["name another parent by TMPDIR"], status: .failed)
+      throw .failed(
+        "cannot make a directory in \(parent): \(UVError(errno: errno, operation: "mkdtemp").message)",
+        hints: ["name another parent by TMPDIR"])
     }
     return String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }

@@ -33,15 +33,14 @@ package struct ExecutionParts: Sendable {
     }
     self.settings = settings
     do throws(UnusableLauncher) { launcher = try Launcher() } catch {
-      throw CommandFailure(
-        message: "cannot use \(error)", hints: ["it is installed beside hero-supervisor"], status: .failed)
+      throw CommandFailure.failed("cannot use \(error)", hints: ["it is installed beside hero-supervisor"])
     }
     // Jobs of other users must traverse the directory to reach their workspaces; its contents stay private.
     if !executors.ofOtherUsers.isEmpty { chmod(directory, 0o711) }
     do throws(UnusableWorkDirectory) {
       workspaces = try Workspaces(at: "\(directory)/work", loop: loop, logger: logger)
     } catch {
-      throw CommandFailure(message: "cannot use the directory of the jobs' workspaces: \(error)", status: .usage)
+      throw CommandFailure.usage("cannot use the directory of the jobs' workspaces: \(error)")
     }
     try await Self.trySandboxes(of: executors, by: launcher, in: "\(directory)/work", on: loop, logger)
     // Create the control groups last, so that no later failure leaves them behind.
@@ -64,7 +63,7 @@ package struct ExecutionParts: Sendable {
       guard controllers.isEmpty, policy != .always else {
         let setting =
           controllers.isEmpty ? "jobs.control_groups" : "executors.*.limits.{memory_max_bytes,cpu_max,processes_max}"
-        throw CommandFailure(message: "\(setting): jobs cannot get control groups: \(error)", status: .usage)
+        throw CommandFailure.usage("\(setting): jobs cannot get control groups: \(error)")
       }
       logger.info(
         "jobs are contained by their launchers (subreapers)",
@@ -85,13 +84,13 @@ package struct ExecutionParts: Sendable {
       do throws(UVError) {
         try await launcher.trySandbox(of: executor, in: directory, on: loop)
       } catch {
-        throw CommandFailure(
-          message: "executors.\(name).sandbox: this machine does not let the node build one: \(error)",
+        throw .usage(
+          "executors.\(name).sandbox: this machine does not let the node build one: \(error)",
           hints: [
             geteuid() == 0
               ? "root needs CAP_SYS_ADMIN, CAP_NET_ADMIN, CAP_SETPCAP and Linux 5.12; docs/operations.md has the lines for systemd"
               : "a node that is not root needs Linux 5.12 and user namespaces (user.max_user_namespaces, RestrictNamespaces=no) and a whole /proc"
-          ], status: .usage)
+          ])
       }
       logger.info(
         "jobs of an executor run in a sandbox",
@@ -112,7 +111,7 @@ extension NodeConfiguration {
       executors = try Executors(
         self.executors, searchPath: searchPath, privatePaths: privatePaths)
     } catch {
-      throw CommandFailure(message: "executors.\(error.executor): \(error.reason)", status: .usage)
+      throw .usage("executors.\(error.executor): \(error.reason)")
     }
     if !executors.withheld.isEmpty {
       func list(_ names: [ExecutorName]) -> String { names.map(\.rawValue).joined(separator: ", ") }

@@ -14,17 +14,17 @@ struct InstanceFile {
     do throws(FileLock.Failure) { lock = try FileLock(path: "\(dataDirectory)/instance.lock") } catch {
       switch error {
       case .inUse(let holder):
-        throw CommandFailure(
-          message: "the data directory \(dataDirectory) is in use by another node (\(holder))",
-          hints: ["give this node a data directory of its own with --data-dir or HERO_DATA_DIR"], status: .failed)
-      case .cannotOpen(let reason): throw CommandFailure(message: "cannot open \(reason)", status: .failed)
+        throw .failed(
+          "the data directory \(dataDirectory) is in use by another node (\(holder))",
+          hints: ["give this node a data directory of its own with --data-dir or HERO_DATA_DIR"])
+      case .cannotOpen(let reason): throw .failed("cannot open \(reason)")
       }
     }
     do throws(FileBytes.Failure) {
       identity = try SecretFile.loadOrCreate("\(dataDirectory)/instance", bytes: 16).reveal()
     } catch {
       lock.release()
-      throw CommandFailure(message: "cannot make an identity: \(error.path): \(error.reason)", status: .failed)
+      throw .failed("cannot make an identity: \(error.path): \(error.reason)")
     }
   }
 

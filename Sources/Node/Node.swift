@@ -40,9 +40,9 @@ package actor Node {
   package static func run(_ configuration: NodeConfiguration) async throws {
     let logger = Logger(label: "node")
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
-      throw CommandFailure(
-        message: "cannot use the data directory \(error.path): \(error.reason)",
-        hints: ["name another with --data-dir or HERO_DATA_DIR"], status: .usage)
+      throw CommandFailure.usage(
+        "cannot use the data directory \(error.path): \(error.reason)",
+        hints: ["name another with --data-dir or HERO_DATA_DIR"])
     }
     let slots = configuration.runners.reduce(0) { $0 + $1.concurrency }
     let files = OpenFiles.share(connections: configuration.api.server.maxConnections, slots: slots)
@@ -143,7 +143,7 @@ package actor Node {
     _ system: ClusterSystem?
   ) async throws -> RunnerRegistry {
     do throws(UVError) { try await processes.start() } catch {
-      throw CommandFailure(message: "cannot start the guard process: \(error)", status: .failed)
+      throw CommandFailure.failed("cannot start the guard process: \(error)")
     }
     let parts = try await ExecutionParts(
       configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory, on: loop,
@@ -156,7 +156,7 @@ package actor Node {
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
     do { try await registry.recover() } catch {
-      throw CommandFailure(message: "cannot recover the jobs of this node: \(error)", status: .failed)
+      throw CommandFailure.failed("cannot recover the jobs of this node: \(error)")
     }
     return registry
   }
@@ -173,9 +173,7 @@ package actor Node {
     do throws(Webhooks.Unavailable) {
       try await webhooks.start(hooks, store.jobs, node: configuration.nodeName)
     } catch {
-      throw CommandFailure(
-        message: "webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"],
-        status: .failed)
+      throw .failed("webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"])
     }
     self.webhooks = webhooks
     await registry.provideWebhooks { await webhooks.statuses }
@@ -221,7 +219,7 @@ package actor Node {
     let server = HTTPServer(loop: loop, configuration: options, logger: logger, handler: endpoint.answer)
     if let files = api.tls {
       do throws(TLSFileFailure) { certificate = try APICertificate(files, on: loop, logger: logger) } catch {
-        throw CommandFailure(message: "\(error)", status: .usage)
+        throw CommandFailure.usage("\(error)")
       }
     }
     do {
@@ -234,9 +232,9 @@ package actor Node {
       throw failure
     } catch let error as UVError {
       await server.shutdown(grace: .zero)
-      throw CommandFailure(
-        message: "cannot listen on \(api.listen): \(error.message)",
-        hints: ["name another address with --api or HERO_API_LISTEN"], status: .failed)
+      throw CommandFailure.failed(
+        "cannot listen on \(api.listen): \(error.message)",
+        hints: ["name another address with --api or HERO_API_LISTEN"])
     }
   }
 
@@ -248,9 +246,9 @@ package actor Node {
       try await server.listen(atSocket: socket, for: [geteuid()])
     } catch {
       if [UVError.addressInUse, UVError.notSocket].contains(error.code) {
-        throw CommandFailure(
-          message: "cannot listen at \(socket): \(error.message)",
-          hints: ["stop the process that listens there, or remove the file"], status: .failed)
+        throw .failed(
+          "cannot listen at \(socket): \(error.message)",
+          hints: ["stop the process that listens there, or remove the file"])
       }
       logger.warning(
         "there is no unix socket: the command line on this machine needs an endpoint and a key",
@@ -264,7 +262,7 @@ package actor Node {
     do throws(FileBytes.Failure) {
       return AuditLog(logger, file: try AuditFile(path, on: loop, logger: logger))
     } catch {
-      throw CommandFailure(message: "cannot open log.audit_file \(error.path): \(error.reason)", status: .usage)
+      throw .usage("cannot open log.audit_file \(error.path): \(error.reason)")
     }
   }
 
@@ -345,7 +343,7 @@ package actor Node {
   private func mustStop(_ reason: String) {
     guard failure == nil else { return }
     logger.critical("the node stops", metadata: ["reason": "\(reason)"])
-    failure = CommandFailure(message: reason, status: .failed)
+    failure = CommandFailure.failed(reason)
     untilStop.resumeAll()
   }
 

@@ -61,9 +61,9 @@ actor NodeCluster {
         })
       try await cluster.start()
     } catch let error as UVError {
-      throw CommandFailure(
-        message: "cannot open the cluster's port \(settings.listen): \(error.message)",
-        hints: ["name another address with --cluster or HERO_CLUSTER_LISTEN"], status: .failed)
+      throw CommandFailure.failed(
+        "cannot open the cluster's port \(settings.listen): \(error.message)",
+        hints: ["name another address with --cluster or HERO_CLUSTER_LISTEN"])
     }
     node = cluster
     await registry.join(cluster)
@@ -87,7 +87,7 @@ actor NodeCluster {
         cluster.certificates = loaded.certificates
         linkFiles = (loaded, [])
       } catch {
-        throw CommandFailure(message: "\(error)", status: .usage)
+        throw CommandFailure.usage("\(error)")
       }
       logger.info("peer links authenticate with certificates", metadata: ["certificate": "\(files.certificate)"])
     }
@@ -100,7 +100,7 @@ actor NodeCluster {
         self.lookup = lookup
         cluster.advertise = try await lookup.value
       } catch {
-        throw CommandFailure(message: "cannot look up cluster.advertise \(advertise): \(error)", status: .failed)
+        throw CommandFailure.failed("cannot look up cluster.advertise \(advertise): \(error)")
       }
     }
     cluster.api = api

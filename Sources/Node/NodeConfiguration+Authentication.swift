@@ -13,10 +13,9 @@ extension NodeConfiguration {
     var admins = auth.adminSecrets
     if !auth.hasKeys {
       guard api.listen.isLoopback else {
-        throw CommandFailure(
-          message:
-            "api.listen is \(api.listen), which other machines can reach, and no key is configured",
-          hints: ["set auth.admin_secrets, e.g. [\"file:admin.secret\"], or listen on 127.0.0.1"], status: .usage)
+        throw CommandFailure.usage(
+          "api.listen is \(api.listen), which other machines can reach, and no key is configured",
+          hints: ["set auth.admin_secrets, e.g. [\"file:admin.secret\"], or listen on 127.0.0.1"])
       }
       if cluster.isConfigured {
         logger.warning("no key is configured: each node of the cluster makes one of its own; set auth.admin_secrets")
@@ -24,7 +23,7 @@ extension NodeConfiguration {
       do throws(FileBytes.Failure) {
         admins = [try AdminSecretFile.loadOrCreate(in: dataDirectory)]
       } catch {
-        throw CommandFailure(message: "cannot make a key: \(error.path): \(error.reason)", status: .failed)
+        throw CommandFailure.failed("cannot make a key: \(error.path): \(error.reason)")
       }
     }
     let keys: [(Scope, [Secret])] = [

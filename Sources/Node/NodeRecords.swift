@@ -36,12 +36,12 @@ struct NodeRecords {
           labels.learn($0)
         })
     } catch {
-      throw CommandFailure(
-        message: "cannot read the keys that were made at run time, \(error.path): \(error.reason)",
+      throw .failed(
+        "cannot read the keys that were made at run time, \(error.path): \(error.reason)",
         hints: [
           "restore the file, or copy that of another node of the cluster",
           "without the file this node knows no such keys until it meets its peers",
-        ], status: .failed)
+        ])
     }
   }
 
@@ -50,9 +50,7 @@ struct NodeRecords {
     let zone = cluster.options.zone.isEmpty ? [] : ["zone=\(cluster.options.zone)"]
     let body = LabelDirectory.body(NodeLabels(cluster.labels + ["node=\(node)"] + zone))
     guard body.count <= Record.maximumBodyBytes else {
-      throw CommandFailure(
-        message: "cluster.labels take \(body.count) bytes; the limit is \(Record.maximumBodyBytes)",
-        status: .usage)
+      throw .usage("cluster.labels take \(body.count) bytes; the limit is \(Record.maximumBodyBytes)")
     }
     let subject = Record.Subject(kind: LabelDirectory.kind, name: ExactText(node.rawValue))
     do throws(RecordsUnwritable) {

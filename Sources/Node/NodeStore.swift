@@ -22,7 +22,7 @@ enum NodeStore: Sendable {
       do {
         return .sqlite(try await SQLiteJobStore.open(path: path, loop: loop, options: options, logger: logger))
       } catch {
-        throw CommandFailure(message: "cannot open the store \(path): \(error)", status: .failed)
+        throw CommandFailure.failed("cannot open the store \(path): \(error)")
       }
     case .postgres(let postgres):
       let instance = try InstanceFile(in: configuration.dataDirectory)
@@ -35,9 +35,8 @@ enum NodeStore: Sendable {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)
       } catch {
         instance.release()
-        throw CommandFailure(
-          message: "cannot open the store: \(error)", hints: ["look at store.postgres.url, and at the database's log"],
-          status: .failed)
+        throw CommandFailure.failed(
+          "cannot open the store: \(error)", hints: ["look at store.postgres.url, and at the database's log"])
       }
     }
   }

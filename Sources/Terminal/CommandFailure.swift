@@ -34,6 +34,16 @@ package struct CommandFailure: Error, Equatable {
     self.code = code
   }
 
+  /// A mistake in the command line or the configuration.
+  package static func usage(_ message: String, hints: [String] = []) -> CommandFailure {
+    CommandFailure(message: message, hints: hints, status: .usage)
+  }
+
+  /// A valid command that could not be carried out.
+  package static func failed(_ message: String, hints: [String] = []) -> CommandFailure {
+    CommandFailure(message: message, hints: hints, status: .failed)
+  }
+
   /// The text for standard error, escaped and indented so that a node or job cannot forge one of the program's lines.
   package var rendered: String {
     var text = "hero-supervisor: \(message.printableBelow)\n"
