@@ -18,8 +18,7 @@ struct ClusterCommand: ParsableCommand {
       """,
     subcommands: [
       ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterForget.self,
-      ClusterKeygen.self,
-      ClusterCerts.self,
+      ClusterKeygen.self, ClusterCerts.self,
     ])
 }
 
@@ -43,11 +42,6 @@ struct ClusterMembers: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
   @OptionGroup var redraw: WatchFlag
 
-  private static let columns: [(key: String, alignment: Table.Alignment)] = [
-    ("name", .left), ("state", .left), ("address", .left), ("api", .left), ("zone", .left), ("version", .left),
-    ("runners", .right), ("since", .left),
-  ]
-
   func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly) }
 
   func run() async throws {
@@ -63,19 +57,19 @@ struct ClusterMembers: AsyncParsableCommand {
   }
 
   private func table(_ result: JSON) -> String {
-    var table = Table(Self.columns.map { ($0.key.uppercased(), $0.alignment) })
-    for member in result.elements {
-      table.add(
-        Self.columns.map { key, _ in
-          let cell = member[key]?.cell ?? ""
-          // Draining is irrelevant for a member that has failed or left.
-          if key == "state", cell == "alive" || cell == "suspect" {
-            let state = member["draining"] == .bool(true) ? "\(cell),draining" : cell
-            return ([state] + (member["problems"]?.elements.map(\.cell) ?? [])).joined(separator: ", ")
-          }
-          return cell.isEmpty ? "-" : cell
-        })
+    let keys = ["name", "state", "address", "api", "zone", "version", "runners", "since"]
+    let rows = result.elements.map { member in
+      keys.map { key in
+        let cell = member[key]?.cell ?? ""
+        // Draining is irrelevant for a member that has failed or left.
+        if key == "state", cell == "alive" || cell == "suspect" {
+          let state = member["draining"] == .bool(true) ? "\(cell),draining" : cell
+          return ([state] + (member["problems"]?.elements.map(\.cell) ?? [])).joined(separator: ", ")
+        }
+        return cell.isEmpty ? "-" : cell
+      }
     }
+    let table = Table(keys.map { $0.uppercased() }, rightAligned: ["RUNNERS"], rows: rows)
     return lists.isWide ? table.rendered : table.rendered(dropping: ["VERSION", "ZONE", "SINCE", "API"])
   }
 }

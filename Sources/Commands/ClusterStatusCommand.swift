@@ -21,33 +21,25 @@ struct ClusterStatusCommand: AsyncParsableCommand {
   func run() async throws {
     let status = try await client.call("cluster.status", .array([]))
     if client.json { return StandardStreams.out(json: status) }
-    var table = Table([("ABOUT", .left), ("VALUE", .left)])
-    for (key, value) in Self.rows(status) { table.add([key, value]) }
-    StandardStreams.out(table: table.rendered)
+    StandardStreams.out(table: Table(["ABOUT", "VALUE"], rows: Self.rows(status).map { [$0, $1] }).rendered)
   }
 
   /// Returns the table's rows, with a dash for each value that the node did not report.
   static func rows(_ status: JSON) -> [(String, String)] {
     let members = status["members"]
     let counts = ["alive", "suspect", "failed", "left"].map { "\(members?[$0]?.cell ?? "-") \($0)" }
-    let runners = status["runners"]
+    let (runners, handover) = (status["runners"] ?? .null, status["handover"] ?? .null)
+    let unavailable = runners[cell: "unavailable"]
     let unreachable = status["unreachable"]?.elements.map(\.cell) ?? []
     var rows = [
-      ("node", status["node"]?.cell ?? "-"),
-      ("cluster", status["cluster"]?.cell ?? "-"),
+      ("node", status[cell: "node"]),
+      ("cluster", status[cell: "cluster"]),
       ("ready", readiness(status)),
       ("members", counts.joined(separator: ", ")),
-      (
-        "runners",
-        "\(runners?["owned"]?.cell ?? "-") here, \(runners?["total"]?.cell ?? "-") in all, "
-          + "\(runners?["unavailable"]?.cell ?? "-") unavailable"
-      ),
+      ("runners", "\(runners[cell: "owned"]) here, \(runners[cell: "total"]) in all, \(unavailable) unavailable"),
       ("unreachable", unreachable.isEmpty ? "-" : unreachable.joined(separator: ", ")),
-      ("health", status["health"]?.cell ?? "-"),
-      (
-        "handover",
-        "\(status["handover"]?["jobs"]?.cell ?? "-") jobs wait, \(status["handover"]?["in_doubt"]?.cell ?? "-") in doubt"
-      ),
+      ("health", status[cell: "health"]),
+      ("handover", "\(handover[cell: "jobs"]) jobs wait, \(handover[cell: "in_doubt"]) in doubt"),
       ("store", store(status["store"])),
     ]
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }
@@ -57,21 +49,17 @@ struct ClusterStatusCommand: AsyncParsableCommand {
 
   private static func link(_ link: JSON) -> String {
     let reason = link["reason"]?.stringValue.flatMap { $0.isEmpty ? nil : ": \($0)" } ?? ""
-    let (from, to) = (link["from"]?.cell ?? "-", link["to"]?.cell ?? "-")
+    let (from, to) = (link[cell: "from"], link[cell: "to"])
     return link["missing"] == "link" ? "none between \(to) and \(from)\(reason)" : "no UDP from \(from) to \(to)"
   }
 
   private static func store(_ store: JSON?) -> String {
     guard let store, store["shared"] == .bool(true) else { return "of each node" }
-    let lease = store["lease_remaining_seconds"]?.cell ?? "-"
-    return "shared, lease for \(lease) s, schema \(store["schema"]?.cell ?? "-")"
+    return "shared, lease for \(store[cell: "lease_remaining_seconds"]) s, schema \(store[cell: "schema"])"
   }
 
   private static func readiness(_ status: JSON) -> String {
     let reason = status["reason"]?.stringValue.map { ": \($0)" } ?? ""
-    switch status["ready"] {
-    case .bool(let isReady): return (isReady ? "yes" : "no") + reason
-    default: return "-"
-    }
+    return status["ready"]?.boolValue.map { ($0 ? "yes" : "no") + reason } ?? "-"
   }
 }

@@ -22,14 +22,13 @@ struct ClusterTop: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
+    var failures = RecentFailures()
     guard Screen.isTerminal, !client.json else {
       let events = try await node.call("events.list", ["limit": 1000, "kinds": ["job.failed", "job.timeout"]])
-      var failures = RecentFailures()
       failures.add(events["events"]?.elements ?? [])
       let nodes = try await loads(node, failures.count(now: .now))
       return StandardStreams.out(client.json ? JSON.array(nodes.map(\.json)).pretty() : NodeLoad.table(nodes))
     }
-    var failures = RecentFailures()
     try await Watch(node: node).run { (events) throws(CommandFailure) in
       failures.add(events)
       return NodeLoad.table(try await loads(node.silent, failures.count(now: .now)))
@@ -81,15 +80,15 @@ struct NodeLoad: Equatable {
   static func list(members: JSON, runners: JSON, failures: [String: Int]) -> [NodeLoad] {
     var nodes: [String: NodeLoad] = [:]
     for member in members.elements {
-      let name = member["name"]?.cell ?? "-"
+      let name = member[cell: "name"]
       let isDraining = member["draining"] == .bool(true) && member["state"] == "alive"
-      nodes[name] = NodeLoad(node: name, state: isDraining ? "draining" : member["state"]?.cell ?? "-")
+      nodes[name] = NodeLoad(node: name, state: isDraining ? "draining" : member[cell: "state"])
     }
     // All runners of a queue report the same backlog, so count it once.
     var queues: Set<[String]> = []
     for runner in runners.elements {
       func number(_ name: String) -> Int { Int(runner[name]?.intValue ?? 0) }
-      let name = runner["node"]?.cell ?? "-"
+      let name = runner[cell: "node"]
       var node = nodes[name] ?? NodeLoad(node: name, state: "-")
       node.runners += 1
       node.slots += number("concurrency")
@@ -117,16 +116,14 @@ struct NodeLoad: Equatable {
 
   /// Renders the table for 80 columns, truncating long node names.
   static func table(_ nodes: [NodeLoad]) -> String {
-    var table = Table([
-      ("NODE", .left), ("STATE", .left), ("LOAD", .right), ("RUNNING", .right), ("SLOTS", .right), ("QUEUED", .right),
-      ("FAILED", .right), ("RUNNERS", .right),
-    ])
-    for node in nodes {
-      table.add([
+    let rows = nodes.map { node -> [String] in
+      [
         node.node.printable().cut(toWidth: 20), node.state, "\(Int((node.load * 100).rounded()))%", "\(node.running)",
         "\(node.slots)", "\(node.queued)", "\(node.failures)", "\(node.runners)",
-      ])
+      ]
     }
+    let numbers = ["LOAD", "RUNNING", "SLOTS", "QUEUED", "FAILED", "RUNNERS"]
+    let table = Table(["NODE", "STATE"] + numbers, rightAligned: Set(numbers), rows: rows)
     func sum(_ value: (NodeLoad) -> Int) -> Int { nodes.reduce(0) { $0 + value($1) } }
     let counts =
       "\(counted(nodes.count, "node")), \(sum(\.running)) running, \(sum(\.queued)) queued, "

@@ -63,7 +63,7 @@ struct EventsCommand: AsyncParsableCommand {
     let attempt = event["attempt"]?.intValue.flatMap { $0 > 1 ? ", attempt \($0)" : nil } ?? ""
     let who = event["by"]?.stringValue.map { " by \($0)" } ?? ""
     let reason = event["reason"]?.stringValue.map { ": \($0)" } ?? ""
-    let start = ["at", "node", "event"].map { event[$0]?.cell ?? "-" }.joined(separator: "  ")
-    return "\(start)  \(event["job"]?.cell ?? "-") on \(event["runner"]?.cell ?? "-")\(attempt)\(who)\(reason)\n"
+    let start = event.cells("at", "node", "event").joined(separator: "  ")
+    return "\(start)  \(event[cell: "job"]) on \(event[cell: "runner"])\(attempt)\(who)\(reason)\n"
   }
 }

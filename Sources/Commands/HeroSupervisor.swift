@@ -40,10 +40,8 @@ package struct HeroSupervisor: AsyncParsableCommand {
     version: Program.version,
     subcommands: [
       NodeCommand.self, WorkerCommand.self, RunnerCommand.self, JobCommand.self, ScheduleCommand.self,
-      EventsCommand.self, WebhookCommand.self,
-      KeyCommand.self,
-      ClusterCommand.self,
-      StoreCommand.self, ConfigCommand.self, RPCCommand.self, ManualCommand.self,
+      EventsCommand.self, WebhookCommand.self, KeyCommand.self, ClusterCommand.self, StoreCommand.self,
+      ConfigCommand.self, RPCCommand.self, ManualCommand.self,
     ])
 
   package init() {}

@@ -14,6 +14,12 @@ extension JSON {
     default: text
     }
   }
+
+  /// A member as a cell of a table; a dash if it is missing.
+  subscript(cell key: String) -> String { self[key]?.cell ?? "-" }
+
+  /// Returns several members as a row of a table.
+  func cells(_ keys: String...) -> [String] { keys.map { self[cell: $0] } }
 }
 
 extension StandardStreams {

@@ -17,8 +17,8 @@ struct JobCalls {
 
     init(_ job: JSON) {
       id = job["id"]?.cell ?? ""
-      runner = job["runner"]?.cell ?? "-"
-      status = job["status"]?.cell ?? "-"
+      runner = job[cell: "runner"]
+      status = job[cell: "status"]
     }
   }
 
@@ -26,9 +26,7 @@ struct JobCalls {
   private static let atATime = 16
 
   static func table(_ jobs: [Subject]) -> String {
-    var table = Table([("JOB", .left), ("RUNNER", .left), ("STATUS", .left)])
-    for job in jobs { table.add([job.id, job.runner, job.status]) }
-    return table.rendered
+    Table(["JOB", "RUNNER", "STATUS"], rows: jobs.map { [$0.id, $0.runner, $0.status] }).rendered
   }
 
   /// Returns all matching jobs, grouped by state.

@@ -33,8 +33,7 @@ struct JobCreate: AsyncParsableCommand {
   @OptionGroup var fields: JobFields
 
   func run() async throws {
-    let result = try await NodeConnection.open(client).call("jobs.create", ["job": try fields.job().json])
-    client.print(id: result)
+    client.print(id: try await NodeConnection.open(client).call("jobs.create", ["job": try fields.job().json]))
   }
 }
 
@@ -114,8 +113,8 @@ struct JobStatusCommand: AsyncParsableCommand {
   func run() async throws {
     let result = try await client.call("job.status", ["job_id": .string(id)])
     if client.json { return StandardStreams.out(json: result) }
-    var table = Table([("JOB", .left), ("STATUS", .left), ("CREATED", .left), ("STARTED", .left), ("COMPLETED", .left)])
-    table.add(["job_id", "status", "created_at", "started_at", "completed_at"].map { result[$0]?.cell ?? "-" })
+    let row = result.cells("job_id", "status", "created_at", "started_at", "completed_at")
+    let table = Table(["JOB", "STATUS", "CREATED", "STARTED", "COMPLETED"], rows: [row])
     StandardStreams.out(table: table.rendered(dropping: ["CREATED", "STARTED"]))
     if let reason = result["on_hold"]?.stringValue { StandardStreams.error("its queue is on hold: \(reason)\n") }
   }

@@ -70,23 +70,17 @@ struct JobList: AsyncParsableCommand {
 
   /// Renders the compact table, meant for 80 columns.
   private static func narrowTable(_ jobs: [JSON]) -> String {
-    var table = Table([("JOB", .left), ("RUNNER", .left), ("STATUS", .left), ("AGE", .right), ("TOOK", .right)])
-    for job in jobs {
-      let names = ["id", "runner", "status"].map { job[$0]?.cell ?? "-" }
-      table.add(
-        names + [ShortTime.since(job["created_at"]), ShortTime.between(job["started_at"], job["completed_at"])])
+    let rows = jobs.map { job in
+      job.cells("id", "runner", "status")
+        + [ShortTime.since(job["created_at"]), ShortTime.between(job["started_at"], job["completed_at"])]
     }
-    return table.rendered
+    return Table(["JOB", "RUNNER", "STATUS", "AGE", "TOOK"], rightAligned: ["AGE", "TOOK"], rows: rows).rendered
   }
 
   private static func wideTable(_ jobs: [JSON]) -> String {
-    let columns = ["id", "runner", "executor", "status", "attempt", "created_at", "completed_at"]
-    var table = Table(
-      zip(["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED"], columns).map {
-        ($0, $1 == "attempt" ? .right : .left)
-      })
-    for job in jobs { table.add(columns.map { job[$0]?.cell ?? "-" }) }
-    return table.rendered
+    let header = ["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED"]
+    let rows = jobs.map { $0.cells("id", "runner", "executor", "status", "attempt", "created_at", "completed_at") }
+    return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }
 
   private func query(_ filters: [(String, JSON)], _ cursor: String?, remaining: Int) -> JSON {

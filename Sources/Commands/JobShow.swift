@@ -22,27 +22,25 @@ struct JobShow: AsyncParsableCommand {
   }
 
   static func text(_ job: JSON) -> String {
-    var rows: [(String, String)] = [("job", job["id"]?.cell ?? "-"), ("status", job["status"]?.cell ?? "-")]
+    var rows: [(String, String)] = [("job", job[cell: "id"]), ("status", job[cell: "status"])]
     if let reason = job["waiting"]?.stringValue { rows.append(("waiting", reason)) }
     let dependents = job["dependents"]?.elements.map(\.cell) ?? []
     if !dependents.isEmpty { rows.append(("needed by", dependents.joined(separator: ", "))) }
     for name in ["runner", "node", "executor", "caller_id", "context_id", "created_at", "started_at", "completed_at"] {
-      rows.append((name.replacing("_", with: " "), job[name]?.cell ?? "-"))
+      rows.append((name.replacing("_", with: " "), job[cell: name]))
     }
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
     if let error = job["result"]?["error"]?.stringValue { rows.append(("error", summary(error))) }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
-    var table = Table([("ABOUT", .left), ("VALUE", .left)])
-    for (name, value) in rows { table.add([name, value]) }
+    let table = Table(["ABOUT", "VALUE"], rows: rows.map { [$0, $1] })
     let attempts = job["attempts"]?.elements ?? []
     guard !attempts.isEmpty else { return table.rendered }
-    var list = Table([("ATTEMPT", .right), ("NODE", .left), ("STARTED", .left), ("ENDED", .left), ("OUTCOME", .left)])
-    for attempt in attempts {
+    let history = attempts.map { attempt in
       let outcome = [attempt["outcome"]?.cell ?? "running", attempt["reason"]?.stringValue.map(summary)]
-      list.add(
-        ["attempt", "node", "started_at", "ended_at"].map { attempt[$0]?.cell ?? "-" }
-          + [outcome.compactMap(\.self).joined(separator: ": ")])
+      return attempt.cells("attempt", "node", "started_at", "ended_at")
+        + [outcome.compactMap(\.self).joined(separator: ": ")]
     }
+    let list = Table(["ATTEMPT", "NODE", "STARTED", "ENDED", "OUTCOME"], rightAligned: ["ATTEMPT"], rows: history)
     return table.rendered + "\n" + list.rendered(dropping: ["ENDED", "STARTED"])
   }
 

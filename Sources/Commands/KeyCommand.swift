@@ -45,8 +45,8 @@ struct KeyCreate: AsyncParsableCommand {
   var runner: [String] = []
   @Option(help: "The only caller_id that its jobs may have, whose limits then hold for the key. (default: any)")
   var callerID: String?
-  @Option(help: ArgumentHelp("When it expires, as RFC 3339. (default: never)", valueName: "time")) var expiresAt:
-    String?
+  @Option(help: ArgumentHelp("When it expires, as RFC 3339. (default: never)", valueName: "time"))
+  var expiresAt: String?
   @Option(
     help: ArgumentHelp("Its lifetime, such as 90d, 12h or 30m, by this machine's clock.", valueName: "duration"))
   var expiresIn: String?
@@ -105,13 +105,11 @@ struct KeyList: AsyncParsableCommand {
     func list(_ value: JSON?, none: String) -> String {
       value?.arrayValue.map { $0.map(\.cell).joined(separator: ",") } ?? none
     }
-    var table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES"].map { ($0, .left) })
-    for key in result.elements {
-      table.add([
-        key["name"]?.cell ?? "-", key["state"]?.cell ?? "-", list(key["scopes"], none: "-"),
-        list(key["runners"], none: "all"), key["created_at"]?.cell ?? "-", key["expires_at"]?.cell ?? "-",
-      ])
+    let rows = result.elements.map { key in
+      let access = [list(key["scopes"], none: "-"), list(key["runners"], none: "all")]
+      return key.cells("name", "state") + access + key.cells("created_at", "expires_at")
     }
+    let table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES"], rows: rows)
     StandardStreams.out(table: lists.isWide ? table.rendered : table.rendered(dropping: ["CREATED", "RUNNERS"]))
   }
 }

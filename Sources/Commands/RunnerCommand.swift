@@ -14,8 +14,7 @@ struct RunnerCommand: ParsableCommand {
       """,
     subcommands: [
       RunnerRegister.self, RunnerList.self, RunnerStatusCommand.self, RunnerStart.self, RunnerStop.self,
-      RunnerMove.self,
-      RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRemove.self,
+      RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRemove.self,
     ])
 }
 
@@ -75,9 +74,7 @@ struct RunnerList: AsyncParsableCommand {
   }
 
   private static func table(_ result: JSON) -> String {
-    var table = Table([("NAME", .left), ("STATE", .left)])
-    for pair in result.elements where pair.elements.count == 2 { table.add(pair.elements.map(\.cell)) }
-    return table.rendered
+    Table(["NAME", "STATE"], rows: result.elements.map { $0.elements.map(\.cell) }.filter { $0.count == 2 }).rendered
   }
 }
 
@@ -96,12 +93,6 @@ struct RunnerStatusCommand: AsyncParsableCommand {
   @Argument(help: "The runner. (default: all)", completion: .runnerName) var name: String?
   @OptionGroup var lists: ListOptions
 
-  private static let columns: [(key: String, alignment: Table.Alignment)] = [
-    ("name", .left), ("queue", .left), ("node", .left), ("state", .left), ("epoch", .right), ("concurrency", .right),
-    ("queued", .right), ("waits", .right), ("running", .right), ("completed", .right), ("failed", .right),
-    ("timeout", .right),
-  ]
-
   func run() async throws {
     let node = try NodeConnection.open(client)
     let result =
@@ -111,15 +102,14 @@ struct RunnerStatusCommand: AsyncParsableCommand {
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
     if lists.print(statuses, client) { return }
-    var table = Table(Self.columns.map { ($0.key.uppercased(), $0.alignment) })
-    for status in statuses.elements {
-      table.add(
-        Self.columns.map { column in
-          column.key == "waits" ? ShortTime.since(status["waiting_since"]) : status[column.key]?.cell ?? "-"
-        })
+    let numbers = ["EPOCH", "CONCURRENCY", "QUEUED", "WAITS", "RUNNING", "COMPLETED", "FAILED", "TIMEOUT"]
+    let header = ["NAME", "QUEUE", "NODE", "STATE"] + numbers
+    let rows = statuses.elements.map { status in
+      header.map { $0 == "WAITS" ? ShortTime.since(status["waiting_since"]) : status[cell: $0.lowercased()] }
     }
-    let lesser = lists.isWide ? [] : ["EPOCH", "TIMEOUT", "COMPLETED", "QUEUE", "CONCURRENCY"]
-    StandardStreams.out(table: table.rendered(dropping: lesser))
+    let table = Table(header, rightAligned: Set(numbers), rows: rows)
+    let optionalColumns = lists.isWide ? [] : ["EPOCH", "TIMEOUT", "COMPLETED", "QUEUE", "CONCURRENCY"]
+    StandardStreams.out(table: table.rendered(dropping: optionalColumns))
   }
 }
 

@@ -14,8 +14,7 @@ struct ScheduleCommand: ParsableCommand {
       """,
     subcommands: [
       ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, SchedulePause.self,
-      ScheduleResume.self,
-      ScheduleTrigger.self, ScheduleDelete.self,
+      ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self,
     ])
 }
 
@@ -103,13 +102,12 @@ struct ScheduleList: AsyncParsableCommand {
   func run() async throws {
     let schedules = try await client.call("schedule.list", .array([]))
     if lists.print(schedules, client) { return }
-    var table = Table([("SCHEDULE", .left), ("RUNNER", .left), ("WHEN", .left), ("NEXT", .left)])
-    for schedule in schedules.elements {
-      let timing = schedule["cron"]?.cell ?? "every \(schedule["every_seconds"]?.cell ?? "-") s"
+    let rows = schedules.elements.map { schedule in
+      let timing = schedule["cron"]?.cell ?? "every \(schedule[cell: "every_seconds"]) s"
       let next = schedule["paused"] == true ? "paused" : schedule["next"]?[0]?.cell ?? "-"
-      table.add([schedule["name"]?.cell ?? "-", schedule["job"]?["runner"]?.cell ?? "-", timing, next])
+      return [schedule[cell: "name"], schedule["job"]?["runner"]?.cell ?? "-", timing, next]
     }
-    StandardStreams.out(table: table.rendered)
+    StandardStreams.out(table: Table(["SCHEDULE", "RUNNER", "WHEN", "NEXT"], rows: rows).rendered)
   }
 }
 
@@ -125,8 +123,7 @@ struct ScheduleShow: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    let schedule = try await client.call("schedule.get", ["name": .string(name)])
-    StandardStreams.out(json: schedule)
+    StandardStreams.out(json: try await client.call("schedule.get", ["name": .string(name)]))
   }
 }
 
@@ -177,7 +174,6 @@ struct ScheduleTrigger: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    let id = try await client.call("schedule.trigger", ["name": .string(name)])
-    client.print(id: id)
+    client.print(id: try await client.call("schedule.trigger", ["name": .string(name)]))
   }
 }

@@ -30,13 +30,8 @@ struct WebhookList: AsyncParsableCommand {
   func run() async throws {
     let webhooks = try await client.call("webhook.list", .array([]))
     if lists.print(webhooks, client) { return }
-    var table = Table([
-      ("WEBHOOK", .left), ("NODE", .left), ("SERVER", .left), ("DELIVERED", .right), ("WAITING", .right),
-      ("PROBLEM", .left),
-    ])
-    for webhook in webhooks.elements {
-      table.add(["name", "node", "server", "delivered", "waiting", "problem"].map { webhook[$0]?.cell ?? "-" })
-    }
-    StandardStreams.out(table: table.rendered)
+    let header = ["WEBHOOK", "NODE", "SERVER", "DELIVERED", "WAITING", "PROBLEM"]
+    let rows = webhooks.elements.map { $0.cells("name", "node", "server", "delivered", "waiting", "problem") }
+    StandardStreams.out(table: Table(header, rightAligned: ["DELIVERED", "WAITING"], rows: rows).rendered)
   }
 }

@@ -10,9 +10,12 @@ package struct ConfigurationPresentation {
 
   /// A table with one row per setting: path, value and source.
   package var table: String {
-    var table = Table([("SETTING", .left), ("VALUE", .left), ("SOURCE", .left)])
-    for (path, value, source) in rows { table.add([path, value.text, source]) }
-    return table.rendered
+    let node = [
+      ["(node name)", JSON.string(loaded.configuration.nodeName.rawValue).text, ""],
+      ["(data directory)", JSON.string(loaded.configuration.dataDirectory).text, ""],
+    ]
+    let rows = node + settings.map { ["\($0.path)", $0.shown.text, "\($0.source)"] }
+    return Table(["SETTING", "VALUE", "SOURCE"], rows: rows).rendered
   }
 
   /// `{"node": …, "configuration": {…}, "sources": {"api.listen": "default", …}}`
@@ -29,22 +32,10 @@ package struct ConfigurationPresentation {
     ]
   }
 
-  private var rows: [(String, JSON, String)] {
-    let configuration = loaded.configuration
-    return [
-      ("(node name)", .string(configuration.nodeName.rawValue), ""),
-      ("(data directory)", .string(configuration.dataDirectory), ""),
-    ] + settings.map { ("\($0.path)", $0.shown, "\($0.source)") }
-  }
-
   /// The effective settings, without those of the unused store.
   private var settings: [EffectiveSetting] {
-    let unused: SettingPath
-    switch loaded.configuration.store {
-    case .sqlite: unused = .root + "store" + "postgres"
-    case .postgres: unused = .root + "store" + "sqlite"
-    }
-    return loaded.effective.filter { !$0.path.components.starts(with: unused.components) }
+    let unused = if case .sqlite = loaded.configuration.store { "postgres" } else { "sqlite" }
+    return loaded.effective.filter { !$0.path.components.starts(with: [.key("store"), .key(unused)]) }
   }
 
   /// Nests the settings into one document. Settings with a common path prefix must be adjacent.
@@ -57,13 +48,9 @@ package struct ConfigurationPresentation {
       groups[groups.count - 1].1.append((path.dropFirst(), value))
     }
     if case .index = first { return .array(groups.map { tree($0.1) }) }
-    return .object(
-      JSONObject(
-        members:
-          groups.map { component, members in
-            guard case .key(let key) = component else { preconditionFailure("a list has indexes only") }
-            return (key, tree(members))
-          }))
+    var object = JSONObject()
+    for case (.key(let key), let members) in groups { object[key] = tree(members) }
+    return .object(object)
   }
 }
 

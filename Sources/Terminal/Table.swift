@@ -1,23 +1,17 @@
 /// A text table with a header, aligned columns two spaces apart, and no trailing spaces. Cells are escaped, so they
 /// cannot break the layout or inject terminal commands.
 package struct Table {
-  /// The edge of a column at which its cells line up.
-  package enum Alignment { case left, right }
-
   private var header: [String]
-  private var alignments: [Alignment]
-  private var rows: [[String]] = []
+  private let rightAligned: Set<String>
+  private var rows: [[String]]
 
-  /// Creates a table with the given columns and no rows.
-  package init(_ columns: [(title: String, alignment: Alignment)]) {
-    header = columns.map(\.title)
-    alignments = columns.map(\.alignment)
-  }
-
-  /// Appends a row, which must have exactly one cell per column.
-  package mutating func add(_ cells: [String]) {
-    precondition(cells.count == header.count, "a row has a cell for each column")
-    rows.append(cells.map { $0.printable() })
+  /// Creates a table. Each row must have exactly one cell per column.
+  /// - Parameter rightAligned: the titles of the columns that are not aligned left.
+  package init(_ header: [String], rightAligned: Set<String> = [], rows: [[String]]) {
+    precondition(rows.allSatisfy { $0.count == header.count }, "a row has a cell for each column")
+    self.header = header
+    self.rightAligned = rightAligned
+    self.rows = rows.map { $0.map { $0.printable() } }
   }
 
   /// Renders the table for standard output, omitting columns only if that is a terminal and too narrow.
@@ -34,7 +28,6 @@ package struct Table {
         let index = table.header.firstIndex(of: title)
       else { continue }
       table.header.remove(at: index)
-      table.alignments.remove(at: index)
       for row in table.rows.indices { table.rows[row].remove(at: index) }
     }
     return table.rendered
@@ -49,10 +42,11 @@ package struct Table {
       var text = ""
       for (column, cell) in line.enumerated() {
         let padding = String(repeating: " ", count: widths[column] - Self.width(cell))
-        text += alignments[column] == .right ? padding + cell : cell + padding
+        text += rightAligned.contains(header[column]) ? padding + cell : cell + padding
         text += "  "
       }
-      result += text.trimmingTrailingSpaces + "\n"
+      while text.last == " " { text.removeLast() }
+      result += text + "\n"
     }
     return result
   }
@@ -68,12 +62,5 @@ package struct Table {
         || (0x1F300...0x1FAFF).contains(first) || (0x20000...0x3FFFD).contains(first)
       return sum + (isWide ? 2 : 1)
     }
-  }
-}
-
-extension String {
-  fileprivate var trimmingTrailingSpaces: String {
-    guard let last = lastIndex(where: { $0 != " " }) else { return "" }
-    return String(self[...last])
   }
 }

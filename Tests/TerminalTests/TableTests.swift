@@ -6,9 +6,9 @@ import Testing
 struct TableTests {
   @Test("aligns its columns and leaves nothing at the ends of lines")
   func alignment() {
-    var table = Table([("NAME", .left), ("QUEUED", .right), ("STATE", .left)])
-    table.add(["default", "12", "running"])
-    table.add(["x", "1234567", ""])
+    let table = Table(
+      ["NAME", "QUEUED", "STATE"], rightAligned: ["QUEUED"],
+      rows: [["default", "12", "running"], ["x", "1234567", ""]])
     #expect(
       table.rendered == """
         NAME      QUEUED  STATE
@@ -20,8 +20,7 @@ struct TableTests {
 
   @Test("leaves columns out where a terminal is too narrow, and only there")
   func narrow() {
-    var table = Table([("NAME", .left), ("ZONE", .left), ("SINCE", .left), ("STATE", .right)])
-    table.add(["n1", "a", "2026", "up"])
+    let table = Table(["NAME", "ZONE", "SINCE", "STATE"], rightAligned: ["STATE"], rows: [["n1", "a", "2026", "up"]])
     #expect(table.rendered(in: 22, dropping: ["ZONE", "SINCE"]) == "NAME  SINCE  STATE\nn1    2026      up\n")
     #expect(table.rendered(in: 12, dropping: ["ZONE", "SINCE"]) == "NAME  STATE\nn1       up\n")
     for columns in [24, nil] { #expect(table.rendered(in: columns, dropping: ["ZONE"]) == table.rendered) }
@@ -29,8 +28,7 @@ struct TableTests {
 
   @Test("keeps a row a row, whatever a name holds")
   func control() {
-    var table = Table([("A", .left)])
-    table.add(["x\ny\u{1B}[31m"])
+    let table = Table(["A"], rows: [["x\ny\u{1B}[31m"]])
     #expect(table.rendered == "A\nx\\ny\\u001b[31m\n")
   }
 
