@@ -9,61 +9,30 @@ struct JobCalls {
   /// Sent with each call, beside the id of its job.
   var fields: JSONObject = [:]
 
-  /// A job as `--dry-run` shows it.
-  struct Subject: Sendable {
-    let id: String
-    let runner: String
-    let status: String
-
-    init(_ job: JSON) {
-      id = job["id"]?.cell ?? ""
-      runner = job[cell: "runner"]
-      status = job[cell: "status"]
-    }
-  }
-
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
   private static let atATime = 16
-
-  static func table(_ jobs: [Subject]) -> String {
-    Table(["JOB", "RUNNER", "STATUS"], rows: jobs.map { [$0.id, $0.runner, $0.status] }).rendered
-  }
 
   /// Returns all matching jobs, grouped by state.
   func matching(
     _ filter: JobFilter, in states: [JobStatus]
-  ) async throws(CommandFailure) -> (jobs: [Subject], missing: MissingMembers) {
-    var jobs: [Subject] = []
-    var seen: Set<String> = []
-    var missing = MissingMembers()
-    let common = filter.members().filter { $0.0 != "status" } + [("limit", 1000), ("fields", ["runner", "status"])]
+  ) async throws(CommandFailure) -> (jobs: [JSON], missing: MissingMembers) {
+    var found = JobQueryResults()
+    var query = filter.query()
+    query["fields"] = ["runner", "status"]
     for state in states {
-      var cursor: String?
-      repeat {
-        let place = cursor.map { [("cursor", JSON.string($0))] } ?? []
-        let params = JSONObject(members: common + [("status", .string(state.rawValue))] + place)
-        let answer = try await node.answer(to: "jobs.query", .object(params))
-        missing.add(answer)
-        // A job that starts meanwhile may be found in both states.
-        jobs += (answer.result["jobs"]?.elements ?? []).map(Subject.init).filter { seen.insert($0.id).inserted }
-        cursor = answer.result["next"]?.stringValue
-      } while cursor != nil
+      query["status"] = .string(state.rawValue)
+      try await found.fetch(query, from: node)
     }
-    return (jobs, missing)
+    // A job that starts meanwhile may be found in both states.
+    var seen: Set<String> = []
+    return (found.jobs.filter { seen.insert($0[cell: "id"]).inserted }, found.missing)
   }
 
   /// Looks up jobs by id.
-  func described(_ ids: [String]) async throws(CommandFailure) -> [Subject] {
-    var jobs: [Subject] = []
-    var refusal: CommandFailure?
-    await forEach(ids, "job.get") { _, answer in
-      switch answer {
-      case .success(let job): jobs.append(Subject(job))
-      case .failure(let failure): refusal = refusal ?? failure
-      }
-    }
-    if let refusal { throw refusal }
-    return jobs
+  func described(_ ids: [String]) async throws(CommandFailure) -> [JSON] {
+    var answers: [Result<JSON, CommandFailure>] = []
+    await forEach(ids, "job.get") { answers.append($1) }
+    return try answers.map { (answer) throws(CommandFailure) in try answer.get() }
   }
 
   /// Applies `action` to each job and prints the outcomes. Continues after a refusal, and throws at the end.

@@ -21,10 +21,7 @@ struct JobFilter: ParsableArguments {
     help: ArgumentHelp("Only jobs older than this, such as 90s, 1h or 7d.", valueName: "time"))
   var olderThan: String?
 
-  @Option(
-    help:
-      "Only jobs with at least this many attempts.")
-  var minAttempts: Int?
+  @Option(help: "Only jobs with at least this many attempts.") var minAttempts: Int?
 
   /// Whether no filter is set, so that every job matches.
   var isEmpty: Bool { minAttempts == nil && [status, runner, callerID, contextID, olderThan].allSatisfy { $0 == nil } }
@@ -40,17 +37,16 @@ struct JobFilter: ParsableArguments {
     }
   }
 
-  /// Returns the equivalent `jobs.query` parameters.
-  /// - Parameter now: the local time from which `--older-than` counts back.
-  func members(now: Timestamp = .now) -> [(String, JSON)] {
-    var members: [(String, JSON)] = []
+  /// Returns the equivalent `jobs.query` parameters. `--older-than` counts back from this machine's time.
+  func query() -> JSONObject {
+    var query = JSONObject()
     for (key, value) in [("status", status), ("runner", runner), ("caller_id", callerID), ("context_id", contextID)] {
-      if let value { members.append((key, .string(value))) }
+      if let value { query[key] = .string(value) }
     }
-    if let minAttempts { members.append(("min_attempts", .int(Int64(minAttempts)))) }
+    if let minAttempts { query["min_attempts"] = .int(Int64(minAttempts)) }
     if let age = olderThan.flatMap(TimeSpan.init(argument:))?.milliseconds {
-      members.append(("created_before", .string("\(Timestamp(milliseconds: now.milliseconds - age))")))
+      query["created_before"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds - age))")
     }
-    return members
+    return query
   }
 }

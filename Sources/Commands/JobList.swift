@@ -19,8 +19,8 @@ struct JobList: AsyncParsableCommand {
   @OptionGroup var filter: JobFilter
   @Option(name: .shortAndLong, help: ArgumentHelp("The maximum number of jobs.", valueName: "jobs")) var limit = 50
   @OptionGroup var lists: ListOptions
-  @Flag(name: .shortAndLong, help: "Print executors, attempts and full timestamps too, as -o wide does.") var wide =
-    false
+  @Flag(name: .shortAndLong, help: "Print executors, attempts and full timestamps too, as -o wide does.")
+  var wide = false
 
   @OptionGroup var redraw: WatchFlag
   @Flag(help: "With --json: payload, variables and result of each job too.") var full = false
@@ -36,32 +36,23 @@ struct JobList: AsyncParsableCommand {
     if redraw.watch {
       return try await Watch(node: node, runner: filter.runner).run { (_) throws(CommandFailure) in
         // Leave two rows for the time and the table header.
-        let (jobs, missing, _) = try await list(node.silent, limit: min(limit, max(1, Screen.size.rows - 2)))
-        return (missing.text() ?? "") + table(jobs)
+        let found = try await list(node.silent, limit: min(limit, max(1, Screen.size.rows - 2)))
+        return (found.missing.text() ?? "") + table(found.jobs)
       }
     }
-    let (jobs, missing, hasMore) = try await list(node, limit: limit)
-    missing.warn()
-    if lists.print(.array(jobs), client, name: { $0["id"] }) { return }
-    StandardStreams.out(table: table(jobs))
-    if hasMore { StandardStreams.error("there are more jobs; use --limit\n") }
+    let found = try await list(node, limit: limit)
+    found.missing.warn()
+    if lists.print(.array(found.jobs), client, name: { $0["id"] }) { return }
+    StandardStreams.out(table: table(found.jobs))
+    if found.hasMore { StandardStreams.error("there are more jobs; use --limit\n") }
   }
 
-  private func list(
-    _ node: NodeConnection, limit: Int
-  ) async throws(CommandFailure) -> (jobs: [JSON], missing: MissingMembers, hasMore: Bool) {
-    var jobs: [JSON] = []
-    var cursor: String?
-    var missing = MissingMembers()
-    let filters = filter.members()
-    repeat {
-      let answer = try await node.answer(to: "jobs.query", query(filters, cursor, remaining: limit - jobs.count))
-      missing.add(answer)
-      let page = answer.result
-      jobs += page["jobs"]?.elements ?? []
-      cursor = page["next"]?.stringValue
-    } while cursor != nil && jobs.count < limit
-    return (jobs, missing, cursor != nil)
+  private func list(_ node: NodeConnection, limit: Int) async throws(CommandFailure) -> JobQueryResults {
+    var query = filter.query()
+    if full { query["view"] = "full" }
+    var found = JobQueryResults()
+    try await found.fetch(query, from: node, limit: limit)
+    return found
   }
 
   private func table(_ jobs: [JSON]) -> String {
@@ -83,10 +74,4 @@ struct JobList: AsyncParsableCommand {
     return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }
 
-  private func query(_ filters: [(String, JSON)], _ cursor: String?, remaining: Int) -> JSON {
-    var members = filters + [("limit", .int(Int64(min(remaining, 1000))))]
-    if full { members.append(("view", "full")) }
-    if let cursor { members.append(("cursor", .string(cursor))) }
-    return .object(JSONObject(members: members))
-  }
 }

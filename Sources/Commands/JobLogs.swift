@@ -30,8 +30,8 @@ struct JobLogs: AsyncParsableCommand {
     help: "The last lines of this runner's jobs; with --follow all jobs, those that start later too.",
     completion: .runnerName)
   var runner: String?
-  @Flag(name: .shortAndLong, help: "Follow the output until the job ends; with --runner until Ctrl-C.") var follow =
-    false
+  @Flag(name: .shortAndLong, help: "Follow the output until the job ends; with --runner until Ctrl-C.")
+  var follow = false
 
   @Option(help: "Only stdout or only stderr.", completion: .list(["stdout", "stderr"]))
   var stream: String?

@@ -39,21 +39,24 @@ struct JobSelection: ParsableArguments {
       show(jobs, client)
     } else {
       if !isConfirmed, !jobs.isEmpty {
-        StandardStreams.error(JobCalls.table(Array(jobs.prefix(10))))
+        StandardStreams.error(table(Array(jobs.prefix(10))))
         if jobs.count > 10 { StandardStreams.error("and \(jobs.count - 10) more\n") }
         guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))?") else {
           throw CommandFailure.failed("nothing was done")
         }
       }
-      try await calls.make(action, for: jobs.map(\.id), isChosen: true)
+      try await calls.make(action, for: jobs.map { $0[cell: "id"] }, isChosen: true)
     }
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 
-  private func show(_ jobs: [JobCalls.Subject], _ client: ClientOptions) {
-    guard client.json else { return StandardStreams.out(JobCalls.table(jobs)) }
-    StandardStreams.out(
-      JSON.array(jobs.map { ["id": .string($0.id), "runner": .string($0.runner), "status": .string($0.status)] })
-        .pretty())
+  private func show(_ jobs: [JSON], _ client: ClientOptions) {
+    guard client.json else { return StandardStreams.out(table(jobs)) }
+    let summaries = jobs.map { job in ["id", "runner", "status"].map { (key: $0, value: JSON.string(job[cell: $0])) } }
+    StandardStreams.out(json: .array(summaries.map { .object(JSONObject(members: $0)) }))
+  }
+
+  private func table(_ jobs: [JSON]) -> String {
+    Table(["JOB", "RUNNER", "STATUS"], rows: jobs.map { $0.cells("id", "runner", "status") }).rendered
   }
 }

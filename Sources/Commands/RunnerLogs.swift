@@ -74,23 +74,19 @@ struct RunnerLogs {
 
   /// The jobs that run, and with `since` those that were created in that time and have started; the oldest first.
   private func present() async throws(CommandFailure) -> [(id: String, attempt: Int64)] {
-    let fields: JSON = ["attempt", "status", "created_at"]
     var queries: [JSONObject] = [["status": "running"]]
     if let since {
       let start = Timestamp(milliseconds: Timestamp.now.milliseconds - Int64(since / .milliseconds(1)))
       queries.append(["created_from": .string("\(start)")])
     }
+    var found = JobQueryResults()
+    for var query in queries {
+      (query["runner"], query["fields"]) = (.string(runner), ["attempt", "status", "created_at"])
+      try await found.fetch(query, from: copy.node)
+    }
     var jobs: [String: (created: String, attempt: Int64)] = [:]
-    for query in queries {
-      var query = query
-      (query["runner"], query["fields"], query["limit"]) = (.string(runner), fields, 1000)
-      repeat {
-        let page = try await copy.node.call("jobs.query", .object(query))
-        for job in page["jobs"]?.elements ?? [] where (job["attempt"]?.intValue ?? 0) > 0 {
-          jobs[job["id"]?.cell ?? ""] = (job["created_at"]?.cell ?? "", job["attempt"]?.intValue ?? 1)
-        }
-        query["cursor"] = page["next"]
-      } while query["cursor"]?.stringValue != nil
+    for job in found.jobs where (job["attempt"]?.intValue ?? 0) > 0 {
+      jobs[job["id"]?.cell ?? ""] = (job["created_at"]?.cell ?? "", job["attempt"]?.intValue ?? 1)
     }
     return jobs.sorted { ($0.value.created, $0.key) < ($1.value.created, $1.key) }.map { ($0.key, $0.value.attempt) }
   }
