@@ -12,13 +12,6 @@ struct AuthorityDirectory {
   private var keyPath: String { "\(path)/ca.key" }
   private var issuedPath: String { "\(path)/issued" }
 
-  struct Issue {
-    let certificatePath: String
-    let keyPath: String
-    let serial: String
-    let notAfter: Int64
-  }
-
   /// Names that the directory uses itself.
   private static let reserved: Set<String> = ["ca", "revoked", "issued"]
 
@@ -54,7 +47,7 @@ struct AuthorityDirectory {
   /// - Parameter replaces: whether files of an earlier certificate of that name are replaced.
   func issue(
     _ name: String, for purpose: CertificateAuthority.Purpose, days: Int, to directory: String, replaces: Bool
-  ) throws(CommandFailure) -> Issue {
+  ) throws(CommandFailure) -> (certificatePath: String, keyPath: String, serial: String, notAfter: Int64) {
     let lock = try lock()
     defer { close(lock) }
     let authority = try load()
@@ -72,8 +65,7 @@ struct AuthorityDirectory {
     try note("\(issued.serial) \(CertificateValidity.date(issued.notAfter)) \(name)\n")
     try write(issued.key, to: keyPath, mode: 0o600, replaces: replaces)
     try write(issued.certificate, to: certificatePath, mode: 0o644, replaces: replaces)
-    return Issue(
-      certificatePath: certificatePath, keyPath: keyPath, serial: issued.serial, notAfter: issued.notAfter)
+    return (certificatePath, keyPath, issued.serial, issued.notAfter)
   }
 
   /// Revokes all certificates issued for a name so far.

@@ -52,7 +52,7 @@ struct ClientOptions: ParsableArguments {
   func endpoints(_ environment: [String: String]) -> [String] {
     let named = namedEndpoints(environment)
     if !named.isEmpty { return named }
-    let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
+    let directory = DataDirectory.standard(environment: environment)
     let socket = DataDirectory.socket(in: directory)
     let isLocal = access(socket, F_OK) == 0 || access(AdminSecretFile.path(in: directory), F_OK) == 0
     return [isLocal ? "unix:\(socket)" : Self.unnamed]
@@ -63,11 +63,10 @@ struct ClientOptions: ParsableArguments {
   ///   key goes only to those. No key goes to the implicit default address, because any local user could listen there.
   func secret(_ environment: [String: String], provesNode: Bool) throws(CommandFailure) -> Secret? {
     guard let secret = try givenSecret(environment) else {
-      guard provesNode else { return nil }
-      return AdminSecretFile.load(from: DataDirectory.absolute(DataDirectory.standard(environment: environment)))
+      return provesNode ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil
     }
     guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.unnamed] else {
-      let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
+      let directory = DataDirectory.standard(environment: environment)
       throw .usage(
         "the key is not sent to \(Self.unnamed), where any user of this machine may listen: "
           + "no node was named, and \(directory) has none",

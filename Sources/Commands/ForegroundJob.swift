@@ -14,9 +14,9 @@ struct ForegroundJob {
 
   /// Makes the call, prints the result, and throws the exit status of a job that did not complete.
   func run(_ method: String, _ params: JSON) async throws {
-    let interrupt = Interrupt(job: id, node: node, stopsJob: stopsOnInterrupt)
+    let interrupt = Interrupt(self)
     await interrupt.install()
-    let copy = printsJSON ? nil : LiveCopy(id, from: node.silent) { ProgressLine.wipeTerminal() }
+    let copy = printsJSON ? nil : LiveCopy(id, from: node.silent)
     let progress = StandardStreams.errorIsTerminal ? Task { [id, node] in await Self.showProgress(of: id, node) } : nil
     let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
     progress?.cancel()
@@ -128,17 +128,11 @@ struct ForegroundJob {
 /// Handles signals while waiting for a job. Ctrl-C stops waiting; with `--stop-on-interrupt` it stops the job, as do
 /// SIGHUP (closed terminal) and SIGTERM (service manager). A second signal exits immediately.
 private final class Interrupt: Sendable {
-  private let job: String
-  private let node: NodeConnection
-  private let stopsJob: Bool
+  private let job: ForegroundJob
   /// The first signal received, or 0.
   private let first = Atomic<Int32>(0)
 
-  init(job: String, node: NodeConnection, stopsJob: Bool) {
-    self.job = job
-    self.node = node
-    self.stopsJob = stopsJob
-  }
+  init(_ job: ForegroundJob) { self.job = job }
 
   var signal: Int32? {
     let signal = first.load(ordering: .relaxed)
@@ -146,29 +140,29 @@ private final class Interrupt: Sendable {
   }
 
   func install() async {
-    for signal in stopsJob ? [SIGINT, SIGTERM, SIGHUP] : [SIGINT] {
-      await node.onSignal(signal) { self.interrupted(signal) }
+    for signal in job.stopsOnInterrupt ? [SIGINT, SIGTERM, SIGHUP] : [SIGINT] {
+      await job.node.onSignal(signal) { self.interrupted(signal) }
     }
   }
 
   private func interrupted(_ signal: Int32) {
     let isFirst = first.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
     ProgressLine.wipeTerminal()
-    guard isFirst, stopsJob else {
+    guard isFirst, job.stopsOnInterrupt else {
       StandardStreams.error(
         CommandFailure(
           message: "stopped waiting; the job continues",
           hints: [
-            "look at it with `hero-supervisor job status \(job)`",
-            "wait for it with `hero-supervisor job result \(job)`",
-            "stop it with `hero-supervisor job stop \(job)`",
+            "look at it with `hero-supervisor job status \(job.id)`",
+            "wait for it with `hero-supervisor job result \(job.id)`",
+            "stop it with `hero-supervisor job stop \(job.id)`",
           ], status: .interrupted
         ).rendered)
       exit(128 + signal)
     }
     StandardStreams.error("hero-supervisor: stopping the job; Ctrl-C again to stop waiting\n")
-    Task { [job, node] in
-      do throws(CommandFailure) { _ = try await node.call("job.stop", ["job_id": .string(job)]) } catch {
+    Task { [job] in
+      do throws(CommandFailure) { _ = try await job.node.call("job.stop", ["job_id": .string(job.id)]) } catch {
         StandardStreams.error(error.rendered)
         exit(128 + signal)
       }

@@ -77,7 +77,7 @@ struct JobFields: ParsableArguments {
         "executor": .string(executor), "timeout": Int64(exactly: timeout).map { .int($0) } ?? .double(timeout),
         "env_vars": .object(JSONObject(members: variables)), "created_at": now, "updated_at": now,
       ]
-    for (name, value) in timing.members { job[name] = value }
+    timing.add(to: &job)
     return (id, .object(job))
   }
 

@@ -95,26 +95,22 @@ struct JobTiming: ParsableArguments {
     return Timestamp(milliseconds: Timestamp.now.milliseconds + Int64(span.seconds * 1000))
   }
 
-  /// The job fields that these options set.
-  var members: [(key: String, value: JSON)] {
-    var members: [(key: String, value: JSON)] = []
-    if let priority { members.append(("priority", .int(Int64(priority)))) }
-    if let time = runAt.flatMap(Self.time) { members.append(("run_at", .string("\(time)"))) }
-    if let time = startBefore.flatMap(Self.time) { members.append(("start_before", .string("\(time)"))) }
-    if !after.isEmpty { members.append(("after", .array(after.map { .string($0) }))) }
-    if let onFailure { members.append(("on_failure", .string(onFailure))) }
-    if let limit = limit.flatMap(Self.limit) { members.append(("limit", limit)) }
+  /// Adds a field for each option that was given.
+  func add(to job: inout JSONObject) {
+    if let priority { job["priority"] = .int(Int64(priority)) }
+    if let time = runAt.flatMap(Self.time) { job["run_at"] = .string("\(time)") }
+    if let time = startBefore.flatMap(Self.time) { job["start_before"] = .string("\(time)") }
+    if !after.isEmpty { job["after"] = .array(after.map { .string($0) }) }
+    if let onFailure { job["on_failure"] = .string(onFailure) }
+    if let limit = limit.flatMap(Self.limit) { job["limit"] = limit }
     if let unique {
       var key: JSONObject = ["key": .string(unique)]
       if let uniqueFor { key["for"] = .double(uniqueFor.seconds) }
-      members.append(("unique", .object(key)))
+      job["unique"] = .object(key)
     }
-    if let maxAttempts { members.append(("max_attempts", .int(Int64(maxAttempts)))) }
-    if let retryOn { members.append(("retry_on", Self.conditions(retryOn))) }
-    if let backoff, let span = TimeSpan(argument: backoff) {
-      members.append(("backoff", ["seconds": .double(span.seconds)]))
-    }
-    return members
+    if let maxAttempts { job["max_attempts"] = .int(Int64(maxAttempts)) }
+    if let retryOn { job["retry_on"] = Self.conditions(retryOn) }
+    if let span = backoff.flatMap(TimeSpan.init(argument:)) { job["backoff"] = ["seconds": .double(span.seconds)] }
   }
 
   /// Parses comma-separated retry conditions: names and exit statuses.

@@ -7,8 +7,7 @@ struct LiveCopy {
   /// Returns the position behind the last chunk that it printed; `nil` if it printed none.
   private let task: Task<JobLogStream?, Never>
 
-  /// - Parameter willPrint: called before each chunk, e.g. to erase a progress line.
-  init(_ job: String, from node: NodeConnection, willPrint: @escaping @Sendable () -> Void) {
+  init(_ job: String, from node: NodeConnection) {
     self.node = node
     task = Task {
       var log = JobLogStream(job: job, name: "stdout")
@@ -16,7 +15,7 @@ struct LiveCopy {
       try? await Task.sleep(for: .milliseconds(300))
       while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node, waits: true) {
         guard !bytes.isEmpty || log.gap > 0 else { continue }
-        willPrint()
+        ProgressLine.wipeTerminal()
         Self.print(bytes, of: log)
         printed = log
       }

@@ -17,17 +17,13 @@ struct ManualPage {
   ///   - date: as `2026-12-21`.
   static func all(of root: JSON, date: String) -> [ManualPage] {
     let command = root["command"] ?? .null
-    let name = command["commandName"]?.stringValue ?? ""
+    let name = command.commandName
     let own = ManualPage(name: name, command: command, path: name, date: date)
     return [own]
       + commands(of: command).map { child in
-        let word = child["commandName"]?.stringValue ?? ""
-        return ManualPage(name: "\(name)-\(word)", command: child, path: "\(name) \(word)", date: date)
+        ManualPage(
+          name: "\(name)-\(child.commandName)", command: child, path: "\(name) \(child.commandName)", date: date)
       }
-  }
-
-  private init(name: String, command: JSON, path: String, date: String) {
-    (self.name, self.command, self.path, self.date) = (name, command, path, date)
   }
 
   /// Returns the subcommands that `--help` lists.
@@ -40,7 +36,7 @@ struct ManualPage {
   private var isProgram: Bool { !path.contains(" ") }
 
   var text: String {
-    let abstract = (command["abstract"]?.stringValue ?? "").trimmingFullStop
+    let abstract = command.abstract.hasSuffix(".") ? String(command.abstract.dropLast()) : command.abstract
     var page = """
       .\\" Made by `hero-supervisor manual` of what the commands say by --help.
       .TH \(Self.escaped(name.uppercased())) 1 \(date) "Hero Supervisor \(Program.version)" "User Commands"
@@ -53,36 +49,32 @@ struct ManualPage {
     if commands.isEmpty {
       page += Self.synopsis(command, path) + Self.description(command)
       page += Self.options(Self.arguments(of: command), heading: ".SH OPTIONS")
-    } else if isProgram {
+    } else {
       page += ".B \(Self.escaped(path))\n.I command\n[\\fIoption\\fR ...]\n"
       page += Self.description(command) + ".SH COMMANDS\n"
-      for child in commands {
-        let word = child["commandName"]?.stringValue ?? ""
-        page += ".TP\n.BR \(Self.escaped("\(name)-\(word)")) (1)\n"
-        page += "\(Self.escaped(child["abstract"]?.stringValue ?? ""))\n"
-      }
-    } else {
-      page += group(commands)
+      page += isProgram ? commands.map(reference).joined() : group(commands)
     }
     let others = isProgram ? ".BR systemctl (1)" : ".BR hero\\-supervisor (1)"
     return page + ".SH SEE ALSO\n\(others)\n"
+  }
+
+  /// Renders a cross-reference to the page of a subcommand.
+  private func reference(to child: JSON) -> String {
+    ".TP\n.BR \(Self.escaped("\(name)-\(child.commandName)")) (1)\n\(Self.escaped(child.abstract))\n"
   }
 
   /// Renders a subsection for each command of a group, followed by their common options.
   private func group(_ commands: [JSON]) -> String {
     let sets = commands.map(Self.arguments)
     let common = sets[0].filter { argument in sets.allSatisfy { $0.contains(argument) } }
-    var page = ".B \(Self.escaped(path))\n.I command\n[\\fIoption\\fR ...]\n"
-    page += Self.description(command) + ".SH COMMANDS\n"
+    var page = ""
     for (child, arguments) in zip(commands, sets) {
-      let word = child["commandName"]?.stringValue ?? ""
-      page += ".SS \(Self.escaped(word))\n\(Self.escaped(child["abstract"]?.stringValue ?? ""))\n.PP\n"
-      page += Self.synopsis(child, "\(path) \(word)")
+      page += ".SS \(Self.escaped(child.commandName))\n\(Self.escaped(child.abstract))\n.PP\n"
+      page += Self.synopsis(child, "\(path) \(child.commandName)")
       page += Self.prose(child, heading: nil)
       for grandchild in Self.commands(of: child) {
-        let name = grandchild["commandName"]?.stringValue ?? ""
-        page += ".PP\n" + Self.synopsis(grandchild, "\(path) \(word) \(name)")
-        page += ".PP\n\(Self.escaped(grandchild["abstract"]?.stringValue ?? ""))\n"
+        page += ".PP\n" + Self.synopsis(grandchild, "\(path) \(child.commandName) \(grandchild.commandName)")
+        page += ".PP\n\(Self.escaped(grandchild.abstract))\n"
         page += Self.prose(grandchild, heading: nil) + Self.options(Self.arguments(of: grandchild), heading: nil)
       }
       page += Self.options(arguments.filter { !common.contains($0) }, heading: nil)
@@ -95,7 +87,7 @@ struct ManualPage {
   /// Renders the DESCRIPTION section from the command's abstract and discussion.
   private static func description(_ command: JSON) -> String {
     let prose = prose(command, heading: ".SH")
-    let start = ".SH DESCRIPTION\n\(escaped(command["abstract"]?.stringValue ?? ""))\n"
+    let start = ".SH DESCRIPTION\n\(escaped(command.abstract))\n"
     return start + (prose.isEmpty || prose.hasPrefix(".") ? "" : ".PP\n") + prose
   }
 
@@ -143,7 +135,7 @@ struct ManualPage {
     var text = heading.map { "\($0)\n" } ?? ""
     for argument in arguments {
       let standard = argument["defaultValue"]?.stringValue.map { " (default: \($0))" } ?? ""
-      text += ".TP\n\(title(argument))\n\(escaped((argument["abstract"]?.stringValue ?? "") + standard))\n"
+      text += ".TP\n\(title(argument))\n\(escaped(argument.abstract + standard))\n"
     }
     return text
   }
@@ -201,8 +193,9 @@ struct ManualPage {
   }
 }
 
-extension String {
-  fileprivate var trimmingFullStop: String { hasSuffix(".") ? String(dropLast()) : self }
+extension JSON {
+  fileprivate var commandName: String { self["commandName"]?.stringValue ?? "" }
+  fileprivate var abstract: String { self["abstract"]?.stringValue ?? "" }
 }
 
 extension StringProtocol {

@@ -22,7 +22,7 @@ struct NodeConnection: Sendable {
     for text in options.endpoints(environment) {
       do throws(EndpointError) { endpoints.append(try Endpoint(parsing: text)) } catch { throw .usage("\(error)") }
     }
-    let directory = DataDirectory.absolute(DataDirectory.standard(environment: environment))
+    let directory = DataDirectory.standard(environment: environment)
     let provesNode = endpoints.allSatisfy { endpoint in
       endpoint.socket.map { sharesOwnerWithKey($0, in: directory) } ?? false
     }

@@ -49,14 +49,11 @@ struct NodeOptions: ParsableArguments {
   /// Reads all layers.
   /// - Throws: `CommandFailure` with all problems found.
   func load(missingSecrets: ConfigurationLoader.MissingSecrets = .areProblems) throws -> ConfigurationLoader.Loaded {
-    let environment = processEnvironment()
     func setting(_ flag: String, _ path: String, _ value: String?) -> FlagSetting {
       FlagSetting(flag: flag, path: path, values: value.map { [$0] } ?? [])
     }
-    let variable = environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
-    let loader = ConfigurationLoader(
-      file: file ?? variable, environment: environment,
-      unreadableVariables: ProgramArguments.unreadableVariables(),
+    return try ConfigurationLoader.load(
+      file: file,
       flags: [
         setting("--api", "api.listen", api),
         setting("--cluster", "cluster.listen", cluster),
@@ -65,6 +62,20 @@ struct NodeOptions: ParsableArguments {
         setting("--log-level", "log.level", logLevel),
         setting("--log-format", "log.format", logFormat),
       ], nodeName: name, dataDirectory: dataDir, missingSecrets: missingSecrets)
+  }
+}
+
+extension ConfigurationLoader {
+  /// Loads a configuration in this process's environment. `file` defaults to `HERO_CONFIG`.
+  static func load(
+    file: String?, unreadableVariables: Set<String> = ProgramArguments.unreadableVariables(), flags: [FlagSetting] = [],
+    nodeName: String? = nil, dataDirectory: String?, missingSecrets: MissingSecrets
+  ) throws(CommandFailure) -> Loaded {
+    let environment = processEnvironment()
+    let loader = ConfigurationLoader(
+      file: file ?? environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }, environment: environment,
+      unreadableVariables: unreadableVariables, flags: flags, nodeName: nodeName, dataDirectory: dataDirectory,
+      missingSecrets: missingSecrets)
     do throws(ConfigurationError) { return try loader.load() } catch { throw CommandFailure(error) }
   }
 }

@@ -62,15 +62,15 @@ package struct UnknownCommand {
   /// Finds the first unknown subcommand; returns `nil` if the arguments name a valid command or omit it.
   package init?(_ arguments: [String], of root: any ParsableCommand.Type) {
     var command = root
-    var group: [String] = [Self.name(root)]
+    var group: [String] = [root._commandName]
     for argument in arguments {
       let commands = command.configuration.subcommands
       // Leave options, and the arguments of a leaf command, to the parser.
       guard !commands.isEmpty, !argument.hasPrefix("-"), argument != "help" else { return nil }
-      guard let next = commands.first(where: { Self.name($0) == argument }) else {
+      guard let next = commands.first(where: { $0._commandName == argument }) else {
         word = argument
         self.group = group
-        known = commands.filter { $0.configuration.shouldDisplay }.map(Self.name)
+        known = commands.filter { $0.configuration.shouldDisplay }.map { $0._commandName }
         return
       }
       command = next
@@ -78,8 +78,6 @@ package struct UnknownCommand {
     }
     return nil
   }
-
-  private static func name(_ command: any ParsableCommand.Type) -> String { command._commandName }
 
   /// The usage error, which lists the valid commands and suggests a close match.
   package var failure: CommandFailure {

@@ -15,7 +15,7 @@ struct RunnerStart: AsyncParsableCommand {
   @OptionGroup var which: WhichRunners
 
   func run() async throws {
-    try await which.act(client, one: "start_runner", all: "start_all", extra: nil, done: "started")
+    try await which.act(client, one: "start_runner", all: "start_all", done: "started")
   }
 }
 
@@ -33,7 +33,7 @@ struct RunnerStop: AsyncParsableCommand {
   @Flag(help: "Stop the running jobs too, which fail.") var force = false
 
   func run() async throws {
-    try await which.act(client, one: "stop_runner", all: "stop_all", extra: ("force", .bool(force)), done: "stopped")
+    try await which.act(client, one: "stop_runner", all: "stop_all", options: ["force": .bool(force)], done: "stopped")
   }
 }
 
@@ -48,13 +48,10 @@ struct WhichRunners: ParsableArguments {
   }
 
   /// Calls the method for one runner or for all, and prints each outcome.
-  func act(
-    _ client: ClientOptions, one: String, all method: String, extra: (key: String, value: JSON)?, done: String
-  ) async throws {
+  func act(_ client: ClientOptions, one: String, all: String, options: JSONObject = [:], done: String) async throws {
     let node = try NodeConnection.open(client)
-    var members: [(String, JSON)] = name.map { [("actor_id", .string($0))] } ?? []
-    if let extra { members.append((extra.key, extra.value)) }
-    let answer = try await node.answer(to: name == nil ? method : one, .object(JSONObject(members: members)))
+    let params = JSONObject(members: (name.map { [("actor_id", .string($0))] } ?? []) + options.members)
+    let answer = try await node.answer(to: name == nil ? all : one, .object(params))
     let result = answer.result
     MissingMembers(answer).warn(one: "its runners stay as they are", several: "their runners stay as they are")
     let outcomes: [(name: String, outcome: String)] =
@@ -62,15 +59,13 @@ struct WhichRunners: ParsableArguments {
         result.elements.filter { $0.elements.count == 2 }.map { ($0.elements[0].cell, $0.elements[1].cell) }
       }
     if client.json { StandardStreams.out(json: result) }
-    var failures = 0
     for (name, outcome) in outcomes {
-      if outcome == "success" {
-        if !client.json { StandardStreams.out("\(done) \(name)\n") }
-      } else {
-        failures += 1
+      if outcome != "success" {
         StandardStreams.error("hero-supervisor: \("\(name): \(outcome)".printableBelow)\n")
+      } else if !client.json {
+        StandardStreams.out("\(done) \(name)\n")
       }
     }
-    if failures > 0 { throw ExitCode(ExitStatus.failed.rawValue) }
+    if outcomes.contains(where: { $0.outcome != "success" }) { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 }

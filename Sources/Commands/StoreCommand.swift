@@ -37,12 +37,8 @@ struct StoreOptions: ParsableArguments {
 
   /// Reads the layers that a node reads; secrets that only a node needs may be missing.
   func load() throws(CommandFailure) -> NodeConfiguration {
-    let environment = processEnvironment()
-    let variable = environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
-    let loader = ConfigurationLoader(
-      file: file ?? variable, environment: environment, dataDirectory: dataDir, missingSecrets: .areWarnings)
-    let loaded: ConfigurationLoader.Loaded
-    do throws(ConfigurationError) { loaded = try loader.load() } catch { throw CommandFailure(error) }
+    let loaded = try ConfigurationLoader.load(
+      file: file, unreadableVariables: [], dataDirectory: dataDir, missingSecrets: .areWarnings)
     if case .postgres(let postgres) = loaded.configuration.store, postgres.url.reveal().isEmpty {
       let problems = loaded.warnings.filter { $0.path.hasPrefix("store.") }
       throw CommandFailure(ConfigurationError(problems: problems))

@@ -42,11 +42,7 @@ struct StoreExport: AsyncParsableCommand {
     try await store.withStore(MovableStore.openForExport) { store in
       var (file, beginning): (ExportFile, ExportFile.Beginning?) = (.standardOutput, nil)
       if let output {
-        if resume {
-          (file, beginning) = try ExportFile.resume(output, of: store.identity)
-        } else {
-          file = try ExportFile.make(output)
-        }
+        (file, beginning) = try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
       }
       var run = ExportRun(store, into: file, after: beginning)
       do { try await run.run() } catch let error as JobStoreError {

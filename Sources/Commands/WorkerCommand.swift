@@ -57,14 +57,16 @@ struct WorkerCommand: AsyncParsableCommand {
       rmdir("\(directory)/work")
       rmdir(directory)
     }
-    let loaded = try load(name: worker, directory: directory)
+    // Only the executor and job settings apply to a worker, so the other sections' secrets may be missing.
+    let loaded = try ConfigurationLoader.load(
+      file: file, flags: [FlagSetting(flag: "--log-level", path: "log.level", values: logLevel.map { [$0] } ?? [])],
+      nodeName: worker.rawValue, dataDirectory: directory, missingSecrets: .areWarnings)
     let log = loaded.configuration.log
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "worker")
     for warning in loaded.warnings { logger.warning("\(warning)") }
     let node = try NodeConnection.open(client)
     let configuration = loaded.configuration
-    let concurrency = self.concurrency
     try await Task(executorPreference: node.loop) {
       let executors = try configuration.makeExecutors(logger)
       let instance = [UInt8].random(count: 16).hexadecimal
@@ -109,17 +111,5 @@ struct WorkerCommand: AsyncParsableCommand {
         hints: ["name another parent by TMPDIR"])
     }
     return String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-  }
-
-  /// Loads the executor and job settings. The rest applies only to nodes, so its secrets may be missing.
-  private func load(name: WorkerName, directory: String) throws(CommandFailure) -> ConfigurationLoader.Loaded {
-    let environment = processEnvironment()
-    let variable = environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
-    let loader = ConfigurationLoader(
-      file: file ?? variable, environment: environment,
-      unreadableVariables: ProgramArguments.unreadableVariables(),
-      flags: [FlagSetting(flag: "--log-level", path: "log.level", values: logLevel.map { [$0] } ?? [])],
-      nodeName: name.rawValue, dataDirectory: directory, missingSecrets: .areWarnings)
-    do throws(ConfigurationError) { return try loader.load() } catch { throw CommandFailure(error) }
   }
 }

@@ -23,17 +23,11 @@ package enum Colours {
         // Odd padding leaves one leading space; a comma separates the state from its details.
         let word = cell.drop { $0 == " " }.prefix { $0 != "," }
         guard let (code, _) = codes.first(where: { $0.words.contains(String(word)) }) else { continue }
-        cells[place] = cell.replacingCharacters(of: word, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")
+        cells[place].replaceSubrange(word.startIndex..<word.endIndex, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")
       }
       lines[index] = cells.joined(separator: "  ")
     }
     return lines.joined(separator: "\n")
-  }
-}
-
-extension String {
-  fileprivate func replacingCharacters(of part: Substring, with text: String) -> String {
-    self[..<part.startIndex] + text + self[part.endIndex...]
   }
 }
 

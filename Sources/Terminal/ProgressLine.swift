@@ -1,8 +1,8 @@
 import Glibc
 
-/// A status line on standard error, redrawn in place. By default it prints only to a terminal.
+/// A status line on standard error, redrawn in place. It prints only to a terminal.
 package struct ProgressLine: ~Copyable {
-  private let isShown: Bool
+  private let isShown = StandardStreams.errorIsTerminal
   private var isDrawn = false
 
   /// Erases from the cursor to the end of its line (ECMA-48, EL).
@@ -13,8 +13,8 @@ package struct ProgressLine: ~Copyable {
     if StandardStreams.errorIsTerminal { StandardStreams.error(Array("\r\(wipe)".utf8)) }
   }
 
-  /// Creates a line that is not drawn yet; if `isShown` is false, it never prints.
-  package init(isShown: Bool = StandardStreams.errorIsTerminal) { self.isShown = isShown }
+  /// Creates a line that is not drawn yet.
+  package init() {}
 
   /// Replaces the line with `text`, escaped and truncated to the terminal's width.
   package mutating func show(_ text: String) {
@@ -27,8 +27,7 @@ package struct ProgressLine: ~Copyable {
 
   /// Erases the line if it is drawn.
   package mutating func clear() {
-    guard isDrawn else { return }
-    StandardStreams.error(Array("\r\(Self.wipe)".utf8))
+    if isDrawn { Self.wipeTerminal() }
     isDrawn = false
   }
 
