@@ -20,6 +20,7 @@ final class AuditFile: Sendable {
     let number: Int32
     init(_ number: Int32) { self.number = number }
     deinit { Glibc.close(number) }
+    func write(_ bytes: [UInt8]) -> (Int, Int32) { withExtendedLifetime(self) { writeLog(bytes, to: number) } }
   }
 
   private struct State {
@@ -96,7 +97,7 @@ final class AuditFile: Sendable {
     while let next = takeWaiting() {
       // Terminate a partially written line, so that it does not merge with the next one.
       let start = next.endsLine ? [lineEnd] : []
-      let outcome = try? await loop.blocking { Self.write(start + next.lines, to: next.descriptor) }
+      let outcome = try? await loop.blocking { next.descriptor.write(start + next.lines) }
       let (count, code) = outcome ?? (0, EIO)
       let whole = max(0, count - start.count)
       let written = next.lines[..<whole].count { $0 == lineEnd }
@@ -120,20 +121,6 @@ final class AuditFile: Sendable {
       defer { state.waiting = [] }
       return (state.descriptor, state.endsMidLine, state.waiting)
     }
-  }
-
-  /// - Returns: how many bytes were written, and the error that ended it.
-  private static func write(_ bytes: [UInt8], to descriptor: Descriptor) -> (Int, Int32) {
-    var offset = 0
-    while offset < bytes.count {
-      let count = bytes[offset...].withUnsafeBytes { Glibc.write(descriptor.number, $0.baseAddress, $0.count) }
-      if count > 0 {
-        offset += count
-      } else if errno != EINTR {
-        return (offset, errno)
-      }
-    }
-    return (offset, 0)
   }
 
   private func lost(_ count: Int, _ reason: String) {

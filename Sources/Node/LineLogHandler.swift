@@ -19,7 +19,7 @@ package struct LineLogHandler: LogHandler {
   /// - Parameter write: receives each formatted line, including its newline.
   package init(
     label: String, configuration: LogConfiguration,
-    write: @escaping @Sendable ([UInt8]) -> Void = { LineLogHandler.writeToStandardError($0) }
+    write: @escaping @Sendable ([UInt8]) -> Void = { writeLog($0, to: STDERR_FILENO) }
   ) {
     self.label = label
     self.write = write
@@ -41,18 +41,19 @@ package struct LineLogHandler: LogHandler {
     write(line.bytes(format))
   }
 
-  /// Writes a line with one write(2), continuing after a partial write (a full pipe).
-  package static func writeToStandardError(_ line: [UInt8]) {
-    line.withUnsafeBytes { bytes in
-      var rest = bytes[...]
-      while !rest.isEmpty {
-        let count = Glibc.write(STDERR_FILENO, UnsafeRawBufferPointer(rebasing: rest).baseAddress, rest.count)
-        if count > 0 {
-          rest = rest.dropFirst(count)
-        } else if errno != EINTR {
-          return
-        }
-      }
+}
+
+/// Writes log lines with one write(2), continuing after a signal or a partial write.
+/// - Returns: the number of bytes written, and the errno(3) that stopped the write, or 0.
+@discardableResult package func writeLog(_ bytes: [UInt8], to descriptor: Int32) -> (Int, Int32) {
+  var offset = 0
+  while offset < bytes.count {
+    let count = bytes[offset...].withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+    if count > 0 {
+      offset += count
+    } else if errno != EINTR {
+      return (offset, errno)
     }
   }
+  return (offset, 0)
 }

@@ -29,13 +29,7 @@ struct LogLine {
       Self.appendEscaped(key, to: &line, quotes: false)
       line += "="
       let value = value.description
-      if Self.needsQuotes(value) {
-        line += "\""
-        Self.appendEscaped(value, to: &line, quotes: true)
-        line += "\""
-      } else {
-        line += value
-      }
+      if Self.needsQuotes(value) { Self.appendJSON(value, to: &line) } else { line += value }
     }
     return Array((line + "\n").utf8)
   }
@@ -84,19 +78,8 @@ struct LogLine {
 
   private static func appendJSON(_ string: String, to line: inout String) {
     line += "\""
-    defer { line += "\"" }
-    if isPlain(string) {
-      line += string
-      return
-    }
-    for scalar in string.unicodeScalars {
-      switch scalar {
-      case "\"": line += "\\\""
-      case "\\": line += "\\\\"
-      case _ where scalar.isUnprintable: line += scalar.escaped
-      default: line.unicodeScalars.append(scalar)
-      }
-    }
+    appendEscaped(string, to: &line, quotes: true)
+    line += "\""
   }
 
   /// Whether there is certainly nothing to escape, as in most texts.

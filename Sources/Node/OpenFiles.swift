@@ -21,20 +21,18 @@ struct OpenFiles: Equatable {
   init(limit: Int, connections wanted: Int, slots: Int) {
     self.limit = limit
     // Reserve at most half, or a low limit would leave nothing for clients.
-    kept = min(max(Self.minimumReserve, 256 + Self.filesPerJob * slots), limit / 2)
+    kept = min(Self.reserve(slots: slots), limit / 2)
     let available = limit - kept
     // Connections that are being rejected need descriptors too (`HTTPServerConfiguration.maxRejections`).
     connections = min(wanted, max(1, available - min(256, available / 9 + 1)))
   }
 
-  /// Returns the number of descriptors that clients and the reserve need together.
-  private static func wanted(connections: Int, slots: Int) -> Int {
-    connections + 256 + max(minimumReserve, 256 + filesPerJob * slots)
-  }
+  /// Returns the number of descriptors to reserve for everything but clients.
+  private static func reserve(slots: Int) -> Int { max(minimumReserve, 256 + filesPerJob * slots) }
 
   /// Raises the soft limit as far as it is needed and the hard limit allows, and shares it.
   static func share(connections: Int, slots: Int) -> OpenFiles {
-    let wanted = wanted(connections: connections, slots: slots)
+    let wanted = connections + 256 + reserve(slots: slots)
     let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
     var limit = rlimit()
     guard getrlimit(resource, &limit) == 0 else {

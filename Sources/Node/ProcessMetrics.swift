@@ -24,21 +24,13 @@ enum ProcessMetrics {
           "process_cpu_seconds_total", "counter", "Processor time, without that of jobs.",
           Double(microseconds) / 1e6))
     }
-    if let pages = FileBytes.firstNumbers(of: "/proc/self/statm"), pages.count > 1 {
+    let statm = String(decoding: (try? FileBytes.read("/proc/self/statm").bytes) ?? [], as: UTF8.self)
+    if let pages = statm.split(separator: " ").dropFirst().first.flatMap({ Int64($0) }) {
       families.append(
         Metrics.Family(
           "process_resident_memory_bytes", "gauge", "Memory that the process has.",
-          Double(pages[1] * Int64(sysconf(Int32(_SC_PAGESIZE))))))
+          Double(pages * Int64(sysconf(Int32(_SC_PAGESIZE))))))
     }
     return families
-  }
-}
-
-extension FileBytes {
-  /// The numbers at the beginning of a small file of the kernel.
-  fileprivate static func firstNumbers(of path: String) -> [Int64]? {
-    guard let file = try? FileBytes.read(path) else { return nil }
-    return String(decoding: file.bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).prefix { Int64($0) != nil }
-      .compactMap { Int64($0) }
   }
 }

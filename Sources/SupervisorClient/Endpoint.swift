@@ -44,15 +44,10 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
       guard !path.isEmpty, !path.utf8.contains(0) else {
         throw EndpointError(text: text, reason: "the path is missing")
       }
-      host = "localhost"
-      port = 0
-      self.path = "/"
-      isSecure = false
-      socket = path
+      self.init(socket: path)
       return
     }
     var rest = Substring(text)
-    socket = nil
     var scheme = "http"
     if let separator = rest.firstRange(of: "://") {
       scheme = rest[..<separator.lowerBound].lowercased()
@@ -61,14 +56,14 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
       }
       rest = rest[separator.upperBound...]
     }
-    isSecure = scheme == "https"
     let slash = rest.firstIndex(of: "/") ?? rest.endIndex
-    path = slash == rest.endIndex ? "/" : String(rest[slash...])
+    let path = slash == rest.endIndex ? "/" : String(rest[slash...])
     let authority = rest[..<slash]
     guard path.utf8.allSatisfy({ $0 > 32 && $0 < 127 }) else {
       throw EndpointError(text: text, reason: "the path has a character that must be percent-encoded")
     }
 
+    let host: String
     let portText: Substring?
     if authority.first == "[" {
       guard let end = authority.firstIndex(of: "]") else { throw EndpointError(text: text, reason: "\"]\" is missing") }
@@ -87,14 +82,10 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     }
     let isValid = host.utf8.allSatisfy { $0 > 32 && $0 < 127 && $0 != UInt8(ascii: "@") }
     guard !host.isEmpty, isValid else { throw EndpointError(text: text, reason: "the host is missing or malformed") }
-    guard let portText else {
-      port = Self.defaultPort
-      return
-    }
-    guard let number = UInt16(portText), number > 0 else {
+    guard let port = UInt16(portText ?? "\(Self.defaultPort)"), port > 0 else {
       throw EndpointError(text: text, reason: "the port must be a number from 1 to 65535")
     }
-    port = number
+    self.init(host: host, port: port, path: path, isSecure: scheme == "https")
   }
 
   /// As it is written: `host:port`, with brackets around an IPv6 address, `https://host:port`, or `unix:PATH`.

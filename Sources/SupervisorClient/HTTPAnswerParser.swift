@@ -91,6 +91,11 @@ final class HTTPAnswerParser {
 
   private static let unreachableField = Array("hero-unreachable".utf8)
 
+  /// Returns the parser that owns `raw`.
+  fileprivate static func of(_ raw: UnsafeMutablePointer<llhttp_t>?) -> HTTPAnswerParser {
+    Unmanaged.fromOpaque(raw!.pointee.data).takeUnretainedValue()
+  }
+
   /// Handles a fragment of a header name. Trailers are ignored.
   fileprivate func onFieldName(_ bytes: UnsafeRawBufferPointer) {
     guard !isInBody else { return }
@@ -136,24 +141,18 @@ private struct AnswerCallbacks: @unchecked Sendable {
     llhttp_settings_init(settings)
     settings.pointee.on_message_complete = { _ in Int32(HPE_PAUSED.rawValue) }
     settings.pointee.on_header_field = { raw, bytes, count in
-      Unmanaged<HTTPAnswerParser>.fromOpaque(raw!.pointee.data)._withUnsafeGuaranteedRef {
-        $0.onFieldName(UnsafeRawBufferPointer(start: bytes, count: count))
-      }
+      HTTPAnswerParser.of(raw).onFieldName(UnsafeRawBufferPointer(start: bytes, count: count))
       return 0
     }
     settings.pointee.on_header_value = { raw, bytes, count in
-      Unmanaged<HTTPAnswerParser>.fromOpaque(raw!.pointee.data)._withUnsafeGuaranteedRef {
-        $0.onFieldValue(UnsafeRawBufferPointer(start: bytes, count: count))
-      }
+      HTTPAnswerParser.of(raw).onFieldValue(UnsafeRawBufferPointer(start: bytes, count: count))
       return 0
     }
     settings.pointee.on_headers_complete = { raw in
-      Unmanaged<HTTPAnswerParser>.fromOpaque(raw!.pointee.data)._withUnsafeGuaranteedRef { $0.onHeadersComplete() }
+      HTTPAnswerParser.of(raw).onHeadersComplete()
     }
     settings.pointee.on_body = { raw, bytes, count in
-      Unmanaged<HTTPAnswerParser>.fromOpaque(raw!.pointee.data)._withUnsafeGuaranteedRef {
-        $0.onBody(UnsafeRawBufferPointer(start: bytes, count: count))
-      }
+      HTTPAnswerParser.of(raw).onBody(UnsafeRawBufferPointer(start: bytes, count: count))
     }
   }
 }

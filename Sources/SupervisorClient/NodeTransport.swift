@@ -200,7 +200,18 @@ actor NodeTransport {
       case .notSecured(let endpoint, let reason): refusals.append("\(endpoint): \(reason)")
       default: break
       }
-      failure = NodeTransport.moreInformative(failure, error)
+      if Self.rank(error) >= failure.map(Self.rank) ?? 0 { failure = error }
+    }
+
+    /// How informative an error is. A node's response outranks a lost connection, which outranks a failure to connect
+    /// because the call may have been executed.
+    private static func rank(_ error: ClientError) -> Int {
+      switch error {
+      case .cannotConnect: 0
+      case .notSecured: 1
+      case .connectionLost, .timedOut: 2
+      default: 3
+      }
     }
 
     var summary: ClientError {
@@ -210,21 +221,6 @@ actor NodeTransport {
       }
       return failure ?? .cancelled
     }
-  }
-
-  /// Picks the more informative error. A node's response outranks a lost connection, which outranks a failure to
-  /// connect because the call may have been executed.
-  private static func moreInformative(_ earlier: ClientError?, _ later: ClientError) -> ClientError {
-    func weight(_ error: ClientError) -> Int {
-      switch error {
-      case .cannotConnect: 0
-      case .notSecured: 1
-      case .connectionLost, .timedOut: 2
-      default: 3
-      }
-    }
-    guard let earlier else { return later }
-    return weight(later) >= weight(earlier) ? later : earlier
   }
 
   /// Ends calls under way and closes all connections; the loop has no handle of this client afterwards.
@@ -291,10 +287,10 @@ actor NodeTransport {
     let loop = loop
     let tls = endpoint.isSecure ? try tlsContext(for: endpoint) : nil
     let attempt = Task(executorPreference: loop) { () -> Result<any DuplexStream, ConnectFailure> in
-      if let socket = endpoint.socket { return await Self.connect(toSocket: socket, on: loop) }
       var failure = ConnectFailure.transport(
         UVError(code: UVError.addressNotAvailable, operation: "connect to \(endpoint)"))
       do throws(UVError) {
+        if let socket = endpoint.socket { return .success(try await LocalStream.connect(to: socket, on: loop)) }
         for address in try await SocketAddress.resolve(host: endpoint.host, port: endpoint.port, on: loop) {
           guard !Task.isCancelled else { break }
           do throws(ConnectFailure) {
@@ -356,14 +352,6 @@ actor NodeTransport {
       return tls
     } catch {
       throw .cannotConnect(endpoint: endpoint, reason: error.reason)
-    }
-  }
-
-  private static func connect(
-    toSocket path: String, on loop: EventLoop
-  ) async -> Result<any DuplexStream, ConnectFailure> {
-    do throws(UVError) { return .success(try await LocalStream.connect(to: path, on: loop)) } catch {
-      return .failure(.transport(error))
     }
   }
 

@@ -70,7 +70,8 @@ extension SupervisorClient {
       defer { group.cancelAll() }
       group.addTask {
         do throws(ClientError) {
-          return .ended(.success(try await self.plainAnswer(to: method, params, timeout: timeout, at: tracker)))
+          return .ended(
+            .success(try await self.plainAnswer(to: method, params, timeout: timeout) { $0.tracker = tracker }))
         } catch {
           return .ended(.failure(error))
         }

@@ -103,12 +103,9 @@ public actor SupervisorClient {
   }
 
   /// Calls a method with the failover that `SafeCalls` allows, without following a job.
-  /// - Parameters:
-  ///   - tracker: tracks which endpoint has the request.
-  ///   - change: adjusts the request before it is sent.
+  /// - Parameter change: adjusts the request before it is sent.
   func plainAnswer(
-    to method: String, _ params: JSON, timeout: Duration?, at tracker: NodeTransport.Tracker? = nil,
-    _ change: (inout NodeTransport.Request) -> Void = { _ in }
+    to method: String, _ params: JSON, timeout: Duration?, _ change: (inout NodeTransport.Request) -> Void = { _ in }
   ) async throws(ClientError) -> Answer {
     let id = nextID()
     var request = request(envelope(method, params, id: id), [method], timeout)
@@ -117,7 +114,6 @@ public actor SupervisorClient {
       request.wait = .seconds(min(seconds, 3600))
       request.idleTimeout = idleTimeout + request.wait
     }
-    request.tracker = tracker
     change(&request)
     return try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       let json = try RPCAnswer.json(answer, from: endpoint)
