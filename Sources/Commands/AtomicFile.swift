@@ -9,18 +9,18 @@ enum AtomicFile {
   ///   - mode: the new file's permissions, regardless of umask(2).
   ///   - replaces: if false, an existing file is kept and the call fails with `EEXIST`.
   static func write(_ bytes: [UInt8], to path: String, mode: mode_t, replaces: Bool) throws(FileBytes.Failure) {
-    let draft = "\(path).new"
-    unlink(draft)
-    let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    let temporaryPath = "\(path).new"
+    unlink(temporaryPath)
+    let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw FileBytes.Failure(path: path, code: errno) }
     let writeError = write(bytes, to: descriptor, mode: mode)
     let isWritten = writeError == 0
     close(descriptor)
     // link(2) fails where rename(2) would replace.
-    let isNamed = isWritten && (replaces ? rename(draft, path) : link(draft, path)) == 0
+    let isInPlace = isWritten && (replaces ? rename(temporaryPath, path) : link(temporaryPath, path)) == 0
     let code = isWritten ? errno : writeError
-    if !isNamed || !replaces { unlink(draft) }
-    guard isNamed else { throw FileBytes.Failure(path: path, code: code) }
+    if !isInPlace || !replaces { unlink(temporaryPath) }
+    guard isInPlace else { throw FileBytes.Failure(path: path, code: code) }
     syncDirectory(of: path)
   }
 

@@ -52,8 +52,8 @@ struct AuthorityDirectory {
     defer { close(lock) }
     let authority = try load()
     let (certificatePath, keyPath) = ("\(directory)/\(name).pem", "\(directory)/\(name).key")
-    for present in [certificatePath, keyPath] where !replaces && access(present, F_OK) == 0 {
-      throw .usage("\(present) already exists", hints: ["--replace overwrites it"])
+    for existing in [certificatePath, keyPath] where !replaces && access(existing, F_OK) == 0 {
+      throw .usage("\(existing) already exists", hints: ["--replace overwrites it"])
     }
     let issued: CertificateAuthority.Issued
     do throws(CertificateAuthority.Refusal) {
@@ -62,7 +62,7 @@ struct AuthorityDirectory {
       throw .usage("cannot issue \(name): \(error)")
     }
     // Record it first: an unrecorded certificate could not be revoked.
-    try note("\(issued.serial) \(CertificateValidity.date(issued.notAfter)) \(name)\n")
+    try recordIssued("\(issued.serial) \(CertificateValidity.date(issued.notAfter)) \(name)\n")
     try write(issued.key, to: keyPath, mode: 0o600, replaces: replaces)
     try write(issued.certificate, to: certificatePath, mode: 0o644, replaces: replaces)
     return (certificatePath, keyPath, issued.serial, issued.notAfter)
@@ -110,7 +110,7 @@ struct AuthorityDirectory {
   }
 
   /// Appends a line to `issued` with a single write(2), and syncs it to disk.
-  private func note(_ line: String) throws(CommandFailure) {
+  private func recordIssued(_ line: String) throws(CommandFailure) {
     let descriptor = open(issuedPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
     let bytes = Array(line.utf8)
     defer { close(descriptor) }

@@ -3,7 +3,7 @@ import Configuration
 import Glibc
 import Terminal
 
-/// The options of every command that talks to a node. A key is never a flag: process lists are public.
+/// The options of every command that talks to a node. No flag takes a key, because ps(1) would show it.
 struct ClientOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -40,7 +40,7 @@ struct ClientOptions: ParsableArguments {
   var json = false
 
   /// The default API address, used when no endpoint is given.
-  private static let unnamed = "\(HostPort.defaultAPI)"
+  private static let defaultEndpoint = "\(HostPort.defaultAPI)"
 
   private func namedEndpoints(_ environment: [String: String]) -> [String] {
     if !endpoint.isEmpty { return endpoint }
@@ -55,23 +55,23 @@ struct ClientOptions: ParsableArguments {
     let directory = DataDirectory.standard(environment: environment)
     let socket = DataDirectory.socket(in: directory)
     let isLocal = access(socket, F_OK) == 0 || access(AdminSecretFile.path(in: directory), F_OK) == 0
-    return [isLocal ? "unix:\(socket)" : Self.unnamed]
+    return [isLocal ? "unix:\(socket)" : Self.defaultEndpoint]
   }
 
   /// The key to send, if there is one.
-  /// - Parameter provesNode: whether all endpoints are verified as our nodes before anything is sent. The local node's
-  ///   key goes only to those. No key goes to the implicit default address, because any local user could listen there.
-  func secret(_ environment: [String: String], provesNode: Bool) throws(CommandFailure) -> Secret? {
+  /// - Parameter isNodeVerified: whether all endpoints are verified as our nodes before anything is sent. The local
+  ///   node's key goes only to those. No key goes to the implicit default address, where any local user could listen.
+  func secret(_ environment: [String: String], isNodeVerified: Bool) throws(CommandFailure) -> Secret? {
     guard let secret = try givenSecret(environment) else {
-      return provesNode ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil
+      return isNodeVerified ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil
     }
-    guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.unnamed] else {
+    guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.defaultEndpoint] else {
       let directory = DataDirectory.standard(environment: environment)
       throw .usage(
-        "the key is not sent to \(Self.unnamed), where any user of this machine may listen: "
+        "the key is not sent to \(Self.defaultEndpoint), where any user of this machine may listen: "
           + "no node was named, and \(directory) has none",
         hints: [
-          "name the node, such as HERO_ENDPOINTS=\(Self.unnamed), or its data directory by HERO_DATA_DIR"
+          "name the node, such as HERO_ENDPOINTS=\(Self.defaultEndpoint), or its data directory by HERO_DATA_DIR"
         ])
     }
     return secret

@@ -28,7 +28,7 @@ extension ClientOptions {
         case .key: key
         case .authorities, .revocations: authorities
         }
-      throw .usage("\(file?.place ?? ""): \(error.reason)")
+      throw .usage("\(file?.errorPrefix ?? ""): \(error.reason)")
     }
   }
 
@@ -36,15 +36,15 @@ extension ClientOptions {
   private struct NamedFile {
     let bytes: [UInt8]
     /// The prefix for error messages, e.g. `--ca-file: PATH`.
-    let place: String
+    let errorPrefix: String
 
     init?(
       _ flag: String?, _ option: String, _ variable: String, _ environment: [String: String]
     ) throws(CommandFailure) {
       guard let path = flag ?? environment[variable], !path.isEmpty else { return nil }
-      place = "\(flag == nil ? variable : option): \(path)"
+      errorPrefix = "\(flag == nil ? variable : option): \(path)"
       do throws(FileBytes.Failure) { bytes = try FileBytes.read(path, limit: 1 << 20).bytes } catch {
-        throw .usage("\(place): \(error.reason)")
+        throw .usage("\(errorPrefix): \(error.reason)")
       }
     }
   }

@@ -42,7 +42,7 @@ struct ClusterMembers: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
   @OptionGroup var redraw: WatchFlag
 
-  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly) }
+  func validate() throws { try redraw.check(isForScripts: lists.isJSON(client) || lists.isNamesOnly) }
 
   func run() async throws {
     let node = try NodeConnection.open(client)

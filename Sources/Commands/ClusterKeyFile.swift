@@ -4,26 +4,25 @@ import Terminal
 
 /// A file of keys, one a line.
 enum ClusterKeyFile {
-
   /// Appends a key, creating the file if needed, and syncs it to disk. An existing file keeps its owner and mode,
   /// because the node may run as a different user than this command.
   /// - Returns: how many keys the file has now.
   static func add(_ key: ClusterKey, to path: String) throws(CommandFailure) -> Int {
-    let present: FileBytes
-    do throws(FileBytes.Failure) { present = try FileBytes.read(path, limit: 1 << 20) } catch {
+    let existing: FileBytes
+    do throws(FileBytes.Failure) { existing = try FileBytes.read(path, limit: 1 << 20) } catch {
       guard error.code == ENOENT else { throw .usage("\(path): \(error.reason)") }
       try write("\(key.written())\n", to: path, flags: O_CREAT | O_EXCL, at: 0)
       return 1
     }
     let count: Int
     do throws(ClusterKeys.InvalidKeys) {
-      count = try ClusterKeys.parse(String(decoding: present.bytes, as: UTF8.self)).count
+      count = try ClusterKeys.parse(String(decoding: existing.bytes, as: UTF8.self)).count
     } catch {
       throw .usage("\(path): it is not a key file: \(error.reasons.joined(separator: "; "))")
     }
-    let separator = present.bytes.isEmpty || present.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
-    try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: present.bytes.count)
-    if present.isReadableByOthers {
+    let separator = existing.bytes.isEmpty || existing.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
+    try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: existing.bytes.count)
+    if existing.isReadableByOthers {
       StandardStreams.error("warning: \(path) is readable by other users; do `chmod 600 \(path)`\n")
     }
     return count + 1

@@ -19,7 +19,7 @@ struct ConfigCommand: ParsableCommand {
       abstract: "Check a configuration file by itself.",
       discussion: """
         Prints "ok", or every problem with its path in the file. The environment
-        and flags are left aside. What may differ on the machine that will use the
+        and flags are ignored. What may differ on the machine that will use the
         file (a secret, a program or a path that is missing here) is a warning,
         and a problem with --strict.
 

@@ -109,12 +109,12 @@ struct ForegroundJob {
     let clock = ContinuousClock()
     let start = clock.now
     var status = "starting"
-    var asked = start
+    var lastPoll = start
     // A job that ends at once needs no line.
     try? await Task.sleep(for: .milliseconds(300))
     while !Task.isCancelled {
-      if status == "starting" || asked.duration(to: clock.now) > .seconds(1) {
-        asked = clock.now
+      if status == "starting" || lastPoll.duration(to: clock.now) > .seconds(1) {
+        lastPoll = clock.now
         status = (try? await node.status(ofJob: id, timeout: .seconds(2))) ?? status
         if Task.isCancelled { break }
       }

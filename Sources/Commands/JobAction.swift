@@ -9,31 +9,31 @@ struct JobAction: Sendable {
   let verb: String
   /// The word that reports success, e.g. "stopped".
   let done: String
-  /// The states in which the method takes a job.
-  let possible: [JobStatus]
+  /// The states in which the method accepts a job.
+  let allowedStates: [JobStatus]
   /// The states that filters select without `--status`, in processing order.
-  let usual: [JobStatus]
+  let defaultStates: [JobStatus]
 
   static let start = JobAction(
-    method: "job.start", verb: "start", done: "queued", possible: [.created], usual: [.created])
+    method: "job.start", verb: "start", done: "queued", allowedStates: [.created], defaultStates: [.created])
   /// Stops queued jobs first, so that none of them starts in the slot of a stopped one.
   static let stop = JobAction(
-    method: "job.stop", verb: "stop", done: "stopped", possible: [.created, .queued, .running],
-    usual: [.queued, .running])
+    method: "job.stop", verb: "stop", done: "stopped", allowedStates: [.created, .queued, .running],
+    defaultStates: [.queued, .running])
   static let delete = JobAction(
     method: "job.delete", verb: "delete", done: "deleted",
-    possible: [.created, .queued, .completed, .failed, .timeout],
-    usual: [.completed, .failed, .timeout])
+    allowedStates: [.created, .queued, .completed, .failed, .timeout],
+    defaultStates: [.completed, .failed, .timeout])
   static let retry = JobAction(
-    method: "job.retry", verb: "retry", done: "queued", possible: [.completed, .failed, .timeout],
-    usual: [.failed, .timeout])
+    method: "job.retry", verb: "retry", done: "queued", allowedStates: [.completed, .failed, .timeout],
+    defaultStates: [.failed, .timeout])
 
   /// The states to look for.
-  /// - Parameter status: what `--status` says, if anything.
+  /// - Parameter status: the value of `--status`, if given.
   func states(_ status: String?) throws(CommandFailure) -> [JobStatus] {
-    guard let wanted = status.flatMap({ JobStatus(exactly: $0) }) else { return usual }
-    guard possible.contains(wanted) else {
-      let words = possible.map(\.rawValue).joined(separator: ", ")
+    guard let wanted = status.flatMap({ JobStatus(exactly: $0) }) else { return defaultStates }
+    guard allowedStates.contains(wanted) else {
+      let words = allowedStates.map(\.rawValue).joined(separator: ", ")
       throw .usage("\(method) takes no job that is \(wanted.rawValue)", hints: ["--status may be \(words)"])
     }
     return [wanted]
@@ -42,7 +42,7 @@ struct JobAction: Sendable {
 
 /// Counts the outcomes of a bulk action.
 struct JobTally: Equatable {
-  var asked = 0
+  var total = 0
   var done = 0
   /// Jobs that matched the filter but were deleted or changed state before the call.
   var changed = 0
@@ -50,9 +50,9 @@ struct JobTally: Equatable {
 
   /// Returns the summary line, or `nil` for a single job, whose own line is enough.
   func summary(_ action: JobAction) -> String? {
-    guard asked != 1 else { return nil }
-    guard asked > 0 else { return "no job matches" }
-    let count = done == asked ? counted(asked, "job") : "\(done) of \(counted(asked, "job"))"
+    guard total != 1 else { return nil }
+    guard total > 0 else { return "no job matches" }
+    let count = done == total ? counted(total, "job") : "\(done) of \(counted(total, "job"))"
     let rest = changed > 0 ? "; \(changed) had changed meanwhile, and stay as they are" : ""
     return "\(action.done) \(count)\(rest)"
   }
@@ -61,8 +61,8 @@ struct JobTally: Equatable {
   /// - Parameter last: the last refusal.
   func failure(_ action: JobAction, last: CommandFailure?) -> CommandFailure? {
     guard let last, refused > 0 else { return nil }
-    if asked == 1 { return last }
+    if total == 1 { return last }
     return CommandFailure(
-      message: "\(action.method) was refused for \(refused) of \(counted(asked, "job"))", status: last.status)
+      message: "\(action.method) was refused for \(refused) of \(counted(total, "job"))", status: last.status)
   }
 }

@@ -10,7 +10,7 @@ struct JobCalls {
   var fields: JSONObject = [:]
 
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
-  private static let atATime = 16
+  private static let maxConcurrent = 16
 
   /// Returns all matching jobs, grouped by state.
   func matching(
@@ -29,34 +29,35 @@ struct JobCalls {
   }
 
   /// Looks up jobs by id.
-  func described(_ ids: [String]) async throws(CommandFailure) -> [JSON] {
+  func lookUp(_ ids: [String]) async throws(CommandFailure) -> [JSON] {
     var answers: [Result<JSON, CommandFailure>] = []
     await forEach(ids, "job.get") { answers.append($1) }
     return try answers.map { (answer) throws(CommandFailure) in try answer.get() }
   }
 
   /// Applies `action` to each job and prints the outcomes. Continues after a refusal, and throws at the end.
-  /// - Parameter isChosen: whether a filter selected the jobs; if so, one that has changed since is not an error.
-  func make(_ action: JobAction, for ids: [String], isChosen: Bool = false) async throws(CommandFailure) {
-    var tally = JobTally(asked: ids.count)
-    var (last, lost): (CommandFailure?, CommandFailure?)
+  /// - Parameter isFromFilter: whether a filter selected the jobs; if so, one that has changed since is not an error.
+  func apply(_ action: JobAction, to ids: [String], isFromFilter: Bool = false) async throws(CommandFailure) {
+    var tally = JobTally(total: ids.count)
+    var (lastRefusal, connectionFailure): (CommandFailure?, CommandFailure?)
     await forEach(ids, action.method) { id, answer in
       switch answer {
       case .success(let result):
         tally.done += 1
         StandardStreams.out(printsJSON ? result.pretty() : "\(action.done) \(id)\n")
-      case .failure(let failure) where failure.status != .refused: lost = lost ?? failure
-      case .failure(let failure) where isChosen && [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code):
+      case .failure(let failure) where failure.status != .refused: connectionFailure = connectionFailure ?? failure
+      case .failure(let failure)
+      where isFromFilter && [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code):
         tally.changed += 1
       case .failure(let failure):
         tally.refused += 1
-        last = failure
+        lastRefusal = failure
         if ids.count > 1 { StandardStreams.error(failure.rendered) }
       }
     }
     if let summary = tally.summary(action) { StandardStreams.error("\(summary)\n") }
-    if let lost { throw lost }
-    if let failure = tally.failure(action, last: last) { throw failure }
+    if let connectionFailure { throw connectionFailure }
+    if let failure = tally.failure(action, last: lastRefusal) { throw failure }
   }
 
   /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
@@ -65,10 +66,10 @@ struct JobCalls {
     _ ids: [String], _ method: String, _ body: (String, Result<JSON, CommandFailure>) -> Void
   ) async {
     var answers: [Int: Result<JSON, CommandFailure>] = [:]
-    var (started, reported, isLost) = (0, 0, false)
+    var (started, reported, isDisconnected) = (0, 0, false)
     await withTaskGroup(of: (Int, Result<JSON, CommandFailure>).self) { group in
       while true {
-        while !isLost, started < ids.count, started - reported < Self.atATime {
+        while !isDisconnected, started < ids.count, started - reported < Self.maxConcurrent {
           let (index, id) = (started, ids[started])
           started += 1
           group.addTask {
@@ -78,7 +79,7 @@ struct JobCalls {
           }
         }
         guard let (index, answer) = await group.next() else { break }
-        if case .failure(let failure) = answer, failure.status != .refused { isLost = true }
+        if case .failure(let failure) = answer, failure.status != .refused { isDisconnected = true }
         answers[index] = answer
         while let next = answers.removeValue(forKey: reported) {
           body(ids[reported], next)

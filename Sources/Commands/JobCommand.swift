@@ -53,7 +53,7 @@ struct JobStart: AsyncParsableCommand {
   func run() async throws {
     let calls = JobCalls(
       node: try NodeConnection.open(client), printsJSON: client.json, fields: now ? ["now": true] : [:])
-    try await calls.make(.start, for: ids)
+    try await calls.apply(.start, to: ids)
   }
 }
 

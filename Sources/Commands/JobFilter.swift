@@ -4,7 +4,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// Which jobs: the filters that `job list`, `job stop`, `job delete` and `job retry` have in common.
+/// The filters that `job list`, `job stop`, `job delete` and `job retry` have in common.
 struct JobFilter: ParsableArguments {
   @Option(
     help: "Only jobs in this state: created, queued, running, completed, failed or timeout.",
@@ -37,15 +37,15 @@ struct JobFilter: ParsableArguments {
     }
   }
 
-  /// Returns the equivalent `jobs.query` parameters. `--older-than` counts back from this machine's time.
-  func query() -> JSONObject {
+  /// Returns the equivalent `jobs.query` parameters. `--older-than` counts back from `now`.
+  func query(now: Timestamp = .now) -> JSONObject {
     var query = JSONObject()
     for (key, value) in [("status", status), ("runner", runner), ("caller_id", callerID), ("context_id", contextID)] {
       if let value { query[key] = .string(value) }
     }
     if let minAttempts { query["min_attempts"] = .int(Int64(minAttempts)) }
     if let age = olderThan.flatMap(TimeSpan.init(argument:))?.milliseconds {
-      query["created_before"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds - age))")
+      query["created_before"] = .string("\(Timestamp(milliseconds: now.milliseconds - age))")
     }
     return query
   }

@@ -28,7 +28,7 @@ struct JobList: AsyncParsableCommand {
   func validate() throws {
     if full, !lists.isJSON(client) { throw ValidationError("--full requires --json") }
     if limit < 1 { throw ValidationError("--limit must be at least 1") }
-    try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly)
+    try redraw.check(isForScripts: lists.isJSON(client) || lists.isNamesOnly)
   }
 
   func run() async throws {
@@ -73,5 +73,4 @@ struct JobList: AsyncParsableCommand {
     let rows = jobs.map { $0.cells("id", "runner", "executor", "status", "attempt", "created_at", "completed_at") }
     return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }
-
 }

@@ -30,8 +30,8 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     guard ids.isEmpty else {
-      guard dryRun else { return try await calls.make(action, for: ids) }
-      return show(try await calls.described(ids), client)
+      guard dryRun else { return try await calls.apply(action, to: ids) }
+      return show(try await calls.lookUp(ids), client)
     }
     let (jobs, missing) = try await calls.matching(filter, in: states)
     missing.warn(one: "its jobs stay as they are", several: "their jobs stay as they are")
@@ -45,7 +45,7 @@ struct JobSelection: ParsableArguments {
           throw CommandFailure.failed("nothing was done")
         }
       }
-      try await calls.make(action, for: jobs.map { $0[cell: "id"] }, isChosen: true)
+      try await calls.apply(action, to: jobs.map { $0[cell: "id"] }, isFromFilter: true)
     }
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
   }

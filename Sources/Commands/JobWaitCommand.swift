@@ -22,7 +22,7 @@ struct JobWaitCommand: AsyncParsableCommand {
   @Argument(help: "The jobs.", completion: .jobID) var ids: [String]
 
   /// The maximum number of concurrent calls.
-  private static let atATime = 32
+  private static let maxConcurrent = 32
 
   func run() async throws {
     let node = try NodeConnection.open(client)
@@ -36,7 +36,7 @@ struct JobWaitCommand: AsyncParsableCommand {
           return (id, status)
         }
       }
-      for _ in 0..<Self.atATime { begin() }
+      for _ in 0..<Self.maxConcurrent { begin() }
       while let (id, status) = try await group.next() {
         begin()
         if status != "completed" { haveCompleted = false }

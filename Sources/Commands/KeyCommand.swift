@@ -89,7 +89,7 @@ struct KeyList: AsyncParsableCommand {
     commandName: "list", abstract: "List the keys that were created, the revoked ones too.",
     discussion: """
       STATE is valid, expired or revoked. A revoked key is listed until it would
-      have expired, and for ever when it would not.
+      have expired, or forever if it has no expiry.
 
       EXAMPLES
         hero-supervisor key list
@@ -118,7 +118,7 @@ struct KeyRevoke: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "revoke", abstract: "Revoke a key that was created, at every node.",
     discussion: """
-      To revoke a key twice is no error. Its name may be used again, for a key
+      Revoking a key twice is harmless. Its name may be used again, for a key
       that does not expire before the revoked one would have.
 
       EXAMPLES

@@ -4,7 +4,7 @@ import Terminal
 /// caller prints the result instead.
 struct LiveCopy {
   private let node: NodeConnection
-  /// Returns the position behind the last chunk that it printed; `nil` if it printed none.
+  /// Returns the position after the last chunk that it printed; `nil` if it printed none.
   private let task: Task<JobLogStream?, Never>
 
   init(_ job: String, from node: NodeConnection) {

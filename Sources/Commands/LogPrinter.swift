@@ -86,12 +86,12 @@ struct LineAssembly {
 
 /// Serializes writes from concurrent streams so that they do not interleave.
 final class LogOutput: Sendable {
-  private let turn = Mutex(())
+  private let lock = Mutex(())
 
   func write(_ bytes: [UInt8], toError: Bool) {
-    turn.withLock { _ in toError ? StandardStreams.error(bytes) : StandardStreams.out(bytes) }
+    lock.withLock { _ in toError ? StandardStreams.error(bytes) : StandardStreams.out(bytes) }
   }
 
   /// Prints one of the program's own messages to standard error.
-  func notice(_ text: String) { turn.withLock { _ in StandardStreams.error(text) } }
+  func notice(_ text: String) { lock.withLock { _ in StandardStreams.error(text) } }
 }

@@ -144,14 +144,14 @@ struct ManualPage {
   /// - Parameter heading: the macro for headings; `nil` for bold words.
   private static func prose(_ command: JSON, heading: String?) -> String {
     var text = heading == nil && command["discussion"]?.stringValue != nil ? ".PP\n" : ""
-    var (isCode, isBehindGap) = (false, false)
+    var (isCode, followsBlankLine) = (false, false)
     for line in (command["discussion"]?.stringValue ?? "").split(separator: "\n", omittingEmptySubsequences: false) {
       let isIndented = line.hasPrefix("  ")
       if isCode, !isIndented {
         text += ".EE\n.RE\n"
         isCode = false
       }
-      defer { isBehindGap = line.isEmpty }
+      defer { followsBlankLine = line.isEmpty }
       if line.isEmpty {
         continue
       } else if isIndented {
@@ -164,7 +164,7 @@ struct ManualPage {
           heading.map { "\($0) \(escaped(String(line)))\n" }
           ?? "\(isFirst ? "" : ".PP\n").B \(escaped(String(line.capitalized)))\n"
       } else {
-        if isBehindGap, !text.isEmpty { text += ".PP\n" }
+        if followsBlankLine, !text.isEmpty { text += ".PP\n" }
         text += "\(escaped(String(line)))\n"
       }
     }

@@ -32,7 +32,7 @@ struct MissingMembers {
 
 extension SupervisorClient.Answer {
   /// Warns about unreachable members and returns the response unchanged.
-  func warningOfMissing() -> SupervisorClient.Answer {
+  func warnIfIncomplete() -> SupervisorClient.Answer {
     MissingMembers(self).warn()
     return self
   }

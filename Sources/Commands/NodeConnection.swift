@@ -23,10 +23,10 @@ struct NodeConnection: Sendable {
       do throws(EndpointError) { endpoints.append(try Endpoint(parsing: text)) } catch { throw .usage("\(error)") }
     }
     let directory = DataDirectory.standard(environment: environment)
-    let provesNode = endpoints.allSatisfy { endpoint in
+    let isNodeVerified = endpoints.allSatisfy { endpoint in
       endpoint.socket.map { sharesOwnerWithKey($0, in: directory) } ?? false
     }
-    let secret = try options.secret(environment, provesNode: provesNode)
+    let secret = try options.secret(environment, isNodeVerified: isNodeVerified)
     let tls = try options.tls(environment, endpoints)
     let loop: EventLoop
     do throws(UVError) { loop = try EventLoop(name: "hero-client") } catch {

@@ -25,7 +25,7 @@ struct RPCCommand: AsyncParsableCommand {
 
   func run() async throws {
     let answer = try await NodeConnection.open(client).answer(to: method, try parsedParams())
-    StandardStreams.out(answer.warningOfMissing().result.pretty())
+    StandardStreams.out(answer.warnIfIncomplete().result.pretty())
   }
 
   private func parsedParams() throws(CommandFailure) -> JSON {

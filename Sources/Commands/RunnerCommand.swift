@@ -57,7 +57,7 @@ struct RunnerList: AsyncParsableCommand {
   @OptionGroup var lists: ListOptions
   @OptionGroup var redraw: WatchFlag
 
-  func validate() throws { try redraw.check(besides: lists.isJSON(client) || lists.isNamesOnly) }
+  func validate() throws { try redraw.check(isForScripts: lists.isJSON(client) || lists.isNamesOnly) }
 
   func run() async throws {
     let node = try NodeConnection.open(client)
@@ -68,7 +68,7 @@ struct RunnerList: AsyncParsableCommand {
       }
     }
     let result = try await node.answer(to: lists.isNamesOnly ? "list_runners" : "get_all_status", .array([]))
-      .warningOfMissing().result
+      .warnIfIncomplete().result
     if lists.print(result, client, name: { $0 }) { return }
     StandardStreams.out(table: Self.table(result))
   }
@@ -97,7 +97,7 @@ struct RunnerStatusCommand: AsyncParsableCommand {
     let node = try NodeConnection.open(client)
     let result =
       if let name { try await node.call("get_runner_status", ["actor_id": .string(name)]) } else {
-        try await node.answer(to: "get_all_runner_status", .array([])).warningOfMissing().result
+        try await node.answer(to: "get_all_runner_status", .array([])).warnIfIncomplete().result
       }
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
@@ -118,7 +118,7 @@ struct RunnerMove: AsyncParsableCommand {
     commandName: "move", abstract: "Move a runner, and all of its queue, to another node.",
     discussion: """
       All runners of its queue move with it, and so do the jobs that wait in it.
-      Jobs that run end where they are.
+      Running jobs finish where they are.
 
       EXAMPLES
         hero-supervisor runner move default node-2

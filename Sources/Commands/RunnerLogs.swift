@@ -13,13 +13,13 @@ struct RunnerLogs {
   let since: Duration?
 
   /// The maximum number of jobs followed at once, each with two long polls. The others' output is printed later.
-  private static let atATime = 32
+  private static let maxConcurrent = 32
 
   /// Prints the last lines of the jobs that were created last.
   func latest() async throws(CommandFailure) {
     let lines = Int64(min(max(tail ?? 100, 1), 1000))
     let answer = try await copy.node.call("get_runner_logs", ["actor_id": .string(runner), "lines": .int(lines)])
-    let labels = FollowedJobs(atATime: 1)
+    let labels = FollowedJobs(maxConcurrent: 1)
     for line in answer.elements where tail != 0 {
       let job = line["job_id"]?.cell ?? ""
       copy.print(
@@ -32,7 +32,7 @@ struct RunnerLogs {
   func run() async throws {
     // Fail early for an unknown runner, which would never produce events.
     _ = try await copy.node.call("get_runner_status", ["actor_id": .string(runner)])
-    let followed = FollowedJobs(atATime: Self.atATime)
+    let followed = FollowedJobs(maxConcurrent: Self.maxConcurrent)
     try await withThrowingDiscardingTaskGroup { group in
       func begin(_ job: String, attempt: Int64, byEvent: Bool) {
         guard followed.begins(job, attempt: attempt, byEvent: byEvent) else { return }
@@ -49,7 +49,7 @@ struct RunnerLogs {
         do throws(CommandFailure) {
           // Take the event cursor before listing the running jobs, so that no start is missed.
           var cursor = try await events(after: nil)["cursor"]
-          for job in try await present() { begin(job.id, attempt: job.attempt, byEvent: false) }
+          for job in try await startedJobs() { begin(job.id, attempt: job.attempt, byEvent: false) }
           while true {
             let page = try await events(after: cursor)
             cursor = page["cursor"]
@@ -72,8 +72,8 @@ struct RunnerLogs {
     return try await copy.node.call("events.list", .object(params))
   }
 
-  /// The jobs that run, and with `since` those that were created in that time and have started; the oldest first.
-  private func present() async throws(CommandFailure) -> [(id: String, attempt: Int64)] {
+  /// Returns the running jobs, plus the started jobs created within `since`, oldest first.
+  private func startedJobs() async throws(CommandFailure) -> [(id: String, attempt: Int64)] {
     var queries: [JSONObject] = [["status": "running"]]
     if let since {
       let start = Timestamp(milliseconds: Timestamp.now.milliseconds - Int64(since / .milliseconds(1)))
@@ -122,9 +122,9 @@ final class FollowedJobs: Sendable {
   }
 
   private let state = Mutex(State())
-  private let atATime: Int
+  private let maxConcurrent: Int
 
-  init(atATime: Int) { self.atATime = atATime }
+  init(maxConcurrent: Int) { self.maxConcurrent = maxConcurrent }
 
   /// Records that a job has started.
   /// - Parameter byEvent: whether an event reported the start (once per attempt), rather than a query.
@@ -139,7 +139,7 @@ final class FollowedJobs: Sendable {
         state.active[job] = Job(attempt: max(known.attempt, attempt), reported: byEvent ? attempt : known.reported)
         return false
       }
-      let isFree = state.active.count - state.waiting.count < atATime
+      let isFree = state.active.count - state.waiting.count < maxConcurrent
       state.active[job] = Job(attempt: attempt, reported: byEvent ? attempt : 0)
       if !isFree { state.waiting.append(job) }
       return isFree

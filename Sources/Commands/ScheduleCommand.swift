@@ -30,7 +30,7 @@ struct ScheduleCreate: AsyncParsableCommand {
     discussion: """
       Each firing is a job of its own, whose id is the schedule's name and the time.
       A cron expression has five fields (minute, hour, day, month, day of the week),
-      or six with the second first; @daily, @hourly and their like will do.
+      or six with the second first; shortcuts such as @daily also work.
 
       EXAMPLES
         hero-supervisor schedule create nightly --cron '30 2 * * *' \\
@@ -80,8 +80,8 @@ struct ScheduleUpdate: AsyncParsableCommand {
       return try await options.send("schedule.update", name: name, job: nil, client)
     }
     // The method replaces the job as a whole.
-    let present = try await client.call("schedule.get", ["name": .string(name)])
-    var job = present["job"]?.objectValue ?? [:]
+    let current = try await client.call("schedule.get", ["name": .string(name)])
+    var job = current["job"]?.objectValue ?? [:]
     if let payload { job["payload"] = .string(payload) }
     if let runner { job["runner"] = .string(runner) }
     try await options.send("schedule.update", name: name, job: job, client)

@@ -20,7 +20,7 @@ struct StoreCommand: ParsableCommand {
     subcommands: [StoreExport.self, StoreImport.self, StoreConfirmClock.self])
 }
 
-/// Which store: the one that a node with the same flags would use.
+/// Selects the store that a node with the same flags would use.
 struct StoreOptions: ParsableArguments {
   @Option(
     name: .customLong("config"),

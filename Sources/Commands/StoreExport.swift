@@ -21,7 +21,7 @@ struct StoreExport: AsyncParsableCommand {
         hero-supervisor store export --config cluster.json | zstd > jobs.zst
 
       EXIT STATUS
-        0 all is written; 1 it is not; 2 wrong usage or configuration.
+        0 complete; 1 incomplete; 2 wrong usage or configuration.
       """)
 
   @OptionGroup var store: StoreOptions

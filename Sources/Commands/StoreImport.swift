@@ -23,7 +23,7 @@ struct StoreImport: AsyncParsableCommand {
         zstd -dc jobs.zst | hero-supervisor store import -
 
       EXIT STATUS
-        0 all is there; 1 the export is damaged, the store refused, or something
+        0 complete; 1 the export is damaged, the store refused, or something
         else has the id of a job or the name of a runner; 2 wrong usage or
         configuration.
       """)

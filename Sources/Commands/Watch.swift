@@ -9,7 +9,7 @@ struct WatchFlag: ParsableArguments {
   @Flag(help: "Redraw on each event, and every 2 s, until Ctrl-C.") var watch = false
 
   /// - Parameter isForScripts: whether another option requests machine-readable output.
-  func check(besides isForScripts: Bool) throws(ValidationError) {
+  func check(isForScripts: Bool) throws(ValidationError) {
     if watch, isForScripts { throw ValidationError("--watch cannot be combined with --json or --quiet") }
   }
 }

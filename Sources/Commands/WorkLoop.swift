@@ -35,7 +35,7 @@ actor WorkLoop {
     /// The deadline after which the job must not run.
     var end: ContinuousClock.Instant { since + length * 0.9 }
     /// When the guard process kills the job, if this process has not.
-    var lastEnd: ContinuousClock.Instant { since + length * 0.97 }
+    var guardDeadline: ContinuousClock.Instant { since + length * 0.97 }
   }
 
   /// The long-poll timeout of `work.fetch`, in seconds. A stopping worker awaits the response, which may contain jobs.
@@ -126,10 +126,10 @@ actor WorkLoop {
     else { return logger.error("a node gave a job that this worker does not understand: are their versions the same?") }
     leases[lease] = Lease(length: .seconds(seconds), since: since)
     Task(executorPreference: loop) {
-      let keeper = Task(executorPreference: self.loop) { await self.keepRenewing(lease) }
+      let renewer = Task(executorPreference: self.loop) { await self.keepRenewing(lease) }
       await self.execute(job, lease)
-      keeper.cancel()
-      await keeper.value
+      renewer.cancel()
+      await renewer.value
       await self.forget(lease)
     }
   }
@@ -146,7 +146,7 @@ actor WorkLoop {
     if stopRequests > 0 { return await report("work.release", lease, [:]) }
     logger.debug("job started", metadata: ["job": "\(job.id)"])
     do throws(UVError) {
-      let outcome = try await execution.run(job, by: lease, until: held.lastEnd) {
+      let outcome = try await execution.run(job, by: lease, until: held.guardDeadline) {
         (pieces) async throws(JobStoreError) in try await self.send(pieces, of: lease)
       }
       guard let outcome else {
@@ -177,8 +177,8 @@ actor WorkLoop {
   }
 
   private func renew(_ lease: WorkLease) async {
-    let asked = ContinuousClock.now
-    let rest = max(asked.duration(to: leases[lease]!.end), .milliseconds(100))
+    let sentAt = ContinuousClock.now
+    let rest = max(sentAt.duration(to: leases[lease]!.end), .milliseconds(100))
     var state = RenewalState.lost
     do throws(ClientError) {
       let answer = try await node.client.call("work.renew", ["leases": [.string(lease.text)]], timeout: rest)
@@ -199,8 +199,8 @@ actor WorkLoop {
       logger.warning("lost the lease on a job", metadata: ["job": "\(lease.job)"])
       await execution.kill(lease, "its lease is over")
     case .active, .stop:
-      leases[lease]!.since = asked
-      await execution.extend(lease, until: leases[lease]!.lastEnd)
+      leases[lease]!.since = sentAt
+      await execution.extend(lease, until: leases[lease]!.guardDeadline)
       if state == .stop { await execution.stop(lease, "stopped") }
     }
   }

@@ -18,7 +18,7 @@ package enum AdminSecretFile {
   package static func loadOrCreate(in dataDirectory: String) throws(FileBytes.Failure) -> Secret {
     let path = path(in: dataDirectory)
     let secret = try SecretFile.loadOrCreate(path, bytes: 32)
-    guard !secret.isShorterThanKeys else {
+    guard !secret.isTooShortForKey else {
       throw FileBytes.Failure(
         path: path, reason: "has fewer than \(Secret.minimumKeyBytes) bytes; remove it", code: EINVAL)
     }
@@ -46,17 +46,17 @@ package enum SecretFile {
     }
 
     let secret = [UInt8].random(count: bytes).hexadecimal
-    let draft = "\(path).new"
-    unlink(draft)
-    let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw FileBytes.Failure(path: draft, code: errno) }
+    let temporaryPath = "\(path).new"
+    unlink(temporaryPath)
+    let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw FileBytes.Failure(path: temporaryPath, code: errno) }
     let line = Array("\(secret)\n".utf8)
     let written = write(descriptor, line, line.count) == line.count && fsync(descriptor) == 0
     let code = errno
     close(descriptor)
-    guard written, rename(draft, path) == 0 else {
+    guard written, rename(temporaryPath, path) == 0 else {
       let reason = written ? errno : code
-      unlink(draft)
+      unlink(temporaryPath)
       throw FileBytes.Failure(path: path, code: reason)
     }
     return Secret(secret)

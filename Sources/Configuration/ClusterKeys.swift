@@ -9,7 +9,7 @@ package struct ClusterKeys: Hashable, Sendable {
     /// The message for the operator; it never contains a key.
     package var reason: String
     /// Whether the file or variable is missing, which is expected when checking another machine's configuration.
-    var isAbsence = false
+    var isMissing = false
   }
 
   /// The error thrown when the keys cannot be loaded.
@@ -51,15 +51,17 @@ package struct ClusterKeys: Hashable, Sendable {
         if let warning { warnings.append(Problem(index: index, reason: warning)) }
         do throws(InvalidKeys) {
           let found = try parse(text)
-          if found.isEmpty { problems.append(Problem(index: index, reason: "\(reference.place)there is no key in it")) }
+          if found.isEmpty {
+            problems.append(Problem(index: index, reason: "\(reference.errorPrefix)there is no key in it"))
+          }
           for key in found where !keys.contains(key) { keys.append(key) }
         } catch {
           problems += error.reasons.map {
-            Problem(index: index, reason: "\(reference.place)\($0)\(reference.isLiteral ? Self.wayOut : "")")
+            Problem(index: index, reason: "\(reference.errorPrefix)\($0)\(reference.isLiteral ? Self.pathHint : "")")
           }
         }
       } catch {
-        problems.append(Problem(index: index, reason: error.reason, isAbsence: error.isAbsence))
+        problems.append(Problem(index: index, reason: error.reason, isMissing: error.isMissing))
       }
     }
     guard problems.isEmpty else { throw Failure(problems: problems) }
@@ -67,7 +69,7 @@ package struct ClusterKeys: Hashable, Sendable {
   }
 
   /// The hint for a literal that is not a key, and was probably meant as a path.
-  private static let wayOut = " (a file of keys is named as \"file:PATH\")"
+  private static let pathHint = " (a file of keys is named as \"file:PATH\")"
 
   /// The error for text that is not a list of keys; `reasons` has one message per invalid line.
   package struct InvalidKeys: Error, Hashable, Sendable { package var reasons: [String] }
@@ -83,9 +85,9 @@ package struct ClusterKeys: Hashable, Sendable {
       if let key = ClusterKey(word) {
         keys.append(key)
       } else {
-        let place = lines.count > 1 ? "line \(number + 1): " : ""
+        let errorPrefix = lines.count > 1 ? "line \(number + 1): " : ""
         let got = word.count == ClusterKey.digits ? "other characters" : "\(word.count) characters"
-        reasons.append("\(place)expected a key of \(ClusterKey.digits) hexadecimal digits, got \(got)")
+        reasons.append("\(errorPrefix)expected a key of \(ClusterKey.digits) hexadecimal digits, got \(got)")
       }
     }
     guard reasons.isEmpty else { throw InvalidKeys(reasons: reasons) }
@@ -95,7 +97,7 @@ package struct ClusterKeys: Hashable, Sendable {
 
 extension SecretReference {
   /// The error message prefix that names the key's source.
-  fileprivate var place: String {
+  fileprivate var errorPrefix: String {
     switch self {
     case .literal: ""
     case .environment(let name): "the environment variable \(name): "

@@ -45,10 +45,10 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     var files = TLSFileReader(section: "cluster.tls")
     let (identity, authorities, revocations) = read(&files, for: name)
     if let failure = files.failure { throw failure }
-    guard let identity, let authorities else { preconditionFailure("a file was neither read nor missed") }
+    guard let identity, let authorities else { preconditionFailure("an unreadable file reported no problem") }
     if let reason = revocations?.outOfForce(at: now) { files.warn(.revocations, reason) }
     let parts = Parts(identity: identity, authorities: authorities, revocations: revocations)
-    if let reason = parts.refusal { files.note(.authorities, Self.mismatch(identity, reason)) }
+    if let reason = parts.refusal { files.reject(.authorities, Self.mismatch(identity, reason)) }
     let certificates = files.certificates(of: parts)
     guard let certificates, files.failure == nil else { throw files.failure! }
     return Loaded(parts: parts, certificates: certificates, warnings: files.warnings)
@@ -58,22 +58,23 @@ package struct ClusterTLSFiles: Hashable, Sendable {
   /// mistake neither closes the links nor delays a revocation.
   /// - Returns: the contents now in effect, and the problems found.
   package func reload(
-    for name: String, after present: Loaded, at now: Int64 = Int64(time(nil))
+    for name: String, after previous: Loaded, at now: Int64 = Int64(time(nil))
   ) -> (Loaded, problems: [TLSFileProblem]) {
     var files = TLSFileReader(section: "cluster.tls")
     var (identity, authorities, revocations) = read(&files, for: name)
-    if let found = identity, found.notAfter < now, present.validity.notAfter >= now {
-      files.note(.certificate, "the certificate expired on \(CertificateValidity.date(found.notAfter))")
+    if let found = identity, found.notAfter < now, previous.validity.notAfter >= now {
+      files.reject(.certificate, "the certificate expired on \(CertificateValidity.date(found.notAfter))")
       identity = nil
     }
     if let reason = revocations?.outOfForce(at: now) {
-      files.note(.revocations, reason)
+      files.reject(.revocations, reason)
       revocations = nil
     }
     // Pick the newest consistent combination. New revocations take priority, then authorities, then the identity.
+    // Each bit of `kept` selects the previous contents of one part.
     var mismatch: String?
     for kept in 0..<8 {
-      var parts = present.parts
+      var parts = previous.parts
       if kept & 1 == 0, let identity { parts.identity = identity }
       if kept & 2 == 0, let authorities { parts.authorities = authorities }
       if kept & 4 == 0, let revocations { parts.revocations = revocations }
@@ -83,13 +84,13 @@ package struct ClusterTLSFiles: Hashable, Sendable {
       }
       if let mismatch {
         let blamed: [(Int, InvalidPEM.Part)] = [(1, .certificate), (2, .authorities), (4, .revocations)]
-        for (bit, part) in blamed where kept & bit != 0 { files.note(part, mismatch) }
+        for (bit, part) in blamed where kept & bit != 0 { files.reject(part, mismatch) }
       }
       guard let certificates = files.certificates(of: parts) else { break }
       return (Loaded(parts: parts, certificates: certificates, warnings: files.warnings), files.problems)
     }
-    if files.failure == nil { files.note(.certificate, mismatch ?? "it does not go with the other files") }
-    return (present, files.problems)
+    if files.failure == nil { files.reject(.certificate, mismatch ?? "it does not go with the other files") }
+    return (previous, files.problems)
   }
 
   private static func mismatch(_ identity: TLSIdentity, _ reason: String) -> String {
@@ -104,7 +105,7 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     var identity = files.identity(certificate, key)
     if let found = identity, !found.isFor(name) {
       let names = found.names.isEmpty ? "no name at all" : found.names
-      files.note(.certificate, "expected a certificate for this node, DNS:\(name), but it is for \(names)")
+      files.reject(.certificate, "expected a certificate for this node, DNS:\(name), but it is for \(names)")
       identity = nil
     }
     let authorities = files.authorities(ca, "ca")
@@ -114,7 +115,7 @@ package struct ClusterTLSFiles: Hashable, Sendable {
 
 extension TLSFileReader {
   fileprivate mutating func certificates(of parts: ClusterTLSFiles.Parts) -> LinkCertificates? {
-    using { () throws(InvalidPEM) in
+    recordingErrors { () throws(InvalidPEM) in
       try LinkCertificates(parts.identity, authorities: parts.authorities.with(parts.revocations))
     }
   }

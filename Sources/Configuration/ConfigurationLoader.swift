@@ -92,7 +92,7 @@ package struct ConfigurationLoader {
     auth.userSecrets = resolver.apiKeys(reading.auth.user, "auth.user_secrets")
     auth.registerSecrets = resolver.apiKeys(reading.auth.register, "auth.register_secrets")
     let store = resolver.store(reading.store, dataDirectory: directory)
-    let executors = reading.executors.map { passEnvironment(to: $0, findings) }
+    let executors = reading.executors.map { passVariables(to: $0, findings) }
     let webhooks = reading.webhooks.map(resolver.webhook)
     guard findings.problems.isEmpty, let name else {
       throw ConfigurationError(problems: findings.problems, warnings: findings.warnings)
@@ -110,8 +110,7 @@ package struct ConfigurationLoader {
   }
 
   /// Returns the executor with its `pass_env` variables added; its own `env` takes precedence.
-  private func passEnvironment(to reading: ExecutorReading, _ findings: ConfigurationFindings) -> ExecutorConfiguration
-  {
+  private func passVariables(to reading: ExecutorReading, _ findings: ConfigurationFindings) -> ExecutorConfiguration {
     var executor = reading.configuration
     for name in reading.passedVariables {
       if unreadableVariables.contains(name.rawValue) {
@@ -160,7 +159,7 @@ package struct ConfigurationLoader {
     }
   }
 
-  /// Variables with a meaning of their own, which set no key of the file.
+  /// Known `HERO_…` variables that do not correspond to a configuration key.
   private static let otherVariables = [
     "HERO_CONFIG", "HERO_DATA_DIR", "HERO_NODE_NAME", "HERO_ENDPOINTS", "HERO_SECRET", "HERO_ADMIN",
     "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY",
@@ -187,5 +186,4 @@ package struct ConfigurationLoader {
       return (nil, ConfigurationProblem(path: "", message: message, source: source))
     }
   }
-
 }

@@ -172,7 +172,7 @@ struct ConfigurationSchema {
     settings.executors = entry.optional("executors", executors).map(Set.init)
     entry.fill(&settings.onNodeLoss, "on_node_loss", .word)
     entry.fill(&settings.maxAttempts, "max_attempts", .int(1...1000))
-    settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "ends of a job")).map(Set.init)
+    settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "job outcomes")).map(Set.init)
     settings.backoff = entry.section("backoff", readBackoff)
     entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .number(0...31_536_000))
     entry.fill(&settings.workers, "workers", .word)

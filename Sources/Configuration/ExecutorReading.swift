@@ -100,7 +100,7 @@ extension SettingKind<[VariableName: String]> {
     expected: "an object of variables and their values", isSecret: true,
     read: { node, path, findings in
       guard case .object(let members) = node.value else {
-        findings.problem(path, "expected an object of variables and their values, got \(node.sort)", node.source)
+        findings.problem(path, "expected an object of variables and their values, got \(node.typeName)", node.source)
         return nil
       }
       var variables: [VariableName: String] = [:]
@@ -114,7 +114,7 @@ extension SettingKind<[VariableName: String]> {
         if let value = member.asString, !value.utf8.contains(0) {
           variables[variable] = value
         } else {
-          findings.problem("\(path).\(name)", "expected a string without NUL, got \(member.sort)", member.source)
+          findings.problem("\(path).\(name)", "expected a string without NUL, got \(member.typeName)", member.source)
         }
       }
       return variables

@@ -9,19 +9,19 @@ package struct FileBytes {
   package var mode: mode_t
 
   /// Whether users other than the owner may read it.
-  package var isReadableByOthers: Bool { lets(mode_t(S_IRGRP | S_IROTH)) }
+  package var isReadableByOthers: Bool { grants(mode_t(S_IRGRP | S_IROTH)) }
 
   /// Whether users other than the owner may write it.
-  package var isWritableByOthers: Bool { lets(mode_t(S_IWGRP | S_IWOTH)) }
+  package var isWritableByOthers: Bool { grants(mode_t(S_IWGRP | S_IWOTH)) }
 
   /// The permissions as chmod(1) takes them.
   var permissions: String { String(mode & 0o777, radix: 8) }
 
   /// Whether any of `bits` is set on a regular file; the mode of a pipe or device is ignored.
-  private func lets(_ bits: mode_t) -> Bool { mode & bits != 0 && mode & mode_t(S_IFMT) == mode_t(S_IFREG) }
+  private func grants(_ bits: mode_t) -> Bool { mode & bits != 0 && mode & mode_t(S_IFMT) == mode_t(S_IFREG) }
 
   /// Returns a warning if other users can read this secret file.
-  func exposure(at path: String) -> String? {
+  func permissionWarning(at path: String) -> String? {
     guard isReadableByOthers else { return nil }
     return "\(path) is readable by other users (mode \(permissions)); do `chmod 600 \(path)`"
   }

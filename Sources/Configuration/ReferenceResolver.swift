@@ -17,7 +17,7 @@ struct ReferenceResolver {
     let source = findings.source(of: setting)
     return references.enumerated().flatMap { index, reference in
       let keys = secrets(reference, "\(setting)[\(index)]", source)
-      if keys.contains(where: \.isShorterThanKeys) {
+      if keys.contains(where: \.isTooShortForKey) {
         findings.problem(
           "\(setting)[\(index)]",
           "expected a key of at least \(Secret.minimumKeyBytes) bytes (\(reference)); `openssl rand -hex 32` makes one",
@@ -37,7 +37,7 @@ struct ReferenceResolver {
       return keys
     } catch {
       for problem in error.problems {
-        report("cluster.keys[\(problem.index)]", problem.reason, source, mayWorkElsewhere: problem.isAbsence)
+        report("cluster.keys[\(problem.index)]", problem.reason, source, mayWorkElsewhere: problem.isMissing)
       }
       return .empty
     }
@@ -62,7 +62,7 @@ struct ReferenceResolver {
   func webhook(_ hook: WebhookReading) -> WebhookConfiguration {
     let setting = "\(hook.path + "secret")"
     let secrets = secrets(hook.secret, setting, findings.source(of: setting))
-    if secrets.contains(where: \.isShorterThanKeys) {
+    if secrets.contains(where: \.isTooShortForKey) {
       findings.problem(setting, "expected a secret of at least \(Secret.minimumKeyBytes) bytes (\(hook.secret))")
     }
     var options = hook.options
@@ -108,7 +108,7 @@ struct ReferenceResolver {
       let loaded = try files.load()
       warn(loaded.warnings, loaded.validity, of: files.certificate, "api.tls.certificate")
     } catch {
-      for problem in error.problems { report(problem.setting, problem.reason, mayWorkElsewhere: problem.isAbsence) }
+      for problem in error.problems { report(problem.setting, problem.reason, mayWorkElsewhere: problem.isMissing) }
     }
     return files
   }
@@ -119,7 +119,7 @@ struct ReferenceResolver {
       if let warning = resolution.warning { findings.warning(setting, warning, source) }
       return resolution.secrets
     } catch {
-      report(setting, error.reason, source, mayWorkElsewhere: error.isAbsence)
+      report(setting, error.reason, source, mayWorkElsewhere: error.isMissing)
       return []
     }
   }

@@ -10,7 +10,7 @@ extension SettingKind<[Schedule]> {
       var node = node
       if case .text(let text) = node.value { node = SettingNode.parsedText(text, source: node.source) ?? node }
       guard case .list(let elements) = node.value else {
-        findings.problem(path, "expected a list of schedules, got \(node.sort)", node.source)
+        findings.problem(path, "expected a list of schedules, got \(node.typeName)", node.source)
         return nil
       }
       var schedules: [Schedule] = []

@@ -10,7 +10,7 @@ package struct Secret: Hashable, Sendable, CustomStringConvertible, CustomDebugS
   /// The minimum length of an API key: 64 bits of entropy if it is random hexadecimal.
   static let minimumKeyBytes = 16
 
-  var isShorterThanKeys: Bool { value.utf8.count < Self.minimumKeyBytes }
+  var isTooShortForKey: Bool { value.utf8.count < Self.minimumKeyBytes }
 
   /// The secret itself, for the one place that compares or sends it.
   package func reveal() -> String { value }
@@ -58,7 +58,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
     /// The message; it completes "<path>: …".
     package let reason: String
     /// Whether the secret is merely unavailable here, and may exist on the machine that will use it.
-    var isAbsence = true
+    var isMissing = true
   }
 
   /// Fetches the secret.
@@ -99,14 +99,14 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
       }
       // A byte order mark is invisible in an editor but would become part of the first secret.
       guard !file.bytes.beginsWithByteOrderMark else {
-        throw Failure(reason: "\(path) begins with a byte order mark; write it as UTF-8 without one", isAbsence: false)
+        throw Failure(reason: "\(path) begins with a byte order mark; write it as UTF-8 without one", isMissing: false)
       }
       guard !file.isWritableByOthers else {
         throw Failure(
           reason: "\(path) is writable by other users (mode \(file.permissions)); do `chmod 600 \(path)`",
-          isAbsence: false)
+          isMissing: false)
       }
-      return (text, file.exposure(at: path))
+      return (text, file.permissionWarning(at: path))
     }
   }
 

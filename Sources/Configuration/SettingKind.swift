@@ -29,7 +29,7 @@ struct SettingKind<Value: Sendable>: Sendable {
 }
 
 extension SettingNode {
-  /// A string of the file, or the text of another layer.
+  /// A JSON string from the file, or the text of a variable or flag.
   var asString: String? {
     switch value {
     case .string(let string), .text(let string): string
@@ -177,7 +177,7 @@ extension SettingKind {
           node = SettingNode.parsedText(text, source: node.source) ?? SettingNode(.list(parts), source: node.source)
         }
         guard case .list(let elements) = node.value, elements.count >= minimum else {
-          let got = kind.isSecret ? node.sort : node.shown
+          let got = kind.isSecret ? node.typeName : node.shown
           findings.problem(path, "expected \(expected), got \(got)", node.source)
           return nil
         }
@@ -193,7 +193,7 @@ extension SettingKind<SecretReference> {
     expected: "a secret (the literal, \"env:NAME\" or \"file:PATH\")", isSecret: true,
     read: { node, path, findings in
       guard let string = node.asString else {
-        findings.problem(path, "expected a secret as a string, got \(node.sort)", node.source)
+        findings.problem(path, "expected a secret as a string, got \(node.typeName)", node.source)
         return nil
       }
       let reference = SecretReference(string)

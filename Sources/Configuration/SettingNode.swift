@@ -40,7 +40,7 @@ struct SettingNode: Sendable {
     }
   }
 
-  /// `text` of an untyped layer read as JSON, when it is an array or an object.
+  /// Parses the text of a variable or flag if it is a JSON array or object.
   static func parsedText(_ text: String, source: SettingSource) -> SettingNode? {
     guard let first = trimmed(text).first, first == "[" || first == "{" else { return nil }
     guard let json = try? JSON.parse(Array(text.utf8)) else { return nil }
@@ -87,8 +87,8 @@ struct SettingNode: Sendable {
     }
   }
 
-  /// What sort of value it is, for keys whose values must not be shown.
-  var sort: String {
+  /// The value's JSON type, for errors that must not show the value itself.
+  var typeName: String {
     switch value {
     case .object: "an object"
     case .list: "a list"

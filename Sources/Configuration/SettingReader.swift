@@ -4,7 +4,7 @@ struct SettingReader {
   let node: SettingNode
   /// Where the object is, e.g. `runners[0]`.
   let path: SettingPath
-  /// The same with `[]` and `*` for what the user chooses.
+  /// The path with `[]` for list indexes and `*` for user-defined names.
   let pattern: String
   let findings: ConfigurationFindings
   private var keys: [String] = []
@@ -15,10 +15,10 @@ struct SettingReader {
     self.pattern = pattern
     self.findings = findings
     if case .object = node.value { return }
-    findings.problem("\(path)", "expected an object, got \(node.sort)", node.source)
+    findings.problem("\(path)", "expected an object, got \(node.typeName)", node.source)
   }
 
-  /// Whether anyone set a key of this object.
+  /// Whether any layer set a key of this object.
   var isPresent: Bool {
     if case .object(let members) = node.value { return members.contains { !$0.node.isNull } }
     return true
@@ -74,7 +74,7 @@ struct SettingReader {
   mutating func elements(_ key: String, what: String) -> [SettingReader] {
     let node = structure(key, expected: "a list of \(what)", empty: .list([]), schema: { .list([$0]) })
     guard case .list(let elements) = node.value else {
-      findings.problem("\(path + key)", "expected a list of \(what), got \(node.sort)", node.source)
+      findings.problem("\(path + key)", "expected a list of \(what), got \(node.typeName)", node.source)
       return []
     }
     return elements.enumerated().map { index, element in
@@ -87,7 +87,7 @@ struct SettingReader {
   mutating func entries(_ key: String, what: String) -> [(name: String, reader: SettingReader)] {
     let node = structure(key, expected: "an object of \(what)", empty: .object([]), schema: { .object([("*", $0)]) })
     guard case .object(let members) = node.value else {
-      findings.problem("\(path + key)", "expected an object of \(what), got \(node.sort)", node.source)
+      findings.problem("\(path + key)", "expected an object of \(what), got \(node.typeName)", node.source)
       return []
     }
     return members.map { name, member in

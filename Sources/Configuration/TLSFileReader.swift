@@ -10,7 +10,7 @@ package struct TLSFileProblem: Hashable, Sendable, CustomStringConvertible {
   /// The message for the operator; it never quotes the file's contents.
   package var reason: String
   /// Whether the file is missing, which is expected when checking another machine's configuration.
-  var isAbsence = false
+  var isMissing = false
 
   package var description: String { "\(setting): \(reason)" }
 
@@ -43,7 +43,7 @@ struct TLSFileReader {
     sources[part] = (setting, path)
     do throws(FileBytes.Failure) {
       let file = try FileBytes.read(path, limit: 1 << 20)
-      if part == .key, let warning = file.exposure(at: path) {
+      if part == .key, let warning = file.permissionWarning(at: path) {
         warnings.append(TLSFileProblem(setting: setting, reason: warning))
       }
       // Text before the first boundary is ignored (RFC 7468, section 2), but a byte order mark would hide the boundary.
@@ -51,7 +51,7 @@ struct TLSFileReader {
     } catch {
       problems.append(
         TLSFileProblem(
-          setting: setting, reason: "cannot read \(path): \(error.reason)", isAbsence: error.code == ENOENT))
+          setting: setting, reason: "cannot read \(path): \(error.reason)", isMissing: error.code == ENOENT))
       return nil
     }
   }
@@ -59,30 +59,30 @@ struct TLSFileReader {
   /// Parses a certificate and its private key; returns `nil` if either is unusable.
   mutating func identity(_ certificate: [UInt8]?, _ key: [UInt8]?) -> TLSIdentity? {
     guard let certificate, let key else { return nil }
-    return using { () throws(InvalidPEM) in try TLSIdentity(certificate: certificate, key: key) }
+    return recordingErrors { () throws(InvalidPEM) in try TLSIdentity(certificate: certificate, key: key) }
   }
 
   /// Reads trusted authorities, without revocation lists.
   mutating func authorities(_ path: String, _ setting: String) -> TrustedAuthorities? {
     guard let pem = read(path, setting, as: .authorities) else { return nil }
-    return using { () throws(InvalidPEM) in try TrustedAuthorities(pem: pem) }
+    return recordingErrors { () throws(InvalidPEM) in try TrustedAuthorities(pem: pem) }
   }
 
   mutating func revocations(_ path: String, _ setting: String) -> RevocationLists? {
     guard let pem = read(path, setting, as: .revocations) else { return nil }
-    return using { () throws(InvalidPEM) in try RevocationLists(pem: pem) }
+    return recordingErrors { () throws(InvalidPEM) in try RevocationLists(pem: pem) }
   }
 
   /// Returns the result of `make`, or records its error and returns `nil`.
-  mutating func using<Value>(_ make: () throws(InvalidPEM) -> Value) -> Value? {
+  mutating func recordingErrors<Value>(_ make: () throws(InvalidPEM) -> Value) -> Value? {
     do throws(InvalidPEM) { return try make() } catch {
-      note(error.part, error.reason)
+      reject(error.part, error.reason)
       return nil
     }
   }
 
   /// Records an error in a file that was read.
-  mutating func note(_ part: InvalidPEM.Part, _ reason: String) { problems.append(problem(part, reason)) }
+  mutating func reject(_ part: InvalidPEM.Part, _ reason: String) { problems.append(problem(part, reason)) }
 
   /// Records a non-fatal problem in a file that was read.
   mutating func warn(_ part: InvalidPEM.Part, _ reason: String) { warnings.append(problem(part, reason)) }

@@ -43,27 +43,29 @@ package struct TLSFiles: Hashable, Sendable {
 
   /// Reloads all files. An unusable file keeps its previous contents while the others still take effect.
   /// - Returns: the contents now in effect, and the problems found.
-  package func reload(after present: Loaded, at now: Int64 = Int64(time(nil))) -> (Loaded, problems: [TLSFileProblem]) {
+  package func reload(after previous: Loaded, at now: Int64 = Int64(time(nil))) -> (Loaded, problems: [TLSFileProblem])
+  {
     var files = TLSFileReader(section: "api.tls")
     var (identity, clients, revocations) = read(&files)
     if let reason = revocations?.outOfForce(at: now) {
-      files.note(.revocations, reason)
+      files.reject(.revocations, reason)
       revocations = nil
     }
-    clients = clients ?? present.clients
-    revocations = revocations ?? present.revocations
-    if let believed = clients, let lists = revocations, !lists.areSigned(by: believed) {
+    clients = clients ?? previous.clients
+    revocations = revocations ?? previous.revocations
+    if let trusted = clients, let lists = revocations, !lists.areSigned(by: trusted) {
       // Keep the previous authorities, and accept the new lists only if those authorities signed them.
-      let isOfPresent = present.clients.map { lists.areSigned(by: $0) } ?? false
-      files.note(isOfPresent ? .authorities : .revocations, "the lists of client_crl are of no authority in client_ca")
-      if !isOfPresent { revocations = present.revocations }
-      clients = present.clients
+      let matchesPrevious = previous.clients.map { lists.areSigned(by: $0) } ?? false
+      let reason = "the lists of client_crl are signed by no authority in client_ca"
+      files.reject(matchesPrevious ? .authorities : .revocations, reason)
+      if !matchesPrevious { revocations = previous.revocations }
+      clients = previous.clients
     }
     // Only building the context reveals that a certificate is too weak for TLS.
     let loaded =
       identity.flatMap { files.loaded($0, clients, revocations) }
-      ?? files.loaded(present.identity, clients, revocations)
-    return (loaded ?? present, files.problems)
+      ?? files.loaded(previous.identity, clients, revocations)
+    return (loaded ?? previous, files.problems)
   }
 
   private func read(_ files: inout TLSFileReader) -> (TLSIdentity?, TrustedAuthorities?, RevocationLists?) {
@@ -79,7 +81,7 @@ extension TLSFileReader {
   fileprivate mutating func loaded(
     _ identity: TLSIdentity, _ clients: TrustedAuthorities?, _ revocations: RevocationLists?
   ) -> TLSFiles.Loaded? {
-    let context = using { () throws(InvalidPEM) in
+    let context = recordingErrors { () throws(InvalidPEM) in
       try TLSContext.server(identity, clients: clients?.with(revocations))
     }
     return context.map {

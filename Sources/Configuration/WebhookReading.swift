@@ -16,7 +16,7 @@ struct WebhookReading {
     let url = entry.required("url", .webAddress)
     let secret = entry.required("secret", .secret)
     let events = entry.value(
-      "events", .list(of: .word(Self.finalEvents) { "job.\($0.rawValue)" }, atLeast: 1, what: "ends of jobs"),
+      "events", .list(of: .word(Self.finalEvents) { "job.\($0.rawValue)" }, atLeast: 1, what: "final job events"),
       default: Self.finalEvents)
     let runner: RunnerName? = entry.optional("runner", .name)
     options = Webhook(name: name ?? "", url: url ?? "")

@@ -20,7 +20,8 @@ final class AuditFile: Sendable {
     let number: Int32
     init(_ number: Int32) { self.number = number }
     deinit { Glibc.close(number) }
-    func write(_ bytes: [UInt8]) -> (Int, Int32) { withExtendedLifetime(self) { writeLog(bytes, to: number) } }
+    /// Keeps the file open for the duration of the write.
+    func write(_ bytes: [UInt8]) -> (Int, Int32) { withExtendedLifetime(self) { writeLogLines(bytes, to: number) } }
   }
 
   private struct State {
@@ -31,7 +32,7 @@ final class AuditFile: Sendable {
     var endsMidLine = false
     var writer: Task<Void, Never>?
     var statistics = Statistics()
-    var nextComplaint = ContinuousClock.now
+    var nextErrorLog = ContinuousClock.now
   }
 
   /// The maximum backlog for a stalled disk, in bytes; further lines are dropped.
@@ -74,7 +75,7 @@ final class AuditFile: Sendable {
       if state.writer == nil { state.writer = Task(executorPreference: loop) { await self.writeAll() } }
       return false
     }
-    if isLost { lost(1, "the disk does not answer") }
+    if isLost { recordLoss(1, "the disk does not answer") }
   }
 
   /// Reopens the path after the file was renamed (logrotate).
@@ -107,7 +108,7 @@ final class AuditFile: Sendable {
         guard state.descriptor === next.descriptor, count > 0 else { return }
         state.endsMidLine = whole > 0 && next.lines[whole - 1] != lineEnd
       }
-      if unwritten > 0 { lost(unwritten, errorText(code)) }
+      if unwritten > 0 { recordLoss(unwritten, errorText(code)) }
     }
   }
 
@@ -123,11 +124,11 @@ final class AuditFile: Sendable {
     }
   }
 
-  private func lost(_ count: Int, _ reason: String) {
+  private func recordLoss(_ count: Int, _ reason: String) {
     let total: Int? = state.withLock { state in
       state.statistics.lostLines += count
-      guard ContinuousClock.now >= state.nextComplaint else { return nil }
-      state.nextComplaint = .now + .seconds(10)
+      guard ContinuousClock.now >= state.nextErrorLog else { return nil }
+      state.nextErrorLog = .now + .seconds(10)
       return state.statistics.lostLines
     }
     guard let total else { return }

@@ -10,7 +10,7 @@ import Synchronization
 /// Per-job calls (`frequent`) go only to the file. Refused keys always go to the file, but are rate-limited in the log
 /// so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
-  /// Calls that come by the thousand a second: a line of the log would cost more than the call is worth.
+  /// Methods that may be called thousands of times a second, too often to log.
   private static let frequent = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
 
   private let logger: Logger
@@ -69,7 +69,7 @@ final class AuditLog: Sendable {
   }
 }
 
-/// Lets twenty refusals a second into the log.
+/// Limits the logging of refused keys to twenty lines a second.
 struct RefusalWindow {
   private static let maximum = 20
   private var end = ContinuousClock.now

@@ -48,7 +48,7 @@ package struct ExecutionParts: Sendable {
       configuration.jobs.controlGroups, of: instance, for: executors, on: loop, logger)
   }
 
-  /// Control groups for the jobs, where the configuration wants them and the system lets this process make them.
+  /// Creates the jobs' control groups if they are enabled and this process is permitted to.
   private static func controlGroups(
     _ policy: JobsConfiguration.ControlGroups, of instance: String, for executors: Executors, on loop: EventLoop,
     _ logger: Logger

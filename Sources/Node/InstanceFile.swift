@@ -4,7 +4,7 @@ import Supervisor
 import Terminal
 
 /// The file `instance` in the data directory: the identity of a node in a store that it shares with others. Only one
-/// process can hold the directory, so any other session with this identity in the store is of a former run.
+/// process can hold the directory, so any other session with this identity in the store is from an earlier run.
 struct InstanceFile {
   let identity: String
   private let lock: FileLock

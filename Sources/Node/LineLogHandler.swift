@@ -19,7 +19,7 @@ package struct LineLogHandler: LogHandler {
   /// - Parameter write: receives each formatted line, including its newline.
   package init(
     label: String, configuration: LogConfiguration,
-    write: @escaping @Sendable ([UInt8]) -> Void = { writeLog($0, to: STDERR_FILENO) }
+    write: @escaping @Sendable ([UInt8]) -> Void = { writeLogLines($0, to: STDERR_FILENO) }
   ) {
     self.label = label
     self.write = write
@@ -40,12 +40,11 @@ package struct LineLogHandler: LogHandler {
     let line = LogLine(time: .now, level: event.level, message: event.message.description, fields: fields)
     write(line.bytes(format))
   }
-
 }
 
 /// Writes log lines with one write(2), continuing after a signal or a partial write.
 /// - Returns: the number of bytes written, and the errno(3) that stopped the write, or 0.
-@discardableResult package func writeLog(_ bytes: [UInt8], to descriptor: Int32) -> (Int, Int32) {
+@discardableResult package func writeLogLines(_ bytes: [UInt8], to descriptor: Int32) -> (Int, Int32) {
   var offset = 0
   while offset < bytes.count {
     let count = bytes[offset...].withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }

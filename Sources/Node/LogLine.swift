@@ -3,8 +3,8 @@ import Logging
 import Supervisor
 import Terminal
 
-/// One event as one line of text or of JSON. Fields stand in the order of their names, and nothing that a client sent
-/// can end the line, forge another, or reach a terminal: what is unprintable is escaped.
+/// Formats an event as one line of text or JSON, with fields sorted by name. Unprintable characters are escaped, so
+/// that client input cannot forge a line or control a terminal.
 struct LogLine {
   var time: Timestamp
   var level: Logger.Level

@@ -5,19 +5,19 @@ import HTTPServer
 import Supervisor
 import SupervisorAPI
 
-// What the parts of a node count, for `GET /metrics`.
+// The metrics of a node's components, for `GET /metrics`.
 
 extension Node {
   func families(_ store: NodeStore, _ registry: RunnerRegistry) async -> [Metrics.Family] {
     guard let server else { return [] }
     let http = await server.statistics
-    let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the node came to what was due.", $0.times)] }
+    let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
     return await membership + store.families() + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
         .init(
-          "hero_job_containment", "gauge", "1 for the means by which all processes of a job are found at its end.",
+          "hero_job_containment", "gauge", "1 for the mechanism that tracks a job's processes.",
           [([("means", groups == nil ? "subreaper" : "control_group")], 1)]),
         .init(
           "hero_job_sandbox", "gauge",
@@ -47,7 +47,7 @@ extension Node {
           Double(http.abandoned)),
         .init(
           "hero_http_cut_off_total", "counter",
-          "Answers in pieces that were cut off, since their rest could not be made.",
+          "Streamed responses aborted by an error.",
           Double(http.cutOff)),
       ]
       + budgetFamilies([
@@ -75,11 +75,11 @@ extension Node {
         samples(\.known, \.unauthenticated)),
       .init(
         "hero_http_buffered_bytes_limit", "gauge",
-        "How many bytes all may hold together, and how many those without a key.",
+        "The buffer limit for all clients, and for those without a key.",
         samples(\.limit, \.unauthenticatedLimit)),
       .init(
         "hero_http_buffer_refusals_total", "counter",
-        "Times that a request, an answer or a handshake got no room in these.",
+        "Buffer reservations refused at the limit.",
         samples(\.refusedKnown, \.refusedUnauthenticated)),
     ]
   }
@@ -105,7 +105,7 @@ extension Node {
         "hero_tls_handshakes_total", "counter", "TLS handshakes with clients that were completed.",
         Double(handshakes.completed)),
       .init(
-        "hero_tls_resumed_total", "counter", "Of those, handshakes that went on with an earlier session.",
+        "hero_tls_resumed_total", "counter", "TLS handshakes that resumed a session.",
         Double(handshakes.resumed)),
       .init(
         "hero_tls_failed_handshakes_total", "counter", "TLS handshakes with clients that failed, by reason.",
@@ -117,7 +117,7 @@ extension Node {
 extension Metrics.Family {
   fileprivate static func unusedFiles(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
     .init(
-      name, "gauge", "Files of certificates that were of no use when they were read last; what was before is in force.",
+      name, "gauge", "TLS files that failed to reload; their previous contents stay in use.",
       Double(Set(problems.map(\.setting)).count))
   }
 }
@@ -128,7 +128,7 @@ extension NodeCluster {
     return [
       .init(
         "hero_cluster_certificate_expiry_timestamp_seconds", "gauge",
-        "When the certificate of the peer links expires, in seconds since 1970; missing where they are made by keys.",
+        "When the certificate of the peer links expires, in seconds since 1970; absent without cluster.tls.",
         Double(loaded.validity.notAfter)),
       .init(
         "hero_cluster_revocations_expiry_timestamp_seconds", "gauge",
@@ -150,23 +150,23 @@ extension NodeCluster {
         status.members.sorted { $0.key < $1.key }.map { ([("state", $0.key)], Double($0.value)) }),
       .init(
         "hero_cluster_call_seconds",
-        "How long calls to other nodes took, but for those that wait for a job or an event.",
+        "Duration of calls to peers, except waits for a job or an event.",
         registry.peerCalls),
       .init("hero_cluster_links", "gauge", "Peers with a link to this node.", Double(await cluster.linked.count)),
       .init(
-        "hero_cluster_path_faults", "gauge", "What does not arrive between this node and members that are there.",
+        "hero_cluster_path_faults", "gauge", "Broken network paths between this node and live members.",
         [PathFault.Kind.noLink, .noUDPFrom, .noUDPTo].map { kind in
           ([("kind", "\(kind.label)")], Double(faults.count { $0.kind == kind }))
         }),
       .init(
         "hero_cluster_isolated_seconds", "gauge",
-        "For how long no member has been able to call this node, though some are there; 0 when one can.",
+        "How long no live peer has been able to call this node; 0 when one can.",
         Double((await cluster.isolation ?? .zero).components.seconds)),
       .init(
-        "hero_cluster_alone", "gauge", "1 while this node finds none of the others that it was told of.",
+        "hero_cluster_alone", "gauge", "1 while this node cannot join any known peer.",
         status.joinFailure == nil ? 0 : 1),
       .init(
-        "hero_cluster_health_score", "gauge", "How much this node doubts itself; 0 is healthy.", Double(status.health)),
+        "hero_cluster_health_score", "gauge", "Lifeguard local health score; 0 is healthy.", Double(status.health)),
       .init(
         "hero_cluster_suspicions_total", "counter", "Members that this node suspected of having failed.",
         Double(verdicts.suspicions)),
@@ -175,7 +175,7 @@ extension NodeCluster {
         Double(verdicts.falseAlarms)),
       .init("hero_cluster_failures_total", "counter", "Members that failed.", Double(verdicts.failures)),
       .init(
-        "hero_cluster_refutations_total", "counter", "How often this node was doubted, and said that it is alive.",
+        "hero_cluster_refutations_total", "counter", "Suspicions that this node refuted.",
         Double(verdicts.refutations)),
       .init(
         "hero_cluster_adopted_runners_total", "counter", "Runners that this node took over from nodes that were gone.",
@@ -187,7 +187,7 @@ extension NodeCluster {
         "hero_cluster_handover_jobs", "gauge", "Jobs here that wait for the new owner of their runner.",
         Double(status.jobsToTransfer)),
       .init(
-        "hero_cluster_jobs_in_doubt", "gauge", "Jobs that another node may have moved here, waiting for its word.",
+        "hero_cluster_jobs_in_doubt", "gauge", "Jobs that another node may have moved here, awaiting its confirmation.",
         Double(status.jobsInDoubt)),
       .init(
         "hero_gossip_packets_total", "counter", "Datagrams between members.",
@@ -197,7 +197,7 @@ extension NodeCluster {
         [([("direction", "in")], Double(gossip.receivedBytes)), ([("direction", "out")], Double(gossip.sentBytes))]),
       .init(
         "hero_gossip_dropped_packets_total", "counter",
-        "Datagrams that were not used: of strangers, malformed, replayed, or refused by the system when sent.",
+        "Dropped datagrams: unauthenticated, malformed, replayed, or refused by the system when sent.",
         [
           ([("reason", "foreign")], Double(gossip.foreignPackets)),
           ([("reason", "malformed")], Double(gossip.malformedPackets)),
@@ -206,7 +206,7 @@ extension NodeCluster {
         ]),
       .init(
         "hero_gossip_refused_counters_total", "counter",
-        "Statements of members that were refused since a counter was higher than time allows.",
+        "Updates refused because a counter was implausibly high.",
         Double(await cluster.refusedCounterJumps)),
     ]
   }

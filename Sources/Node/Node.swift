@@ -19,8 +19,8 @@ package actor Node {
   let started = Timestamp.now
   private var signals: [SignalSource] = []
   private var stopRequests = 0
-  /// Suspends `live` until the node has to stop.
-  private let untilStop: Waiters
+  /// Suspends `runUntilStopped` until the node has to stop.
+  private let stopWaiters: Waiters
   private(set) var server: HTTPServer?
   /// Measures the event loop's lag while the API listens.
   private(set) var lag: LoopLag?
@@ -59,7 +59,7 @@ package actor Node {
     let loop = try EventLoop()
     loop.start()
     let node = Node(configuration, loop: loop, logger: logger)
-    let result = await Task(executorPreference: loop) { try await node.live() }.result
+    let result = await Task(executorPreference: loop) { try await node.runUntilStopped() }.result
     await node.audit?.close()
     await loop.stop()
     try result.get()
@@ -70,10 +70,10 @@ package actor Node {
     self.loop = loop
     self.logger = logger
     cluster = NodeCluster(configuration.cluster, name: configuration.nodeName, on: loop, logger: logger)
-    untilStop = Waiters(on: loop)
+    stopWaiters = Waiters(on: loop)
   }
 
-  private func live() async throws {
+  private func runUntilStopped() async throws {
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
@@ -122,7 +122,7 @@ package actor Node {
       await records.publish(configuration.schedules)
       await scheduler.start()
       announceReady(address)
-      await untilStop.wait(while: { stopRequests == 0 && failure == nil })
+      await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
       await scheduler.stop()
       await stop(server, registry)
       await webhooks?.stop()
@@ -204,7 +204,8 @@ package actor Node {
       },
       notice: { [weak self] in
         let notices = [
-          await registry.gate.summary, await store.remark(), await registry.remark, await self?.certificateNotice(),
+          await registry.gate.summary, await store.clockNotice(), await registry.remark,
+          await self?.certificateNotice(),
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
@@ -336,15 +337,15 @@ package actor Node {
       _exit(1)
     }
     // Nothing waits for the stop yet while the node is starting.
-    if untilStop.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
-    untilStop.resumeAll()
+    if stopWaiters.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
+    stopWaiters.resumeAll()
   }
 
   private func mustStop(_ reason: String) {
     guard failure == nil else { return }
     logger.critical("the node stops", metadata: ["reason": "\(reason)"])
     failure = CommandFailure.failed(reason)
-    untilStop.resumeAll()
+    stopWaiters.resumeAll()
   }
 
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {

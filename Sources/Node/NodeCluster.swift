@@ -116,8 +116,8 @@ actor NodeCluster {
   }
 
   private func reloadCertificates(of cluster: ClusterNode) async {
-    guard let files = settings.tls, let present = linkFiles?.loaded else { return }
-    let (loaded, problems) = files.reload(for: name.rawValue, after: present)
+    guard let files = settings.tls, let previous = linkFiles?.loaded else { return }
+    let (loaded, problems) = files.reload(for: name.rawValue, after: previous)
     linkFiles = (loaded, problems)
     for problem in problems { logger.error(TLSFileProblem.unusableMessage, metadata: ["reason": "\(problem)"]) }
     for warning in loaded.warnings { logger.warning("\(warning)") }

@@ -68,9 +68,10 @@ struct NodeRecords {
       let subject = Record.Subject(kind: Schedule.kind, name: ExactText(schedule.name.rawValue))
       do throws(RecordsUnwritable) {
         _ = try await keeper.change(subject) { (known, _) throws(Never) in
-          let present = known?.isRemoved == false ? known.flatMap { Schedule(name: schedule.name, body: $0.body) } : nil
-          let body = schedule.following(present).body
-          return present != nil && known?.body == body ? nil : .state(body: body)
+          let existing =
+            known?.isRemoved == false ? known.flatMap { Schedule(name: schedule.name, body: $0.body) } : nil
+          let body = schedule.following(existing).body
+          return existing != nil && known?.body == body ? nil : .state(body: body)
         }
       } catch {
         logger.error(

@@ -85,14 +85,14 @@ enum NodeStore: Sendable {
       return [writable]
         + Self.writes(counts.writes) + [
           .init(
-            "hero_store_lease_seconds", "gauge", "Until this node stops its jobs, unless it reaches the database.",
+            "hero_store_lease_seconds", "gauge", "Time left on the store lease; jobs stop when it expires.",
             max(0, (lease ?? .zero) / .seconds(1))),
           .init(
             "hero_store_connections_total", "counter", "Connections to the database that were made.",
             Double(counts.connections)),
           .init(
             "hero_store_server_changes_total", "counter",
-            "How often the database was another server than before, or a restarted one.", Double(counts.serverChanges)),
+            "Database failovers and restarts.", Double(counts.serverChanges)),
           .init(
             "hero_store_stalls_total", "counter",
             "How often writes waited so long for the database that callers were refused.", Double(counts.stalls)),
@@ -112,7 +112,7 @@ enum NodeStore: Sendable {
   }
 
   /// Returns a notice for the operator if the store has seen an unconfirmed clock jump.
-  func remark() async -> String? {
+  func clockNotice() async -> String? {
     guard case .sqlite(let store) = self, let leap = await store.unconfirmedLeap else { return nil }
     return """
       the date is \(Duration.milliseconds(abs(leap)).components.seconds) s \(leap < 0 ? "behind" : "ahead of") where the \
@@ -125,7 +125,7 @@ enum NodeStore: Sendable {
       .init("hero_store_commits_total", "counter", "Transactions that reached the disk.", Double(counts.commits)),
       .init(
         "hero_store_failed_commits_total", "counter", "Transactions that were refused.", Double(counts.failedCommits)),
-      .init("hero_store_steps_total", "counter", "Steps of jobs that reached the disk.", Double(counts.steps)),
+      .init("hero_store_steps_total", "counter", "Committed job state changes.", Double(counts.steps)),
       .init(
         "hero_store_last_commit_seconds", "gauge", "How long the last transaction took, with its fsync.",
         Double(counts.lastCommitMilliseconds) / 1000),

@@ -30,7 +30,7 @@ struct OpenFiles: Equatable {
   /// Returns the number of descriptors to reserve for everything but clients.
   private static func reserve(slots: Int) -> Int { max(minimumReserve, 256 + filesPerJob * slots) }
 
-  /// Raises the soft limit as far as it is needed and the hard limit allows, and shares it.
+  /// Raises the soft limit as far as it is needed and the hard limit allows, and divides it.
   static func share(connections: Int, slots: Int) -> OpenFiles {
     let wanted = connections + 256 + reserve(slots: slots)
     let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)

@@ -28,7 +28,7 @@ enum ProcessMetrics {
     if let pages = statm.split(separator: " ").dropFirst().first.flatMap({ Int64($0) }) {
       families.append(
         Metrics.Family(
-          "process_resident_memory_bytes", "gauge", "Memory that the process has.",
+          "process_resident_memory_bytes", "gauge", "Resident memory.",
           Double(pages * Int64(sysconf(Int32(_SC_PAGESIZE))))))
     }
     return families

@@ -59,7 +59,7 @@ final class HTTPAnswerParser {
     return .needsMore
   }
 
-  /// The connection ended; a body without a length ends with it.
+  /// Handles EOF, which completes a body that has no declared length.
   func end() -> Step {
     switch llhttp_finish(raw) {
     case HPE_PAUSED, HPE_OK: isInBody ? complete().map { .answer($0) } ?? .needsMore : .needsMore

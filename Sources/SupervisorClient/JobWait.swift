@@ -32,7 +32,7 @@ struct JobWait: Sendable {
   private var refusals = 0
   private var rounds = 0
   /// How many times `job.run` failed with -32005 without stating an outcome.
-  private var unsureRuns = 0
+  private var runsWithUnknownOutcome = 0
   private var hasReportedUnreachable = false
   /// The first loss of a node. It is reported as a notice, and becomes the error if all nodes stay unreachable.
   private var loss: ClientError?
@@ -65,8 +65,8 @@ struct JobWait: Sendable {
     case .rpc(code: ErrorCode.unreachable, let message, let data)
     where method == Self.run && data?["outcome"] != "not_done":
       // Without `not_done`, the job may have started. Limit the retries in case every attempt fails this way.
-      unsureRuns += 1
-      guard unsureRuns <= Self.maximumRounds else { return .fail(error) }
+      runsWithUnknownOutcome += 1
+      guard runsWithUnknownOutcome <= Self.maximumRounds else { return .fail(error) }
       (mayHaveBegun, refusal) = (true, nil)
       if data?["job"] != nil { sawJob() }
       return afterUnreachableJob(message)

@@ -13,7 +13,7 @@ enum SafeCalls {
   /// Whether the response may take as long as a job, so that no idle timeout applies. True for unknown methods.
   static func waits(_ method: String) -> Bool { methods[method].map { _ in waiting.contains(method) } ?? true }
 
-  private enum Repetition {
+  private enum RetrySafety {
     /// It changes nothing.
     case reads
     /// The call identifies what it creates, so a retry finds it and returns the same result.
@@ -24,21 +24,21 @@ enum SafeCalls {
     var isSafe: Bool { self != .once }
   }
 
-  private static let methods: [String: Repetition] = [
+  private static let methods: [String: RetrySafety] = [
     "list_runners": .reads, "get_runner_status": .reads, "get_all_runner_status": .reads, "get_all_status": .reads,
     "jobs.list": .reads, "jobs.query": .reads, "job.status": .reads, "job.logs": .reads, "get_runner_logs": .reads,
     "job.get": .reads, "job.history": .reads, "events.list": .reads,
-    "job.result": .reads,  // It waits, and may wait elsewhere.
+    "job.result": .reads,  // The wait can continue at any node.
     "cluster.members": .reads, "cluster.status": .reads, "node.history": .reads,
     "webhook.list": .reads, "key.list": .reads,
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,
     "schedule.get": .reads, "schedule.list": .reads,
 
-    "jobs.create": .idempotent,  // The job's id: the same job again answers its id.
+    "jobs.create": .idempotent,  // Creating an identical job again returns its id.
     // A queued or running job is unaffected, and a finished one is rejected, never run again.
     "job.start": .idempotent,
     "jobs.submit": .idempotent, "jobs.start": .idempotent,
-    "register_runner": .idempotent,  // The runner's name: with the same queue it changes nothing.
+    "register_runner": .idempotent,  // Repeating it with the same name and queue changes nothing.
 
     // A new owner may not know that the job is already running, so `JobWait` looks it up by id instead.
     "job.run": .once,

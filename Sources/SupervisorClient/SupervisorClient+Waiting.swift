@@ -13,8 +13,8 @@ extension SupervisorClient {
     let byID: JSON = .object(
       JSONObject(members: [("job_id", .string(job))] + (secret.map { [("secret", .string($0))] } ?? [])))
     // A bounded wait stays bounded at the next node.
-    var again = byID.objectValue ?? [:]
-    again["wait_seconds"] = params.callFields["wait_seconds"]
+    var retryParams = byID.objectValue ?? [:]
+    retryParams["wait_seconds"] = params.callFields["wait_seconds"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
     var wait = JobWait(method, job: job, endpoints: transport.endpointCount)
     let state = WaitState()
@@ -24,7 +24,8 @@ extension SupervisorClient {
       let start = SuspendingClock.now
       do throws(ClientError) {
         let rest = deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) }
-        return try await ask(next, next == method ? params : .object(again), status: byID, state, timeout: rest)
+        return try await monitoredCall(
+          next, next == method ? params : .object(retryParams), status: byID, state, timeout: rest)
       } catch { failure = error }
       if state.hasJob { wait.sawJob() }
       if case .rpc(code: ErrorCode.unavailable, _, _) = failure { state.isRefused.store(true, ordering: .relaxed) }
@@ -57,12 +58,12 @@ extension SupervisorClient {
   private enum Event: Sendable {
     case ended(Result<Answer, ClientError>)
     /// The wait should fail over to another node.
-    case moves
-    case stays
+    case failOver
+    case monitorCancelled
   }
 
   /// Makes one waiting call while monitoring its node.
-  private func ask(
+  private func monitoredCall(
     _ method: String, _ params: JSON, status: JSON, _ state: WaitState, timeout: Duration?
   ) async throws(ClientError) -> Answer {
     let tracker = NodeTransport.Tracker()
@@ -76,14 +77,14 @@ extension SupervisorClient {
           return .ended(.failure(error))
         }
       }
-      group.addTask { await self.watch(tracker, status, state) ? .moves : .stays }
+      group.addTask { await self.watch(tracker, status, state) ? .failOver : .monitorCancelled }
       for await event in group {
         switch event {
         case .ended(let result): return result
-        case .moves:
+        case .failOver:
           guard let endpoint = await self.transport.leave(tracker) else { continue }
           return .failure(.timedOut(endpoint: endpoint, after: self.limits.waitCheck))
-        case .stays: continue
+        case .monitorCancelled: continue
         }
       }
       return .failure(.cancelled)

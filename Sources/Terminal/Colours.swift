@@ -9,7 +9,7 @@ package enum Colours {
     (32, ["alive", "completed", "running", "valid"]),
   ]
 
-  static var areWanted: Bool {
+  static var areEnabled: Bool {
     func value(_ name: String) -> String { getenv(name).map { String(cString: $0) } ?? "" }
     return Screen.isTerminal && value("NO_COLOR").isEmpty && value("TERM") != "dumb"
   }
@@ -34,6 +34,6 @@ package enum Colours {
 extension StandardStreams {
   /// Prints tables, in colour where enabled. The cells must already be free of control characters.
   package static func out(table text: String) {
-    if Colours.areWanted { out(Array(Colours.painted(text).utf8)) } else { out(text) }
+    if Colours.areEnabled { out(Array(Colours.painted(text).utf8)) } else { out(text) }
   }
 }

@@ -23,7 +23,7 @@ package final class Screen: Sendable {
     isOpen.withLock { isOpen in
       guard isOpen else { return }
       let (columns, rows) = Self.size
-      StandardStreams.out(Array(Self.frame(text, columns: columns, rows: rows, isColoured: Colours.areWanted).utf8))
+      StandardStreams.out(Array(Self.frame(text, columns: columns, rows: rows, isColoured: Colours.areEnabled).utf8))
     }
   }
 

@@ -31,7 +31,7 @@ struct JobLogTests {
 
   @Test("each start of a job is followed once, whether it was found or an event told of it")
   func followed() {
-    let jobs = FollowedJobs(atATime: 2)
+    let jobs = FollowedJobs(maxConcurrent: 2)
     #expect(jobs.begins("a", attempt: 1, byEvent: false))
     #expect(jobs.next(after: "a", attempt: 1) == nil)
     // The event of the start that was found.
@@ -48,7 +48,7 @@ struct JobLogTests {
 
   @Test("a short id is a part of the id only where it tells jobs apart")
   func labels() {
-    let jobs = FollowedJobs(atATime: 9)
+    let jobs = FollowedJobs(maxConcurrent: 9)
     let id = "85b43aba-1efe-4fc1-b1cd-48c6a94c0ba2"
     #expect(jobs.label(of: id) == "85b43aba" && jobs.label(of: id) == "85b43aba")
     #expect(jobs.label(of: "85b43aba-0000-4fc1-b1cd-48c6a94c0ba2") == "85b43aba-0000-4fc1-b1cd-48c6a94c0ba2")
