@@ -27,28 +27,25 @@ extension Node {
               ([("executor", executor.name.rawValue), ("network", $0.hasNetwork ? "node" : "none")], 1)
             }
           }),
-        .init("hero_http_connections", "gauge", "Open connections.", Double(http.open)),
-        .init(
-          "hero_http_connections_limit", "gauge", "Connections that this node accepts at a time.",
-          Double(configuration.api.server.maxConnections)),
-        .init("hero_http_websockets", "gauge", "Open connections that are WebSockets.", Double(http.webSockets)),
-        .init(
-          "hero_http_unread_websockets_total", "counter",
-          "WebSocket connections that were cut off since their clients did not read.", Double(http.unreadWebSockets)),
-        .init("hero_http_connections_total", "counter", "Accepted connections.", Double(http.accepted)),
-        .init("hero_http_requests_total", "counter", "Requests that reached the API.", Double(http.requests)),
-        .init("hero_http_received_bytes_total", "counter", "Bytes from clients.", Double(http.bytesIn)),
-        .init("hero_http_sent_bytes_total", "counter", "Bytes to clients.", Double(http.bytesOut)),
+        .gauge("hero_http_connections", "Open connections.", http.open),
+        .gauge(
+          "hero_http_connections_limit", "Connections that this node accepts at a time.",
+          configuration.api.server.maxConnections),
+        .gauge("hero_http_websockets", "Open connections that are WebSockets.", http.webSockets),
+        .counter(
+          "hero_http_unread_websockets_total",
+          "WebSocket connections that were cut off since their clients did not read.", http.unreadWebSockets),
+        .counter("hero_http_connections_total", "Accepted connections.", http.accepted),
+        .counter("hero_http_requests_total", "Requests that reached the API.", http.requests),
+        .counter("hero_http_received_bytes_total", "Bytes from clients.", http.bytesIn),
+        .counter("hero_http_sent_bytes_total", "Bytes to clients.", http.bytesOut),
         .init(
           "hero_http_refused_total", "counter", "Requests that the server turned away, by status.",
           http.refused.sorted { $0.key < $1.key }.map { ([("status", String($0.key))], Double($0.value)) }),
-        .init(
-          "hero_http_abandoned_total", "counter", "Requests that ended because their client had closed the connection.",
-          Double(http.abandoned)),
-        .init(
-          "hero_http_cut_off_total", "counter",
-          "Streamed responses aborted by an error.",
-          Double(http.cutOff)),
+        .counter(
+          "hero_http_abandoned_total", "Requests that ended because their client had closed the connection.",
+          http.abandoned),
+        .counter("hero_http_cut_off_total", "Streamed responses aborted by an error.", http.cutOff),
       ]
       + budgetFamilies([
         ("requests", http.requestBudget), ("answers", http.answerBudget), ("handshakes", http.handshakeBudget),
@@ -58,9 +55,7 @@ extension Node {
   private func budgetFamilies(_ budgets: [(of: String, ByteBudget)]) -> [Metrics.Family] {
     func samples<Value: BinaryInteger>(
       _ known: KeyPath<ByteBudget, Value>, _ unauthenticated: KeyPath<ByteBudget, Value>
-    )
-      -> [(labels: [(String, String)], value: Double)]
-    {
+    ) -> [(labels: [(String, String)], value: Double)] {
       budgets.flatMap { of, budget in
         [
           (labels: [("of", of), ("key", "yes")], value: Double(budget[keyPath: known])),
@@ -87,26 +82,20 @@ extension Node {
   private func auditFamilies() -> [Metrics.Family] {
     guard let counts = audit?.statistics else { return [] }
     return [
-      .init("hero_audit_lines_total", "counter", "Lines of the audit file.", Double(counts.writtenLines)),
-      .init(
-        "hero_audit_lost_lines_total", "counter", "Lines that could not be written to the audit file.",
-        Double(counts.lostLines)),
+      .counter("hero_audit_lines_total", "Lines of the audit file.", counts.writtenLines),
+      .counter("hero_audit_lost_lines_total", "Lines that could not be written to the audit file.", counts.lostLines),
     ]
   }
 
   private func tlsFamilies(_ handshakes: TLSHandshakeStatistics) -> [Metrics.Family] {
     guard let certificate else { return [] }
     return [
-      .init(
-        "hero_tls_certificate_expiry_timestamp_seconds", "gauge",
-        "When the certificate of the API expires, in seconds since 1970.", Double(certificate.validity.notAfter)),
+      .gauge(
+        "hero_tls_certificate_expiry_timestamp_seconds",
+        "When the certificate of the API expires, in seconds since 1970.", certificate.validity.notAfter),
       .unusedFiles("hero_tls_certificate_files_unused", certificate.problems),
-      .init(
-        "hero_tls_handshakes_total", "counter", "TLS handshakes with clients that were completed.",
-        Double(handshakes.completed)),
-      .init(
-        "hero_tls_resumed_total", "counter", "TLS handshakes that resumed a session.",
-        Double(handshakes.resumed)),
+      .counter("hero_tls_handshakes_total", "TLS handshakes with clients that were completed.", handshakes.completed),
+      .counter("hero_tls_resumed_total", "TLS handshakes that resumed a session.", handshakes.resumed),
       .init(
         "hero_tls_failed_handshakes_total", "counter", "TLS handshakes with clients that failed, by reason.",
         handshakes.failed.sorted { $0.key < $1.key }.map { ([("reason", $0.key)], Double($0.value)) }),
@@ -115,10 +104,17 @@ extension Node {
 }
 
 extension Metrics.Family {
+  static func counter(_ name: String, _ help: String, _ value: some BinaryInteger) -> Metrics.Family {
+    .init(name, "counter", help, Double(value))
+  }
+
+  static func gauge(_ name: String, _ help: String, _ value: some BinaryInteger) -> Metrics.Family {
+    .init(name, "gauge", help, Double(value))
+  }
+
   fileprivate static func unusedFiles(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
-    .init(
-      name, "gauge", "TLS files that failed to reload; their previous contents stay in use.",
-      Double(Set(problems.map(\.setting)).count))
+    .gauge(
+      name, "TLS files that failed to reload; their previous contents stay in use.", Set(problems.map(\.setting)).count)
   }
 }
 
@@ -126,10 +122,10 @@ extension NodeCluster {
   private var linkCertificateFamilies: [Metrics.Family] {
     guard let (loaded, problems) = linkFiles else { return [] }
     return [
-      .init(
-        "hero_cluster_certificate_expiry_timestamp_seconds", "gauge",
+      .gauge(
+        "hero_cluster_certificate_expiry_timestamp_seconds",
         "When the certificate of the peer links expires, in seconds since 1970; absent without cluster.tls.",
-        Double(loaded.validity.notAfter)),
+        loaded.validity.notAfter),
       .init(
         "hero_cluster_revocations_expiry_timestamp_seconds", "gauge",
         "When the revocation list of the peer links is out of date, in seconds since 1970.",
@@ -152,43 +148,34 @@ extension NodeCluster {
         "hero_cluster_call_seconds",
         "Duration of calls to peers, except waits for a job or an event.",
         registry.peerCalls),
-      .init("hero_cluster_links", "gauge", "Peers with a link to this node.", Double(await cluster.linked.count)),
+      .gauge("hero_cluster_links", "Peers with a link to this node.", await cluster.linked.count),
       .init(
         "hero_cluster_path_faults", "gauge", "Broken network paths between this node and live members.",
         [PathFault.Kind.noLink, .noUDPFrom, .noUDPTo].map { kind in
           ([("kind", "\(kind.label)")], Double(faults.count { $0.kind == kind }))
         }),
-      .init(
-        "hero_cluster_isolated_seconds", "gauge",
-        "How long no live peer has been able to call this node; 0 when one can.",
-        Double((await cluster.isolation ?? .zero).components.seconds)),
+      .gauge(
+        "hero_cluster_isolated_seconds", "How long no live peer has been able to call this node; 0 when one can.",
+        (await cluster.isolation ?? .zero).components.seconds),
       .init(
         "hero_cluster_alone", "gauge", "1 while this node cannot join any known peer.",
         status.joinFailure == nil ? 0 : 1),
-      .init(
-        "hero_cluster_health_score", "gauge", "Lifeguard local health score; 0 is healthy.", Double(status.health)),
-      .init(
-        "hero_cluster_suspicions_total", "counter", "Members that this node suspected of having failed.",
-        Double(verdicts.suspicions)),
-      .init(
-        "hero_cluster_false_alarms_total", "counter", "Suspects that turned out to be alive.",
-        Double(verdicts.falseAlarms)),
-      .init("hero_cluster_failures_total", "counter", "Members that failed.", Double(verdicts.failures)),
-      .init(
-        "hero_cluster_refutations_total", "counter", "Suspicions that this node refuted.",
-        Double(verdicts.refutations)),
-      .init(
-        "hero_cluster_adopted_runners_total", "counter", "Runners that this node took over from nodes that were gone.",
-        Double(registry.measurements.adoptions)),
-      .init("hero_cluster_runners", "gauge", "Runners of the whole cluster.", Double(status.runners)),
-      .init(
-        "hero_cluster_unavailable_runners", "gauge", "Runners without a live owner.", Double(status.unavailableRunners)),
-      .init(
-        "hero_cluster_handover_jobs", "gauge", "Jobs here that wait for the new owner of their runner.",
-        Double(status.jobsToTransfer)),
-      .init(
-        "hero_cluster_jobs_in_doubt", "gauge", "Jobs that another node may have moved here, awaiting its confirmation.",
-        Double(status.jobsInDoubt)),
+      .gauge("hero_cluster_health_score", "Lifeguard local health score; 0 is healthy.", status.health),
+      .counter(
+        "hero_cluster_suspicions_total", "Members that this node suspected of having failed.", verdicts.suspicions),
+      .counter("hero_cluster_false_alarms_total", "Suspects that turned out to be alive.", verdicts.falseAlarms),
+      .counter("hero_cluster_failures_total", "Members that failed.", verdicts.failures),
+      .counter("hero_cluster_refutations_total", "Suspicions that this node refuted.", verdicts.refutations),
+      .counter(
+        "hero_cluster_adopted_runners_total", "Runners that this node took over from nodes that were gone.",
+        registry.measurements.adoptions),
+      .gauge("hero_cluster_runners", "Runners of the whole cluster.", status.runners),
+      .gauge("hero_cluster_unavailable_runners", "Runners without a live owner.", status.unavailableRunners),
+      .gauge(
+        "hero_cluster_handover_jobs", "Jobs here that wait for the new owner of their runner.", status.jobsToTransfer),
+      .gauge(
+        "hero_cluster_jobs_in_doubt", "Jobs that another node may have moved here, awaiting its confirmation.",
+        status.jobsInDoubt),
       .init(
         "hero_gossip_packets_total", "counter", "Datagrams between members.",
         [([("direction", "in")], Double(gossip.receivedPackets)), ([("direction", "out")], Double(gossip.sentPackets))]),
@@ -204,10 +191,9 @@ extension NodeCluster {
           ([("reason", "repeated")], Double(gossip.repeatedPackets)),
           ([("reason", "unsent")], Double(gossip.failedSends)),
         ]),
-      .init(
-        "hero_gossip_refused_counters_total", "counter",
-        "Updates refused because a counter was implausibly high.",
-        Double(await cluster.refusedCounterJumps)),
+      .counter(
+        "hero_gossip_refused_counters_total", "Updates refused because a counter was implausibly high.",
+        await cluster.refusedCounterJumps),
     ]
   }
 }

@@ -87,19 +87,13 @@ enum NodeStore: Sendable {
           .init(
             "hero_store_lease_seconds", "gauge", "Time left on the store lease; jobs stop when it expires.",
             max(0, (lease ?? .zero) / .seconds(1))),
-          .init(
-            "hero_store_connections_total", "counter", "Connections to the database that were made.",
-            Double(counts.connections)),
-          .init(
-            "hero_store_server_changes_total", "counter",
-            "Database failovers and restarts.", Double(counts.serverChanges)),
-          .init(
-            "hero_store_stalls_total", "counter",
-            "How often writes waited so long for the database that callers were refused.", Double(counts.stalls)),
-          .init("hero_store_reads_total", "counter", "Jobs that were read by their id.", Double(counts.reads)),
-          .init(
-            "hero_store_notifications_total", "counter", "Notifications sent to other nodes.",
-            Double(counts.notifications)),
+          .counter("hero_store_connections_total", "Connections to the database that were made.", counts.connections),
+          .counter("hero_store_server_changes_total", "Database failovers and restarts.", counts.serverChanges),
+          .counter(
+            "hero_store_stalls_total", "How often writes waited so long for the database that callers were refused.",
+            counts.stalls),
+          .counter("hero_store_reads_total", "Jobs that were read by their id.", counts.reads),
+          .counter("hero_store_notifications_total", "Notifications sent to other nodes.", counts.notifications),
         ]
     }
   }
@@ -122,17 +116,14 @@ enum NodeStore: Sendable {
 
   private static func writes(_ counts: WriteStatistics) -> [Metrics.Family] {
     [
-      .init("hero_store_commits_total", "counter", "Transactions that reached the disk.", Double(counts.commits)),
-      .init(
-        "hero_store_failed_commits_total", "counter", "Transactions that were refused.", Double(counts.failedCommits)),
-      .init("hero_store_steps_total", "counter", "Committed job state changes.", Double(counts.steps)),
+      .counter("hero_store_commits_total", "Transactions that reached the disk.", counts.commits),
+      .counter("hero_store_failed_commits_total", "Transactions that were refused.", counts.failedCommits),
+      .counter("hero_store_steps_total", "Committed job state changes.", counts.steps),
       .init(
         "hero_store_last_commit_seconds", "gauge", "How long the last transaction took, with its fsync.",
         Double(counts.lastCommitMilliseconds) / 1000),
       .init("hero_store_commit_seconds", "How long transactions took, with their fsync.", counts.commitTimes),
-      .init(
-        "hero_store_expired_jobs_total", "counter", "Finished jobs that retention has deleted.",
-        Double(counts.expiredJobs)),
+      .counter("hero_store_expired_jobs_total", "Finished jobs that retention has deleted.", counts.expiredJobs),
     ]
   }
 }
