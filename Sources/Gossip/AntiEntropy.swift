@@ -38,7 +38,7 @@ struct AntiEntropy: Sendable {
       }
     }
     // A small sample suffices: either most departed members failed, or nearly all of them left.
-    let gone = context.generator.choose(4, of: context.members.goneOthers)
+    let gone = context.generator.choose(4, of: context.members.gone)
     if let failed = gone.compactMap({ context.members[$0] }).first(where: { $0.state == .failed }) {
       context.emit(.pushPull(with: failed.profile.address))
     }

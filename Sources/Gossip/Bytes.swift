@@ -16,6 +16,7 @@ struct ByteWriter {
   }
 }
 
+/// Decodes the output of `ByteWriter` from untrusted input.
 struct ByteReader {
   private var rest: ArraySlice<UInt8>
   init(_ bytes: [UInt8]) { rest = bytes[...] }
@@ -25,8 +26,7 @@ struct ByteReader {
   mutating func byte() throws(MalformedPacket) -> UInt8 { try integer() }
 
   mutating func integer<I: FixedWidthInteger>() throws(MalformedPacket) -> I {
-    let bytes = try take(I.bitWidth / 8)
-    return bytes.reduce(0) { $0 << 8 | I($1) }
+    try take(I.bitWidth / 8).reduce(0) { $0 << 8 | I($1) }
   }
 
   mutating func string(atMost limit: Int) throws(MalformedPacket) -> String {
@@ -45,16 +45,25 @@ struct ByteReader {
     return value
   }
 
+  /// Reads a flags byte in which only the lowest bit is defined.
+  mutating func flag() throws(MalformedPacket) -> Bool {
+    let flags = try byte()
+    guard flags <= 1 else { throw MalformedPacket("unknown flags") }
+    return flags == 1
+  }
+
+  mutating func nonEmptyString(atMost limit: Int) throws(MalformedPacket) -> String {
+    let string = try string(atMost: limit)
+    guard !string.isEmpty else { throw MalformedPacket("an empty name or address") }
+    return string
+  }
+
   mutating func name() throws(MalformedPacket) -> MemberName {
-    let string = try string(atMost: MemberName.maximumBytes)
-    guard !string.isEmpty else { throw MalformedPacket("an empty name") }
-    return MemberName(string)
+    MemberName(try nonEmptyString(atMost: MemberName.maximumBytes))
   }
 
   mutating func address() throws(MalformedPacket) -> MemberAddress {
-    let string = try string(atMost: MemberAddress.maximumBytes)
-    guard !string.isEmpty else { throw MalformedPacket("an empty address") }
-    return MemberAddress(string)
+    MemberAddress(try nonEmptyString(atMost: MemberAddress.maximumBytes))
   }
 
   mutating func raw(_ count: Int) throws(MalformedPacket) -> [UInt8] { Array(try take(count)) }

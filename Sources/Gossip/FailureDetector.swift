@@ -56,21 +56,13 @@ struct FailureDetector: Sendable {
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
     isSuspected: Bool = false, isUrgent: Bool = false, _ context: inout ProtocolContext
   ) {
-    if isUrgent {
-      relays.startAtOnce(number, target, address, for: requester, &context)
-    } else {
-      relays.start(number, target, address, for: requester, isSuspected: isSuspected, &context)
-    }
+    relays.start(number, target, address, for: requester, isSuspected: isSuspected, isUrgent: isUrgent, &context)
   }
 
   /// - Parameter sender: the packet's source address; `nil` if the response came over the peer link.
   mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?, _ context: inout ProtocolContext) {
-    if crashProbes.acknowledge(number) || suspicions.answered(number, at: context.now)
-      || relays.acknowledge(number, &context)
-    {
-      return
-    }
-    probes.acknowledge(number, by: sender, &context)
+    if crashProbes.acknowledge(number) || suspicions.answered(number, at: context.now) { return }
+    if !relays.acknowledge(number, &context) { probes.acknowledge(number, by: sender, &context) }
   }
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.

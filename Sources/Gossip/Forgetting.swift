@@ -10,10 +10,8 @@ extension RecordKind {
 }
 
 extension RecordRule {
-  /// An upper bound, in milliseconds, on how long a departed member stays known: `reapAfter` (72 hours) plus a margin.
-  static let memberRetention: UInt64 = 96 * 3_600_000
-
-  static let forgottenMember = RecordRule(forgottenFrom: { $0.version + memberRetention })
+  /// Expires a record about a member after 96 hours: `reapAfter` (72 hours) plus a margin.
+  static let aboutMember = RecordRule(forgottenFrom: { $0.version + 96 * 3_600_000 })
 }
 
 extension Record {

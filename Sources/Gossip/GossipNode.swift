@@ -153,8 +153,8 @@ public actor GossipNode {
   }
 
   private func receive(_ packet: Packet, from sender: MemberAddress) {
-    if isKnown(sender) {
-      if let name = names[sender], swim[name]?.isPresent == true { lastReceived[name] = Self.now }
+    if let name = names[sender], let member = swim[name], member.profile.address == sender {
+      if member.isPresent { lastReceived[name] = Self.now }
       return perform { $0.receive(packet, from: sender, at: $1) }
     }
     // The source address may be spoofed. To prevent amplification, ignore requests for indirect probes and strip
@@ -165,32 +165,22 @@ public actor GossipNode {
     case .ping, .acknowledge, .negative, nil: break
     }
     var directives = swim.receive(packet, from: sender, at: Self.now)
-    for (place, directive) in directives.enumerated() {
-      if case .send(let answer, to: sender) = directive {
-        directives[place] = .send(Packet(answer.message), to: sender)
-      }
+    for case (let index, .send(let answer, to: sender)) in directives.enumerated() {
+      directives[index] = .send(Packet(answer.message), to: sender)
     }
     follow(directives)
     armTimer()
-  }
-
-  private func isKnown(_ address: MemberAddress) -> Bool {
-    guard let name = names[address] else { return false }
-    return swim[name]?.profile.address == address
   }
 
   // MARK: Directives
 
   private func follow(_ directives: [SWIM.Directive]) {
     for directive in directives {
-      switch directive {
-      case .send(let packet, let address): send(packet, to: address)
-      case .changed(let member):
+      if case .changed(let member) = directive {
         names[member.profile.address] = member.name
         if !member.isPresent { lastReceived[member.name] = nil }
-        onDirective(directive)
-      default: onDirective(directive)
       }
+      if case .send(let packet, let address) = directive { send(packet, to: address) } else { onDirective(directive) }
     }
   }
 

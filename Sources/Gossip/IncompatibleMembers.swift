@@ -12,11 +12,7 @@ struct IncompatibleMembers: Sendable {
     // Bound the memory, since a hostile member can invent any number of names.
     if refused.count >= 1000 { refused = [:] }
     refused[update.name] = update.incarnation
-    context.emit(
-      .incompatible(
-        Member(
-          name: update.name, profile: update.profile, incarnation: update.incarnation, state: .alive, since: context.now
-        )))
+    context.emit(.incompatible(update.aliveMember(since: context.now)))
     return true
   }
 }

@@ -1,16 +1,12 @@
 import ExactText
 
 // A member is isolated when UDP works, so that peers see it as alive, but no peer link can be established. The member
-// reports this itself in a record, because gossip still reaches its peers.
+// reports this itself in a record, because gossip still reaches its peers. The record expires after 96 hours; a member
+// that is still isolated publishes it again.
 
 extension RecordKind {
   /// Members that no other member can call: the name is the member's, the body is empty.
   public static let isolatedMember = RecordKind(rawValue: 3)
-}
-
-extension RecordRule {
-  /// The record expires after 96 hours; a member that is still isolated publishes it again.
-  static let isolatedMember = RecordRule(forgottenFrom: { $0.version + memberRetention })
 }
 
 extension SWIM {

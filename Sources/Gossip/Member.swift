@@ -143,14 +143,14 @@ public struct MemberUpdate: Hashable, Sendable {
     self.source = source
   }
 
+  /// Returns a table entry for the member that this update describes, in the state `alive`.
+  func aliveMember(since time: Duration) -> Member {
+    Member(name: name, profile: profile, incarnation: incarnation, state: .alive, since: time)
+  }
+
   /// Whether this update supersedes the known state (SWIM, §4.2). `alive` needs a higher incarnation; within one
   /// incarnation the state can only get worse.
   func overrides(_ member: Member) -> Bool {
-    switch state {
-    case .alive: incarnation > member.incarnation
-    case .suspect, .failed, .left:
-      incarnation > member.incarnation
-        || (incarnation == member.incarnation && state.rawValue > member.state.rawValue)
-    }
+    (incarnation, state.rawValue) > (member.incarnation, member.state.rawValue)
   }
 }

@@ -8,7 +8,7 @@ struct MemberTable: Sendable {
   /// The others that are present.
   private var order = ProbeOrder()
   /// Those that failed or left, the latest last.
-  private var gone: [MemberName] = []
+  private(set) var gone: [MemberName] = []
   /// A hash of each member's name, incarnation, profile and state. It treats suspected members as alive.
   private(set) var digest: UInt64 = 0
 
@@ -28,8 +28,6 @@ struct MemberTable: Sendable {
   var presentOthers: [MemberName] { order.names }
   /// The number of alive and suspected members, including this one.
   var presentCount: Int { order.names.count + 1 }
-  /// Those that failed or left.
-  var goneOthers: [MemberName] { gone }
 
   /// Members that failed after a time. Only the latest are looked at: after a partition there may be thousands.
   func failed(since time: Duration) -> [MemberName] {
@@ -47,9 +45,7 @@ struct MemberTable: Sendable {
     _ update: MemberUpdate, at now: Duration, reapAfter: Duration, using generator: inout SeededGenerator
   ) -> Member {
     let known = entries[update.name]
-    let before =
-      known
-      ?? Member(name: update.name, profile: update.profile, incarnation: update.incarnation, state: .alive, since: now)
+    let before = known ?? update.aliveMember(since: now)
     var member = before
     member.incarnation = update.incarnation
     member.state = update.state

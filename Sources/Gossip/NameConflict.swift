@@ -1,13 +1,8 @@
 /// Detects another live process with this member's name. An update that shows this member at another address may be
 /// left over from an earlier run, so that address is pinged first.
 struct NameConflict: Sendable {
-  private struct Probe {
-    let number: ProbeNumber
-    let other: Member
-    let until: Duration
-  }
-
-  private var probe: Probe?
+  /// The ping in flight, the process that it tests for, and its deadline.
+  private var probe: (number: ProbeNumber, other: Member, until: Duration)?
 
   /// Pings the address in an update that reports this member alive somewhere else.
   mutating func examine(_ update: MemberUpdate, _ context: inout ProtocolContext) {
@@ -16,11 +11,7 @@ struct NameConflict: Sendable {
       probe.map({ context.now >= $0.until }) ?? true
     else { return }
     let number = context.takeNumber()
-    probe = Probe(
-      number: number,
-      other: Member(
-        name: me.name, profile: update.profile, incarnation: update.incarnation, state: .alive, since: context.now),
-      until: context.now + context.settings.probeInterval)
+    probe = (number, update.aliveMember(since: context.now), context.now + context.settings.probeInterval)
     context.send(Packet(.ping(number, target: me.name)), to: update.profile.address)
   }
 

@@ -20,9 +20,7 @@ struct ProtocolContext: Sendable {
   private var lastNumber: UInt32
   private var directives: [SWIM.Directive] = []
 
-  init(
-    me: Member, settings: GossipSettings, maximumPacketBytes: Int, seed: UInt64, now: Duration, date: UInt64
-  ) {
+  init(me: Member, settings: GossipSettings, maximumPacketBytes: Int, seed: UInt64, now: Duration, date: UInt64) {
     name = me.name
     self.settings = settings
     self.now = now
@@ -55,8 +53,10 @@ struct ProtocolContext: Sendable {
 
   var me: Member { members.me }
 
-  mutating func set(me: Member) {
+  /// Changes this member's own entry and gossips it.
+  mutating func publish(me: Member) {
     members.set(me: me)
+    dissemination.add(update(of: me))
     noteChange()
   }
 

@@ -106,8 +106,7 @@ public struct RecordRules: Sendable {
   /// - Parameter rules: the rules of the kinds that other modules define.
   public init(_ rules: [RecordKind: RecordRule] = [:]) {
     self.rules = rules
-    self.rules[.forgottenMember] = .forgottenMember
-    self.rules[.isolatedMember] = .isolatedMember
+    for kind in [RecordKind.forgottenMember, .isolatedMember] { self.rules[kind] = .aboutMember }
   }
 
   subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? standard }

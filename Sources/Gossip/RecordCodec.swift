@@ -24,16 +24,14 @@ extension Record: GossipItem {
 
   init(from reader: inout ByteReader) throws(MalformedPacket) {
     let kind = RecordKind(rawValue: try reader.byte())
-    let flags = try reader.byte()
-    guard flags <= 1 else { throw MalformedPacket("unknown flags") }
+    let isRemoved = try reader.flag()
     let version = try reader.counter()
-    let name = try reader.string(atMost: Self.maximumNameBytes)
-    guard !name.isEmpty else { throw MalformedPacket("an empty name") }
+    let name = try reader.nonEmptyString(atMost: Self.maximumNameBytes)
     let author = try reader.name()
     let count = Int(try reader.integer() as UInt16)
     guard count <= Self.maximumBodyBytes else { throw MalformedPacket("a body is too long") }
     self.init(
-      kind: kind, name: ExactText(name), version: version, author: author, isRemoved: flags == 1,
+      kind: kind, name: ExactText(name), version: version, author: author, isRemoved: isRemoved,
       body: try reader.raw(count))
   }
 }

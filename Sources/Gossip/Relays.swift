@@ -4,15 +4,16 @@ struct Relays: Sendable {
     let requester: MemberAddress
     let number: ProbeNumber
     let target: MemberName
+    let address: MemberAddress
     /// Whether the requester suspects the target, and has to hear of a refutation.
-    var isSuspected = false
+    let isSuspected: Bool
     /// When the requester is told that there is no answer yet; `nil` once it was.
     var negativeAt: Duration?
     var until: Duration
-    /// Where to ping again, and when: after a broken link the requester cannot wait for its next probe.
-    var repeats: (address: MemberAddress, times: [Duration])?
+    /// When to ping again; empty unless the request is urgent.
+    var pings: [Duration]
 
-    var nextDeadline: Duration { min(negativeAt ?? until, repeats?.times.first ?? until) }
+    var nextDeadline: Duration { min(negativeAt ?? until, pings.first ?? until) }
   }
 
   private var inFlight: [ProbeNumber: Relay] = [:]
@@ -20,40 +21,24 @@ struct Relays: Sendable {
   var nextDeadline: Duration? { inFlight.values.lazy.map(\.nextDeadline).min() }
 
   /// Pings the target on behalf of the requester.
-  /// - Parameter isSuspected: whether the requester suspects the target.
+  /// - Parameters:
+  ///   - isSuspected: whether the requester suspects the target.
+  ///   - isUrgent: whether the requester's link to the target broke, which calls for three pings in quick succession.
   mutating func start(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
-    isSuspected: Bool, _ context: inout ProtocolContext
-  ) {
-    start(
-      Relay(
-        requester: requester, number: number, target: target, isSuspected: isSuspected,
-        negativeAt: context.now + context.settings.probeTimeout * 0.8,
-        until: context.now + context.settings.probeInterval),
-      at: address, updates: [context.suspicion(of: target)].compactMap(\.self), &context)
-  }
-
-  /// Handles an urgent request after a broken link: sends three pings before the requester's deadline.
-  mutating func startAtOnce(
-    _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
-    _ context: inout ProtocolContext
-  ) {
-    let (now, interval) = (context.now, context.settings.crashPingInterval)
-    start(
-      Relay(
-        requester: requester, number: number, target: target, negativeAt: now + interval * 3,
-        until: now + context.settings.probeInterval, repeats: (address, [now + interval, now + interval * 2])),
-      at: address, updates: [], &context)
-  }
-
-  private mutating func start(
-    _ relay: Relay, at address: MemberAddress, updates: [MemberUpdate], _ context: inout ProtocolContext
+    isSuspected: Bool, isUrgent: Bool, _ context: inout ProtocolContext
   ) {
     // Cap the relays at what all members could legitimately request at once.
     guard inFlight.count < 4 * max(8, context.members.count) else { return }
-    let number = context.takeNumber()
-    inFlight[number] = relay
-    context.send(Packet(.ping(number, target: relay.target), updates: updates), to: address)
+    let (now, interval) = (context.now, context.settings.crashPingInterval)
+    let timeout: Duration = isUrgent ? interval * 3 : context.settings.probeTimeout * 0.8
+    let pings: [Duration] = isUrgent ? [now + interval, now + interval * 2] : []
+    let ownNumber = context.takeNumber()
+    inFlight[ownNumber] = Relay(
+      requester: requester, number: number, target: target, address: address, isSuspected: isSuspected,
+      negativeAt: now + timeout, until: now + context.settings.probeInterval, pings: pings)
+    let suspicion = isUrgent ? nil : context.suspicion(of: target)
+    context.send(Packet(.ping(ownNumber, target: target), updates: [suspicion].compactMap(\.self)), to: address)
   }
 
   /// - Returns: whether the number is that of a relay, whose requester gets the answer.
@@ -66,9 +51,9 @@ struct Relays: Sendable {
   mutating func advance(_ context: inout ProtocolContext) {
     // Sorted, so that runs with the same seed are reproducible.
     for (number, relay) in inFlight.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-      if let repeats = relay.repeats, let time = repeats.times.first, context.now >= time {
-        inFlight[number]!.repeats!.times.removeAll { context.now >= $0 }
-        context.send(Packet(.ping(number, target: relay.target)), to: repeats.address)
+      if let time = relay.pings.first, context.now >= time {
+        inFlight[number]!.pings.removeAll { context.now >= $0 }
+        context.send(Packet(.ping(number, target: relay.target)), to: relay.address)
       }
       if let time = relay.negativeAt, context.now >= time {
         inFlight[number]!.negativeAt = nil

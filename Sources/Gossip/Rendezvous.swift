@@ -17,10 +17,7 @@ public enum Rendezvous {
   /// Returns the member with the highest weight for a queue; ties go to the greater name.
   /// - Returns: `nil` if `members` is empty.
   public static func winner(of queue: String, among members: [MemberName]) -> MemberName? {
-    members.max { a, b in
-      let (weightOfA, weightOfB) = (weight(queue, a), weight(queue, b))
-      return weightOfA == weightOfB ? a < b : weightOfA < weightOfB
-    }
+    members.max { (weight(queue, $0), $0) < (weight(queue, $1), $1) }
   }
 }
 
@@ -33,10 +30,5 @@ struct StableHash {
     for byte in bytes { state = (state ^ UInt64(byte)) &* 0x100_0000_01B3 }
   }
 
-  var value: UInt64 {
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-    return z ^ (z >> 31)
-  }
+  var value: UInt64 { SeededGenerator.mix(state) }
 }

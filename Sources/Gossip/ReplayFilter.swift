@@ -11,7 +11,6 @@ struct ReplayFilter: Sendable {
   mutating func admit(_ nonce: UInt64) -> Bool {
     guard !recent.contains(nonce) && !older.contains(nonce) else { return false }
     if recent.count >= Self.generation { (older, recent) = (recent, []) }
-    recent.insert(nonce)
-    return true
+    return recent.insert(nonce).inserted
   }
 }

@@ -235,8 +235,7 @@ public struct SWIM: Sendable {
     var me = me
     me.state = .left
     me.since = context.now
-    context.set(me: me)
-    context.dissemination.add(context.update(of: me))
+    context.publish(me: me)
     return context.takeDirectives()
   }
 
@@ -324,8 +323,7 @@ public struct SWIM: Sendable {
     var me = me
     me.incarnation = max(me.incarnation, other).next()
     if let profile { me.profile = profile }
-    context.set(me: me)
-    context.dissemination.add(context.update(of: me))
+    context.publish(me: me)
   }
 
   // MARK: Records
@@ -349,10 +347,7 @@ public struct SWIM: Sendable {
 
   /// Whether updates about this incarnation are obsolete because an operator had the member forgotten.
   private func isForgotten(_ name: MemberName, _ incarnation: Incarnation) -> Bool {
-    guard let bound = facts.records.forgottenIncarnation(of: name), bound.rawValue <= highestCounter else {
-      return false
-    }
-    return incarnation <= bound
+    facts.records.forgottenIncarnation(of: name).map { $0.rawValue <= highestCounter && incarnation <= $0 } ?? false
   }
 
   private mutating func dropIfForgotten(_ member: Member) {

@@ -61,11 +61,9 @@ extension MemberUpdate: GossipItem {
     writer.add(state.rawValue)
     if isGone { writer.add(age) }
     writer.add(incarnation.rawValue)
-    writer.add(name.rawValue)
-    writer.add(profile.address.rawValue)
-    writer.add(profile.api)
-    writer.add(profile.zone)
-    writer.add(profile.version)
+    for text in [name.rawValue, profile.address.rawValue, profile.api, profile.zone, profile.version] {
+      writer.add(text)
+    }
     writer.add(profile.isDraining ? 1 : 0 as UInt8)
     writer.add(profile.protocols.lowerBound)
     writer.add(profile.protocols.upperBound)
@@ -82,11 +80,9 @@ extension MemberUpdate: GossipItem {
       address: try reader.address(), api: try reader.string(atMost: MemberProfile.maximumAPIBytes),
       zone: try reader.string(atMost: MemberProfile.maximumTextBytes),
       version: try reader.string(atMost: MemberProfile.maximumTextBytes))
-    let flags = try reader.byte()
-    guard flags <= 1 else { throw MalformedPacket("unknown flags") }
-    profile.isDraining = flags == 1
+    profile.isDraining = try reader.flag()
     let (lowest, highest) = (try reader.byte(), try reader.byte())
-    guard lowest <= highest else { throw MalformedPacket("no protocol") }
+    guard lowest <= highest else { throw MalformedPacket("an empty range of versions") }
     profile.protocols = lowest...highest
     profile.startedAt = try reader.integer()
     self.init(name: name, state: state, incarnation: incarnation, profile: profile, source: try reader.name())
@@ -121,11 +117,9 @@ extension RunnerClaim: GossipItem {
     guard let state = RunnerClaimState(rawValue: try reader.byte()) else { throw MalformedPacket("unknown state") }
     let age = state == .removed ? try reader.integer() as UInt32 : 0
     let (epoch, revision) = (try reader.counter(), try reader.counter())
-    let runner = try reader.string(atMost: Self.maximumNameBytes)
-    let queue = try reader.string(atMost: Self.maximumNameBytes)
-    guard !runner.isEmpty, !queue.isEmpty else { throw MalformedPacket("an empty name") }
-    self.init(
-      runner: runner, queue: queue, owner: try reader.name(), epoch: epoch, revision: revision, state: state)
+    let runner = try reader.nonEmptyString(atMost: Self.maximumNameBytes)
+    let queue = try reader.nonEmptyString(atMost: Self.maximumNameBytes)
+    self.init(runner: runner, queue: queue, owner: try reader.name(), epoch: epoch, revision: revision, state: state)
     self.age = age
   }
 }
