@@ -16,13 +16,9 @@ public struct AddressRange: Hashable, Sendable, CustomStringConvertible {
     self.address = address
     bytes = address.bytes
     let bits = bytes.count * 8
-    guard parts.count == 2 else {
-      length = bits
-      return
-    }
-    guard (1...3).contains(parts[1].count), parts[1].allSatisfy({ $0 &- 48 < 10 }),
-      let length = Int(Substring(parts[1])), length <= bits
-    else { return nil }
+    let prefix = parts.count == 2 ? String(Substring(parts[1])) : String(bits)
+    let isDigits = prefix.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    guard isDigits, prefix.utf8.count <= 3, let length = Int(prefix), length <= bits else { return nil }
     self.length = length
     guard Self.masked(bytes, length) == bytes else { return nil }
   }

@@ -84,8 +84,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   /// Whether the peer has closed its sending half. This works even while reading is paused, unless unread data fills
   /// the kernel's buffers (poll(2), `POLLRDHUP`).
   public var peerHasEnded: Bool {
-    var descriptor: Int32 = -1
-    guard !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return true }
+    guard let descriptor = fileDescriptor else { return true }
     // glibc hides the constant without _GNU_SOURCE.
     var state = pollfd(fd: descriptor, events: 0x2000, revents: 0)
     return poll(&state, 1, 0) > 0
@@ -97,17 +96,12 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     loop.preconditionCurrent()
     guard !isClosed, failure == nil, !bytes.isEmpty else { return }
     let written = bytes.withUnsafeBytes { raw -> Int32 in
-      var buffer = Self.buffer(raw)
+      var buffer = uv_buf_t(raw)
       return uv_try_write(stream, &buffer, 1)
     }
     if written == bytes.count { return }
     if written < 0 && written != UVError.tryAgain { return fail(UVError(code: written, operation: "write")) }
     enqueue(PendingWrite(bytes), from: max(0, Int(written)))
-  }
-
-  private static func buffer(_ raw: UnsafeRawBufferPointer) -> uv_buf_t {
-    // libuv only reads from it.
-    uv_buf_init(UnsafeMutablePointer(mutating: raw.baseAddress!.assumingMemoryBound(to: CChar.self)), UInt32(raw.count))
   }
 
   /// Keeps queued bytes alive until libuv has written them.
@@ -122,7 +116,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     request.pointee.data = Unmanaged.passRetained(pending).toOpaque()
     // The pointer outlives the closure: an array's storage stays where it is as long as someone holds the array, and
     // `pending`, which nobody changes, does so until the callback.
-    var buffer = pending.bytes.withUnsafeBytes { Self.buffer(UnsafeRawBufferPointer(rebasing: $0[start...])) }
+    var buffer = pending.bytes.withUnsafeBytes { uv_buf_t(UnsafeRawBufferPointer(rebasing: $0[start...])) }
     let error = uv_write(request, stream, &buffer, 1) { request, status in
       let stream = ByteStream.of(request!.pointee.handle)
       ByteStream.release(request!)
@@ -154,8 +148,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
 
   /// Delivers any unread data, which may explain why the peer disconnected, and then the error.
   private func deliverFailure() {
-    var descriptor: Int32 = -1
-    guard let failure, !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return }
+    guard let failure, let descriptor = fileDescriptor else { return }
     // Bound the reads in case the peer keeps sending.
     for _ in 0..<64 where isReading {
       let count = Glibc.read(descriptor, loop.readBuffer.baseAddress!, loop.readBuffer.count)
@@ -207,9 +200,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   public func reset() { close() }
 
   private func endShutdown(_ status: Int32) {
-    let waiter = shutdownWaiter
-    shutdownWaiter = nil
-    waiter?.resume(returning: status < 0 ? UVError(code: status, operation: "shut down") : nil)
+    shutdownWaiter.take()?.resume(returning: status < 0 ? UVError(code: status, operation: "shut down") : nil)
   }
 
   override func willClose() {
@@ -219,9 +210,9 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   }
 }
 
-extension EventLoop {
-  /// The read buffer as libuv wants it.
-  var nativeReadBuffer: uv_buf_t {
-    uv_buf_init(readBuffer.baseAddress!.assumingMemoryBound(to: CChar.self), UInt32(readBuffer.count))
+extension uv_buf_t {
+  /// Borrows the bytes without copying them.
+  init(_ bytes: UnsafeRawBufferPointer) {
+    self.init(base: .init(mutating: bytes.baseAddress?.assumingMemoryBound(to: CChar.self)), len: bytes.count)
   }
 }

@@ -118,9 +118,10 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     defer { for descriptor in theirs where descriptor > 2 { Glibc.close(descriptor) } }
     do throws(UVError) {
       for (number, stream) in [options.stdin, options.stdout, options.stderr].enumerated() {
-        let ends = try connect(stream, Int32(number), on: loop)
-        ours.append(ends.ours)
-        theirs.append(ends.theirs)
+        let pipe = stream == .pipe ? try PipeStream.make(ourEnd: number == 0 ? 1 : 0, on: loop) : nil
+        ours.append(pipe?.ours)
+        // -1 stands for /dev/null.
+        theirs.append(pipe?.theirs ?? (stream == .inherit ? Int32(number) : -1))
       }
       let pid = Spawn.start(
         executable, words: [name] + options.arguments, environment: options.environment,
@@ -133,19 +134,6 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     } catch {
       for stream in ours { stream?.close() }
       throw error
-    }
-  }
-
-  /// Returns the parent's end of a stream, if it is a pipe, and the child's descriptor; -1 stands for /dev/null.
-  private static func connect(
-    _ stream: Stream, _ number: Int32, on loop: EventLoop
-  ) throws(UVError) -> (ours: PipeStream?, theirs: Int32) {
-    switch stream {
-    case .null: return (nil, -1)
-    case .inherit: return (nil, number)
-    case .pipe:
-      let pipe = try PipeStream.make(ourEnd: number == 0 ? 1 : 0, on: loop)
-      return (pipe.ours, pipe.theirs)
     }
   }
 

@@ -33,14 +33,12 @@ public final class DescriptorWatch: LoopHandle, @unchecked Sendable {
     loop.preconditionCurrent()
     guard !isClosed else { throw UVError(code: UVError.cancelled, operation: "watch a descriptor") }
     self.handler = handler
-    try UVError.check(
-      uv_poll_start(
-        pointer(), events.rawValue,
-        { handle, status, events in
-          let watch = DescriptorWatch.of(handle!)
-          let found: Events = status < 0 ? [.readable, .writable] : Events(rawValue: events)
-          watch.loop.inside { _ in watch.handler?(found) }
-        }), "watch a descriptor")
+    let code = uv_poll_start(pointer(), events.rawValue) { handle, status, events in
+      let watch = DescriptorWatch.of(handle!)
+      let found: Events = status < 0 ? [.readable, .writable] : Events(rawValue: events)
+      watch.loop.inside { _ in watch.handler?(found) }
+    }
+    try UVError.check(code, "watch a descriptor")
   }
 
   override func willClose() { handler = nil }

@@ -60,6 +60,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// The read buffer shared by all streams and sockets. Handlers must consume its bytes before they return.
   let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 65_536, alignment: 16)
 
+  /// `readBuffer` as libuv takes it.
+  var nativeReadBuffer: uv_buf_t { uv_buf_t(UnsafeRawBufferPointer(readBuffer)) }
   /// Scratch space for transformed input, such as decrypted TLS data. Its contents are valid until the handler that
   /// receives them returns. Use it on the loop only.
   public let workBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 16_384, alignment: 16)
@@ -113,21 +115,11 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   /// Runs on a thread of its own until `stop`.
   public func start() {
-    var attributes = pthread_attr_t()
-    pthread_attr_init(&attributes)
-    pthread_attr_setstacksize(&attributes, 8 << 20)
-    var handle = pthread_t()
-    let error = pthread_create(
-      &handle, &attributes,
-      { argument in
-        let loop = Unmanaged<EventLoop>.fromOpaque(argument!).takeRetainedValue()
-        hero_set_thread_name(loop.name)
-        loop.run()
-        return nil
-      }, Unmanaged.passRetained(self).toOpaque())
+    let (ownThread, error) = OwnThread.create(stackBytes: 8 << 20, isDetached: false) {
+      hero_set_thread_name(self.name)
+      self.run()
+    }
     precondition(error == 0, "cannot create a thread: \(error)")
-    pthread_attr_destroy(&attributes)
-    let ownThread = handle
     remote.withLock { $0.ownThread = ownThread }
   }
 
@@ -141,12 +133,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     } while !isDone
     closeLoop()
     thread.store(0, ordering: .relaxed)
-    let waiters = remote.withLock {
-      let waiters = $0.stopped
-      $0.stopped = []
-      return waiters
-    }
-    for waiter in waiters { waiter.resume() }
+    for waiter in remote.withLock({ exchange(&$0.stopped, with: []) }) { waiter.resume() }
   }
 
   /// Whether nothing is left to run. If so, it marks the loop as stopped, and later work is dropped.
@@ -180,12 +167,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
       }
       if isStopped { continuation.resume() } else { execute { self.beginStop() } }
     }
-    let ownThread = remote.withLock {
-      let ownThread = $0.ownThread
-      $0.ownThread = nil
-      return ownThread
-    }
-    if let ownThread { pthread_join(ownThread, nil) }
+    if let ownThread = remote.withLock({ $0.ownThread.take() }) { pthread_join(ownThread, nil) }
   }
 
   private func beginStop() {
@@ -235,6 +217,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   /// Schedules `body` on the loop; it never runs synchronously. Safe to call from any thread.
   public func execute(_ body: @escaping @Sendable () -> Void) { enqueue(.body(body)) }
+
+  /// Runs `body` synchronously if the caller is on the loop, and otherwise schedules it there.
+  @inline(__always)
+  func runOrExecute(_ body: @escaping @Sendable () -> Void) { if isCurrent { body() } else { execute(body) } }
 
   /// Runs `body` in libuv's next iteration, so that repeated calls do not starve I/O. Call it on the loop.
   func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {

@@ -13,15 +13,9 @@ extension SocketAddress {
   public func reachable(on loop: EventLoop) -> SocketAddress {
     guard isUnspecified else { return self }
     let own = Self.ofInterfaces.filter { !$0.isLinkLocal }
-    let families = family == sa_family_t(AF_INET) ? [AF_INET] : [AF_INET6, AF_INET]
-    for wanted in families {
-      if let found = own.first(where: { $0.family == sa_family_t(wanted) }),
-        let reachable = try? SocketAddress(host: found.host, port: port)
-      {
-        return reachable
-      }
-    }
-    return (try? SocketAddress(host: family == sa_family_t(AF_INET) ? "127.0.0.1" : "::1", port: port)) ?? self
+    let found = own.first { $0.family == family } ?? own.first { $0.family == AF_INET }
+    let loopback = family == AF_INET ? "127.0.0.1" : "::1"
+    return (try? SocketAddress(host: found?.host ?? loopback, port: port)) ?? self
   }
 
   /// Addresses of the interfaces that are up, the loopback left out.

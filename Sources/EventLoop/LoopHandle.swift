@@ -32,10 +32,15 @@ public class LoopHandle: @unchecked Sendable {
     memory.assumingMemoryBound(to: type)
   }
 
+  /// The descriptor of an open socket or pipe; `nil` once the handle is closed.
+  final var fileDescriptor: Int32? {
+    var descriptor: Int32 = -1
+    return !isClosed && uv_fileno(pointer(), &descriptor) == 0 ? descriptor : nil
+  }
+
   /// Retains the object until `close`. Call it after a successful `uv_…_init`.
   func opened() {
-    let handle: UnsafeMutablePointer<uv_handle_t> = pointer()
-    handle.pointee.data = Unmanaged.passRetained(self).toOpaque()
+    pointer(uv_handle_t.self).pointee.data = Unmanaged.passRetained(self).toOpaque()
     isOpen = true
   }
 
@@ -60,8 +65,7 @@ public class LoopHandle: @unchecked Sendable {
   /// Gives the memory back once libuv is done with it.
   func closeHandle() {
     uv_close(pointer()) { handle in
-      let data = UnsafeMutableRawPointer(handle!).assumingMemoryBound(to: uv_handle_t.self).pointee.data!
-      let object = Unmanaged<LoopHandle>.fromOpaque(data).takeRetainedValue()
+      let object = Unmanaged<LoopHandle>.fromOpaque(handle!.pointee.data).takeRetainedValue()
       object.loop.inside { _ in object.isOpen = false }
     }
   }

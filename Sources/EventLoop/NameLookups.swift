@@ -30,12 +30,9 @@ actor NameLookups {
   /// The addresses of a name, without a port.
   /// - Throws: `UVError.cancelled` when the task is cancelled; the look-up goes on for others.
   func addresses(of name: String) async throws(UVError) -> [SocketAddress] {
-    let answer: Promise<Answer>
-    if let known = pending[Array(name.utf8)] {
-      answer = known
-    } else {
-      answer = Promise(on: loop)
-      pending[Array(name.utf8)] = answer
+    let key = Array(name.utf8)
+    let answer = pending[key] ?? Promise(on: loop)
+    if pending.updateValue(answer, forKey: key) == nil {
       backlog.append(name)
       startNext()
     }

@@ -7,8 +7,6 @@ import Synchronization
 /// Such calls can block for minutes, as getaddrinfo(3) does when a name server is down. They stay off libuv's pool,
 /// which jobs and the store need, so a hung call delays only its caller and never the exit of the process.
 enum OwnThread {
-  private static let stackBytes = 1 << 20
-
   private final class Body: Sendable {
     let run: @Sendable () -> Void
     init(_ run: @escaping @Sendable () -> Void) { self.run = run }
@@ -18,31 +16,35 @@ enum OwnThread {
   /// - Parameter name: shown by ps(1) and debuggers, up to 15 bytes.
   /// - Returns: the error of pthread_create(3), or 0.
   static func start(_ name: StaticString, _ body: @escaping @Sendable () -> Void) -> Int32 {
+    create(stackBytes: 1 << 20, isDetached: true) {
+      // Leave signal handling to the loop's thread.
+      var all = sigset_t()
+      sigfillset(&all)
+      pthread_sigmask(SIG_BLOCK, &all, nil)
+      hero_set_thread_name(name.description)
+      body()
+    }.error
+  }
+
+  /// Runs `body` on a new thread. The handle is valid only if the error of pthread_create(3) is 0.
+  static func create(
+    stackBytes: Int, isDetached: Bool, _ body: @escaping @Sendable () -> Void
+  ) -> (handle: pthread_t, error: Int32) {
     var attributes = pthread_attr_t()
     pthread_attr_init(&attributes)
     defer { pthread_attr_destroy(&attributes) }
     pthread_attr_setstacksize(&attributes, stackBytes)
-    pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
-    let body = Unmanaged.passRetained(
-      Body {
-        _ = name.withUTF8Buffer { bytes in
-          bytes.withMemoryRebound(to: CChar.self) { hero_set_thread_name($0.baseAddress!) }
-        }
-        body()
-      })
+    if isDetached { pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED)) }
+    let body = Unmanaged.passRetained(Body(body))
     var handle = pthread_t()
     let error = pthread_create(
       &handle, &attributes,
       { argument in
-        // Leave signal handling to the loop's thread.
-        var all = sigset_t()
-        sigfillset(&all)
-        pthread_sigmask(SIG_BLOCK, &all, nil)
         Unmanaged<Body>.fromOpaque(argument!).takeRetainedValue().run()
         return nil
       }, body.toOpaque())
     if error != 0 { body.release() }
-    return error
+    return (handle, error)
   }
 }
 
@@ -73,27 +75,15 @@ extension EventLoop {
 
 /// A thread-safe, one-shot result for a single waiting task. The first value wins.
 private final class FirstResult<Value: Sendable>: Sendable {
-  private enum State {
-    case open
-    case awaited(CheckedContinuation<Value, Never>)
-    case resolved(Value)
-    case taken
-  }
-  private let state = Mutex(State.open)
+  private let state = Mutex<(value: Value?, waiter: CheckedContinuation<Value, Never>?)>((nil, nil))
 
   /// - Returns: whether it is the first.
   @discardableResult
   func resolve(_ value: Value) -> Bool {
     let (isFirst, waiter) = state.withLock { state -> (Bool, CheckedContinuation<Value, Never>?) in
-      switch state {
-      case .open:
-        state = .resolved(value)
-        return (true, nil)
-      case .awaited(let waiter):
-        state = .taken
-        return (true, waiter)
-      case .resolved, .taken: return (false, nil)
-      }
+      guard state.value == nil else { return (false, nil) }
+      state.value = value
+      return (true, state.waiter.take())
     }
     waiter?.resume(returning: value)
     return isFirst
@@ -102,12 +92,8 @@ private final class FirstResult<Value: Sendable>: Sendable {
   func wait() async -> Value {
     await withCheckedContinuation { waiter in
       let value = state.withLock { state -> Value? in
-        guard case .resolved(let value) = state else {
-          state = .awaited(waiter)
-          return nil
-        }
-        state = .taken
-        return value
+        if state.value == nil { state.waiter = waiter }
+        return state.value
       }
       if let value { waiter.resume(returning: value) }
     }

@@ -9,10 +9,9 @@ public final class PipeStream: ByteStream, @unchecked Sendable {
   /// - Parameter ourEnd: 0 to read, 1 to write.
   /// - Returns: the stream, and the other end's descriptor, closed on exec, which the caller must close.
   public static func make(ourEnd: Int, on loop: EventLoop) throws(UVError) -> (ours: PipeStream, theirs: Int32) {
-    var ends: (Int32, Int32) = (-1, -1)
-    let code = withUnsafeMutableBytes(of: &ends) { uv_pipe($0.assumingMemoryBound(to: Int32.self).baseAddress, 0, 0) }
-    try UVError.check(code, "make a pipe")
-    let (ours, theirs) = ourEnd == 0 ? (ends.0, ends.1) : (ends.1, ends.0)
+    var ends: [Int32] = [-1, -1]
+    try UVError.check(uv_pipe(&ends, 0, 0), "make a pipe")
+    let (ours, theirs) = (ends[ourEnd], ends[1 - ourEnd])
     let stream = PipeStream(on: loop)
     let error = uv_pipe_open(stream.pointer(), ours)
     guard error == 0 else {

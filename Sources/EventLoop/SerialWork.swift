@@ -29,7 +29,7 @@ public final class SerialWork: @unchecked Sendable {
         let result = Result(catching: body)
         return { continuation.resume(returning: result) }
       }
-      if loop.isCurrent { add(item) } else { loop.execute { self.add(item) } }
+      loop.runOrExecute { self.add(item) }
     }
     return try result.get()
   }

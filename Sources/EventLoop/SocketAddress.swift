@@ -131,10 +131,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     return SocketAddress(.v6(0, (0xFFFF << 32 | UInt64(UInt32(bigEndian: address))).bigEndian, port, scope: 0))
   }
 
-  public var description: String {
-    if case .v4 = storage { return "\(host):\(port)" }
-    return "[\(host)]:\(port)"
-  }
+  public var description: String { family == AF_INET ? "\(host):\(port)" : "[\(host)]:\(port)" }
 
   /// AF_INET or AF_INET6.
   var family: sa_family_t {
@@ -143,11 +140,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
 
   /// The size of the structure that `withSockaddr` passes.
   var sockaddrSize: socklen_t {
-    if case .v4 = storage {
-      socklen_t(MemoryLayout<sockaddr_in>.size)
-    } else {
-      socklen_t(MemoryLayout<sockaddr_in6>.size)
-    }
+    socklen_t(family == AF_INET ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size)
   }
 
   func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>) -> Result) -> Result {
@@ -184,12 +177,8 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     var addresses = try await loop.lookups.addresses(of: host).map { $0.with(port: port) }
     // A hosts file may list only one loopback address, but localhost means both (RFC 6761, section 6.3).
     if host.lowercased() == "localhost" {
-      for loopback in ["127.0.0.1", "::1"] {
-        guard let address = try? SocketAddress(host: loopback, port: port), !addresses.contains(address) else {
-          continue
-        }
-        addresses.append(address)
-      }
+      let loopbacks = ["127.0.0.1", "::1"].compactMap { try? SocketAddress(host: $0, port: port) }
+      for loopback in loopbacks where !addresses.contains(loopback) { addresses.append(loopback) }
     }
     return addresses
   }

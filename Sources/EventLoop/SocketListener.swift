@@ -92,8 +92,7 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
 
   override func willClose() {
     onAccept = nil
-    recovery?.close()
-    recovery = nil
+    recovery.take()?.close()
   }
 
   override func closeHandle() {

@@ -85,7 +85,7 @@ enum Spawn {
     return characters.withUnsafeMutableBufferPointer { characters in
       var pointers: [UnsafeMutablePointer<CChar>?] = offsets.map { characters.baseAddress! + $0 }
       pointers.append(nil)
-      return pointers.withUnsafeMutableBufferPointer { body($0.baseAddress!) }
+      return body(&pointers)
     }
   }
 }

@@ -17,7 +17,18 @@ public final class TCPListener: SocketListener, @unchecked Sendable {
     onConnection: @escaping (TCPStream) -> Void
   ) throws(UVError) -> TCPListener {
     let operation = "listen on \(address)"
-    let descriptor = try address.withListeningSocket(backlog: backlog, segment: segment, operation)
+    let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
+    let descriptor = socket(Int32(address.family), type, 0)
+    guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
+    // Let a restarted node rebind its port while old connections are still in TIME_WAIT.
+    setSocketOption(descriptor, SO_REUSEADDR, 1, level: SOL_SOCKET)
+    if let segment { setSocketOption(descriptor, TCP_MAXSEG, segment) }
+    let isBound = address.withSockaddr { bind(descriptor, $0, address.sockaddrSize) == 0 }
+    guard isBound, Glibc.listen(descriptor, backlog) == 0 else {
+      let error = errno
+      Glibc.close(descriptor)
+      throw UVError(errno: error, operation: operation)
+    }
     let listener = TCPListener(descriptor, on: loop) { connection in
       if let stream = TCPStream.adopt(connection, on: loop) { onConnection(stream) }
     }
@@ -35,24 +46,8 @@ public final class TCPListener: SocketListener, @unchecked Sendable {
   }
 }
 
-extension SocketAddress {
-  fileprivate func withListeningSocket(
-    backlog: Int32, segment: Int32?, _ operation: String
-  ) throws(UVError) -> Int32 {
-    let (family, type) = (Int32(family), Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue))
-    let descriptor = socket(family, type, 0)
-    guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
-    var yes: Int32 = 1
-    // Let a restarted node rebind its port while old connections are still in TIME_WAIT.
-    setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
-    if var segment {
-      setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_MAXSEG, &segment, socklen_t(MemoryLayout<Int32>.size))
-    }
-    guard withSockaddr({ bind(descriptor, $0, sockaddrSize) }) == 0, Glibc.listen(descriptor, backlog) == 0 else {
-      let error = errno
-      Glibc.close(descriptor)
-      throw UVError(errno: error, operation: operation)
-    }
-    return descriptor
-  }
+/// Sets an integer option with setsockopt(2), ignoring errors.
+func setSocketOption(_ descriptor: Int32, _ option: Int32, _ value: Int32, level: Int32 = Int32(IPPROTO_TCP)) {
+  var value = value
+  setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size))
 }

@@ -40,21 +40,16 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
   /// exceed it.
   public static let silence = Duration.seconds(60)
   /// The idle time before the first keep-alive probe and the interval between probes, in seconds.
-  static let (keepAliveRest, keepAliveInterval): (Int32, Int32) = (15, 15)
+  private static let keepAliveSeconds: Int32 = 15
 
   private func setOptions() {
     uv_tcp_nodelay(pointer(), 1)
-    var descriptor: Int32 = -1
-    guard uv_fileno(pointer(), &descriptor) == 0 else { return }
+    guard let descriptor = fileDescriptor else { return }
     // With a user timeout set, the kernel ignores the probe count, so TCP_KEEPCNT is not needed.
-    for (level, option, value) in [
-      (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, Self.keepAliveRest),
-      (Int32(IPPROTO_TCP), TCP_KEEPINTVL, Self.keepAliveInterval),
-      (Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(Self.silence.milliseconds)),
-    ] {
-      var value = value
-      setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size))
-    }
+    setSocketOption(descriptor, SO_KEEPALIVE, 1, level: SOL_SOCKET)
+    setSocketOption(descriptor, TCP_KEEPIDLE, Self.keepAliveSeconds)
+    setSocketOption(descriptor, TCP_KEEPINTVL, Self.keepAliveSeconds)
+    setSocketOption(descriptor, TCP_USER_TIMEOUT, Int32(Self.silence.milliseconds))
   }
 
   /// - Returns: libuv's status. When the task is cancelled, the caller has to close the stream.
@@ -95,10 +90,8 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
   /// Closes at once with a reset (socket(7), `SO_LINGER` 0); what is queued is lost.
   public override func reset() {
     loop.preconditionCurrent()
-    guard !isClosed else { return }
     var linger = linger(l_onoff: 1, l_linger: 0)
-    var descriptor: Int32 = -1
-    if uv_fileno(pointer(), &descriptor) == 0 {
+    if let descriptor = fileDescriptor {
       setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout.size(ofValue: linger)))
     }
     close()

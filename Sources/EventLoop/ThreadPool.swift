@@ -4,21 +4,13 @@ extension EventLoop {
   /// Runs blocking work on libuv's thread pool, which all loops of the process share. Any task may call this.
   /// - Throws: what `body` throws. Cancelling the task does not cancel the work.
   public func blocking<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
-    try await onThreadPool(body)
-  }
-
-  /// Like `blocking`, but preserves the error type.
-  func onThreadPool<Value: Sendable, Failure: Error>(
-    _ body: @escaping @Sendable () throws(Failure) -> Value
-  ) async throws(Failure) -> Value {
-    let result = await withCheckedContinuation { (continuation: CheckedContinuation<Result<Value, Failure>, Never>) in
+    try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Value, any Error>) in
       let work = Work {
         let result = Result(catching: body)
-        return { continuation.resume(returning: result) }
+        return { continuation.resume(with: result) }
       }
-      if isCurrent { work.submit(to: self) } else { execute { work.submit(to: self) } }
+      runOrExecute { work.submit(to: self) }
     }
-    return try result.get()
   }
 
   /// Runs `body` on the thread pool, then runs the completion it returns on the loop. Call it on the loop.

@@ -67,13 +67,7 @@ extension EventLoop {
   public func sleep(for time: Duration) async throws(CancellationError) {
     let sleep = Sleep()
     await withTaskCancellationHandler {
-      await withCheckedContinuation { continuation in
-        if isCurrent {
-          sleep.begin(time, continuation, on: self)
-        } else {
-          execute { sleep.begin(time, continuation, on: self) }
-        }
-      }
+      await withCheckedContinuation { continuation in runOrExecute { sleep.begin(time, continuation, on: self) } }
     } onCancel: {
       execute { sleep.end(isCancelled: true) }
     }

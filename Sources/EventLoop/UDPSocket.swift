@@ -60,9 +60,7 @@ public final class UDPSocket: LoopHandle, @unchecked Sendable {
     loop.preconditionCurrent()
     guard !isClosed else { throw UVError(code: UVError.cancelled, operation: "send to \(address)") }
     let code = bytes.withUnsafeBytes { raw -> Int32 in
-      // libuv only reads from it.
-      let base = raw.baseAddress.map { UnsafeMutablePointer(mutating: $0.assumingMemoryBound(to: CChar.self)) }
-      var buffer = uv_buf_init(base, UInt32(raw.count))
+      var buffer = uv_buf_t(raw)
       return address.withSockaddr { uv_udp_try_send(pointer(), &buffer, 1, $0) }
     }
     if code < 0 && code != UVError.tryAgain { throw UVError(code: code, operation: "send to \(address)") }
@@ -71,8 +69,7 @@ public final class UDPSocket: LoopHandle, @unchecked Sendable {
   /// Delivers datagrams that have already arrived. Useful in a timer handler, as libuv runs timers before it reads.
   public func receivePending() {
     loop.preconditionCurrent()
-    var descriptor: Int32 = -1
-    guard !isClosed, uv_fileno(pointer(), &descriptor) == 0 else { return }
+    guard let descriptor = fileDescriptor else { return }
     let flags = Int32(MSG_DONTWAIT)
     // The limit covers a kernel buffer full of small datagrams, yet keeps a fast sender from monopolizing the loop.
     for _ in 0..<1024 where !isClosed {

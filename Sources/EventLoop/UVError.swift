@@ -32,8 +32,6 @@ public struct UVError: Error, Hashable, Sendable, CustomStringConvertible {
   public static let connectionReset = UV_ECONNRESET.rawValue
   /// Nothing is listening at the address.
   public static let connectionRefused = UV_ECONNREFUSED.rawValue
-  /// The connection was aborted locally.
-  public static let connectionAborted = UV_ECONNABORTED.rawValue
   /// A write failed because the reading end is closed.
   public static let brokenPipe = UV_EPIPE.rawValue
   /// The task was cancelled or the handle was closed.
@@ -70,9 +68,7 @@ public struct UVError: Error, Hashable, Sendable, CustomStringConvertible {
   public static let messageTooLong = UV_EMSGSIZE.rawValue
 
   /// Throws if a libuv call returned a negative code.
-  @discardableResult
-  static func check(_ code: Int32, _ operation: @autoclosure () -> String) throws(UVError) -> Int32 {
+  static func check(_ code: Int32, _ operation: @autoclosure () -> String) throws(UVError) {
     if code < 0 { throw UVError(code: code, operation: operation()) }
-    return code
   }
 }
