@@ -76,8 +76,7 @@ public actor ClusterNode {
       name: name,
       profile: MemberProfile(
         address: MemberAddress("0.0.0.0:0"), api: configuration.api, zone: configuration.zone,
-        version: configuration.version, protocols: configuration.protocols,
-        startedAt: UInt64(max(0, MonotonicClock.wallMilliseconds))),
+        version: configuration.version, protocols: configuration.protocols, startedAt: GossipNode.date),
       instance: UInt64.random(in: 1 ... .max), standing: .joining)
     let links = PeerLinks(
       hello, keyring, configuration.certificates, on: loop, limits: configuration.links,
@@ -351,7 +350,7 @@ public actor ClusterNode {
   private func watchLinks() async {
     while (try? await loop.sleep(for: Self.interval)) != nil, !isClosed {
       // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
-      await links?.endExpired(at: MonotonicClock.wallMilliseconds / 1000)
+      await links?.endExpired(at: Int64(GossipNode.date / 1000))
       if let faults = await monitor?.check() { onEvent(.faults(faults)) }
       await publishIsolation()
     }

@@ -52,7 +52,8 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   /// Where the actors of this node run.
   public let loop: EventLoop
   private let sender: @Sendable (MemberName, [UInt8], Duration?) async throws(ClusterError) -> [UInt8]
-  private let decodeError: @Sendable ([UInt8]) throws(MalformedWire) -> any WireError
+  private let decodeError: @Sendable ([UInt8], MemberName) throws -> any WireError
+  fileprivate let encodeError: @Sendable (any Error) -> [UInt8]?
 
   private let functions: FrequentFunctions
 
@@ -77,10 +78,9 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     self.loop = loop
     self.functions = functions
     self.sender = sender
-    decodeError = { (bytes) throws(MalformedWire) in try Failure(wireBytes: bytes) }
+    decodeError = { try Self.decode($0, from: $1) as Failure }
     encodeError = { ($0 as? Failure)?.wireBytes }
   }
-  let encodeError: @Sendable (any Error) -> [UInt8]?
 
   // MARK: Actors
 
@@ -113,14 +113,8 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     on actor: Act, target: RemoteCallTarget, invocation: inout InvocationEncoder, throwing: Err.Type,
     returning: Res.Type
   ) async throws -> Res where Act: DistributedActor, Act.ID == ActorID, Err: Error, Res: SerializationRequirement {
-    var answer = try await call(actor.id, target, invocation)
-    do throws(MalformedWire) {
-      let value: Res = try answer.value()
-      try answer.finish()
-      return value
-    } catch {
-      throw ClusterError.invalidAnswer(actor.id.node, reason: error.reason)
-    }
+    let answer = try await call(actor.id, target, invocation)
+    return try Self.decode(answer, from: actor.id.node)
   }
 
   public func remoteCallVoid<Act, Err>(
@@ -129,10 +123,9 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     _ = try await call(actor.id, target, invocation)
   }
 
-  /// Sends a call and returns a reader positioned at its return value.
-  private func call(
-    _ id: ActorID, _ target: RemoteCallTarget, _ invocation: InvocationEncoder
-  ) async throws -> WireReader {
+  /// Sends a call and returns the response if it holds a value; otherwise throws the remote error.
+  private func call(_ id: ActorID, _ target: RemoteCallTarget, _ invocation: InvocationEncoder) async throws -> [UInt8]
+  {
     var writer = WireWriter(capacity: 160 + invocation.arguments.bytes.count)
     writer.add(id)
     writer.add(target.identifier)
@@ -140,15 +133,21 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     writer.addRaw(invocation.arguments.bytes)
     let answer = try await sender(id.node, writer.bytes, Self.limit)
     switch answer.first {
-    case Outcome.value.rawValue: return WireReader(answer, from: 1)
-    case Outcome.error.rawValue:
-      let error: any WireError
-      do { error = try decodeError(Array(answer.dropFirst())) } catch {
-        throw ClusterError.invalidAnswer(id.node, reason: error.reason)
-      }
-      throw error
-    default:
-      throw ClusterError.invalidAnswer(id.node, reason: String(decoding: answer.dropFirst(), as: UTF8.self))
+    case Outcome.value.rawValue: return answer
+    case Outcome.error.rawValue: throw try decodeError(answer, id.node)
+    default: throw ClusterError.invalidAnswer(id.node, reason: String(decoding: answer.dropFirst(), as: UTF8.self))
+    }
+  }
+
+  /// Decodes the value or error that follows the `Outcome` byte of a response.
+  private static func decode<Value: WireValue>(_ answer: [UInt8], from node: MemberName) throws -> Value {
+    var reader = WireReader(answer, from: 1)
+    do throws(MalformedWire) {
+      let value: Value = try reader.value()
+      try reader.finish()
+      return value
+    } catch {
+      throw ClusterError.invalidAnswer(node, reason: error.reason)
     }
   }
 
@@ -248,11 +247,8 @@ public final class ClusterResultHandler: DistributedTargetInvocationResultHandle
     outcome = writer.bytes
   }
   func fail(_ error: any Error) {
-    if let bytes = system.encodeError(error) {
-      outcome = [ClusterSystem.Outcome.error.rawValue] + bytes
-    } else {
-      failed("\(error)")
-    }
+    guard let bytes = system.encodeError(error) else { return failed("\(error)") }
+    outcome = [ClusterSystem.Outcome.error.rawValue] + bytes
   }
   func failed(_ reason: String) { outcome = [ClusterSystem.Outcome.failure.rawValue] + Array(reason.utf8) }
 }

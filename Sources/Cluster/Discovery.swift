@@ -114,19 +114,13 @@ actor Discovery {
   private enum SearchEvent {
     /// A seed's host name resolved to this many addresses.
     case lookedUp(Int)
-    case result(PushPullResult, from: Source = Source())
+    /// A push-pull ended. `seed` is the index of the seed that its address came from, if any.
+    case result(PushPullResult, seed: Int? = nil, isLoopback: Bool = false)
     case timeIsUp
-  }
-
-  /// The origin of a result: the seed's index, if any, and whether the address is loopback.
-  private struct Source {
-    var seed: Int?
-    var isLoopback = false
   }
 
   /// Runs push-pulls with all seeds and former peers concurrently and returns at the first success, so that an
   /// unresolvable or unresponsive seed does not delay joining.
-  @discardableResult
   private func seek(until deadline: Duration) async -> Search {
     var search = Search()
     guard !node.isClosed else { return search }
@@ -141,23 +135,21 @@ actor Discovery {
     }
     for peer in formerPeers { node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer))) } }
     guard waiting > 0 else { return search }
-    for await event in events {
+    collecting: for await event in events {
       switch event {
       case .lookedUp(let count): waiting += count - 1
-      case .result(let result, let source):
+      case .result(let result, let seed, let isLoopback):
         waiting -= 1
         switch result {
         case .done: search.hasFound = true
-        case .isSelf: if let seed = source.seed { search.ownSeeds.insert(seed) }
-        case .failed(let reason): search.failures.append((reason, source.isLoopback ? source.seed : nil))
+        case .isSelf: if let seed { search.ownSeeds.insert(seed) }
+        case .failed(let reason): search.failures.append((reason, isLoopback ? seed : nil))
         }
-      case .timeIsUp:
-        search.isCutShort = true
-        return search
+      case .timeIsUp: break collecting
       }
       if await identity.hasToStop || search.hasFound || waiting == 0 { return search }
     }
-    // The task was cancelled.
+    // The round timed out, or the task was cancelled.
     search.isCutShort = true
     return search
   }
@@ -170,8 +162,10 @@ actor Discovery {
       event.yield(.lookedUp(addresses.count))
       for address in addresses {
         let isLoopback = (try? SocketAddress(parsing: address.rawValue))?.isLoopback ?? false
-        let source = Source(seed: number, isLoopback: isLoopback)
-        node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: address), from: source)) }
+        node.tasks.start(on: self) {
+          let result = await $0.pushPull.run(with: address)
+          event.yield(.result(result, seed: number, isLoopback: isLoopback))
+        }
       }
     } catch {
       event.yield(.result(.failed("\(error)")))

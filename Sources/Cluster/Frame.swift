@@ -107,10 +107,9 @@ struct Assembly: Sendable {
 
   /// Adds a piece. The first one reserves memory for the whole message, so that nothing is copied as it grows.
   mutating func add(_ piece: some Collection<UInt8>) throws(LinkFault) {
-    guard piece.count <= missing else { throw LinkFault(reason: "a message exceeds its declared length") }
-    if bytes.isEmpty { bytes.reserveCapacity(missing) }
+    try drop(piece.count)
+    if bytes.isEmpty { bytes.reserveCapacity(piece.count + missing) }
     bytes.append(contentsOf: piece)
-    missing -= piece.count
   }
 
   /// Drops the pieces of a message that is not wanted; those that still come are only counted (`drop`).
@@ -126,6 +125,8 @@ struct Assembly: Sendable {
 /// A violation of the protocol by the peer, which ends the link.
 struct LinkFault: Error {
   let reason: String
+
+  static let missingStart = LinkFault(reason: "a continuation frame without a start frame")
 }
 
 /// What a request on a link is for.

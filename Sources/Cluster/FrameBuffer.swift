@@ -14,11 +14,7 @@ struct FrameBuffer {
     while !partial.isEmpty && !rest.isEmpty {
       fill(from: &rest, upTo: Self.lengthBytes)
       guard partial.count >= Self.lengthBytes else { return }
-      let end =
-        Self.lengthBytes
-        + (try partial.withUnsafeBufferPointer { (bytes) throws(LinkFault) in
-          try Self.length(UnsafeRawBufferPointer(bytes))
-        })
+      let end = Self.lengthBytes + (try Self.length(partial.withUnsafeBytes { $0.loadUnaligned(as: UInt32.self) }))
       fill(from: &rest, upTo: end)
       guard partial.count == end else { return }
       try partial.withUnsafeBufferPointer { (bytes) throws(LinkFault) in
@@ -27,7 +23,7 @@ struct FrameBuffer {
       partial.removeAll(keepingCapacity: true)
     }
     while rest.count >= Self.lengthBytes {
-      let count = try Self.length(UnsafeRawBufferPointer(rebasing: rest))
+      let count = try Self.length(UnsafeRawBufferPointer(rebasing: rest).loadUnaligned(as: UInt32.self))
       let start = rest.startIndex + Self.lengthBytes
       guard rest.endIndex - start >= count else { break }
       try take(UnsafeRawBufferPointer(rebasing: rest[start..<(start + count)]))
@@ -42,8 +38,9 @@ struct FrameBuffer {
     rest = rest.dropFirst(missing)
   }
 
-  private static func length(_ bytes: UnsafeRawBufferPointer) throws(LinkFault) -> Int {
-    let count = Int(UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self)))
+  /// Decodes and validates a big-endian length prefix.
+  private static func length(_ prefix: UInt32) throws(LinkFault) -> Int {
+    let count = Int(UInt32(bigEndian: prefix))
     guard Frame.bytes.contains(count) else { throw LinkFault(reason: "a frame of \(count) bytes") }
     return count
   }

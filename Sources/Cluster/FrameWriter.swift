@@ -22,12 +22,7 @@ struct FrameWriter {
       outbox.add(key, channel: channel, body)
       return false
     }
-    let (kind, call): (Frame.Kind, UInt64) =
-      switch key {
-      case .request(let call): (.request, call)
-      case .answer(let call): (.answer, call)
-      }
-    body.withUnsafeBytes { Frame.append(kind, call: call, channel: channel, $0, to: &buffer) }
+    add(Outbox.Piece(key: key, channel: channel, body: body, range: body.indices))
     return true
   }
 
@@ -56,12 +51,10 @@ struct FrameWriter {
       case .request(let call): (isWhole ? .request : piece.isFirst ? .requestStart : .requestPiece, call)
       case .answer(let call): (isWhole ? .answer : piece.isFirst ? .answerStart : .answerPiece, call)
       }
-    let total = piece.body.count + (piece.channel == nil ? 0 : 1)
+    let total = piece.isFirst && !isWhole ? piece.body.count + (piece.channel == nil ? 0 : 1) : nil
     piece.body.withUnsafeBytes {
       let payload = UnsafeRawBufferPointer(rebasing: $0[piece.range])
-      Frame.append(
-        kind, call: call, total: piece.isFirst && !isWhole ? total : nil, channel: piece.channel, payload,
-        to: &buffer)
+      Frame.append(kind, call: call, total: total, channel: piece.channel, payload, to: &buffer)
     }
   }
 }

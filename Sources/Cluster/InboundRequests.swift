@@ -55,8 +55,7 @@ struct InboundRequests {
   }
 
   mutating func arrived(_ call: UInt64, piece: [UInt8]) throws(LinkFault) -> Action {
-    guard arriving[call] != nil else { throw LinkFault(reason: "a continuation frame without a start frame") }
-    let isRefused = arriving[call]!.isRefused
+    guard let isRefused = arriving[call]?.isRefused else { throw .missingStart }
     if isRefused { try arriving[call]!.message.drop(piece.count) } else { try arriving[call]!.message.add(piece) }
     guard arriving[call]!.message.missing == 0 else { return .wait }
     let message = arriving.removeValue(forKey: call)!.message

@@ -89,10 +89,8 @@ actor LinkConnector {
     guard let target = try? SocketAddress(parsing: address.rawValue) else {
       return .failure(.connection("\(address) is not a valid address"))
     }
-    let attempt = Task(executorPreference: loop) { [loop] () -> Result<TCPStream, UVError> in
-      do throws(UVError) { return .success(try await TCPStream.connect(to: target, on: loop)) } catch {
-        return .failure(error)
-      }
+    let attempt = Task(executorPreference: loop) { [loop] in
+      await Result.of { () throws(UVError) in try await TCPStream.connect(to: target, on: loop) }
     }
     dialling[address]!.attempt = attempt
     if isClosed { attempt.cancel() }
@@ -127,10 +125,7 @@ actor LinkConnector {
     return listener.localAddress ?? address
   }
 
-  func stopListening() {
-    listener?.close()
-    listener = nil
-  }
+  func stopListening() { listener.take()?.close() }
 
   private func accepted(_ stream: TCPStream) {
     guard !isClosed else { return stream.reset() }

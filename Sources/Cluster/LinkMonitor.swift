@@ -27,22 +27,15 @@ actor LinkMonitor {
     var pause = first
     while true {
       if pause > .zero { try? await node.loop.sleep(for: pause) }
-      guard let address = await addressToConnect(peer) else { break }
+      guard !node.isClosed, let member = await node.gossip.member(peer), member.isPresent,
+        await node.links.link(to: peer) == nil
+      else { break }
+      let address = member.profile.address
       if case .failure(let refusal) = await node.links.dial(address) { dialFailed(peer, "\(address): \(refusal)") }
       pause = min(max(pause * 2, .milliseconds(100)), .seconds(5))
     }
-  }
-
-  /// Returns the address to dial, or removes the peer from `connecting` and returns `nil` if no link is needed.
-  private func addressToConnect(_ peer: MemberName) async -> MemberAddress? {
-    if !node.isClosed, let member = await node.gossip.member(peer), member.isPresent,
-      await node.links.link(to: peer) == nil
-    {
-      return member.profile.address
-    }
-    // Remove it before returning, so that a link lost from now on starts a new dial loop.
+    // Nothing suspends between the check and this removal, so a link that is lost later starts a new dial loop.
     connecting.remove(peer)
-    return nil
   }
 
   func dialFailed(_ peer: MemberName, _ reason: String) { dialFailures[peer] = reason }

@@ -101,8 +101,6 @@ public struct PathFaults: Sendable {
   /// A longer gap between updates means that this process was paused or starved, so the isolation timer restarts.
   static let longestGap = Duration.seconds(30)
 
-  init() {}
-
   mutating func update(_ views: [View], at now: Duration) -> Report {
     missing = Dictionary(
       uniqueKeysWithValues: views.filter { !$0.hasLink }.map { ($0.peer, missing[$0.peer] ?? now) })
@@ -115,10 +113,8 @@ public struct PathFaults: Sendable {
       if let since = missing[view.peer], now - since >= Self.linkTimeout {
         faults.append(PathFault(peer: view.peer, kind: .noLink, reason: view.failure))
       }
-      switch view.packets {
-      case .incoming: faults.append(PathFault(peer: view.peer, kind: .noUDPFrom))
-      case .outgoing: faults.append(PathFault(peer: view.peer, kind: .noUDPTo))
-      case nil: break
+      if let loss = view.packets {
+        faults.append(PathFault(peer: view.peer, kind: loss == .incoming ? .noUDPFrom : .noUDPTo))
       }
     }
     // The reason may change from one attempt to the next.

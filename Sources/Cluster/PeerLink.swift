@@ -189,7 +189,7 @@ actor PeerLink {
   /// Appends a piece to a response, or ignores it if the call has already ended.
   private func answered(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
     guard calls[call] != nil else { return }
-    guard calls[call]!.answer != nil else { throw LinkFault(reason: "a continuation frame without a start frame") }
+    guard calls[call]!.answer != nil else { throw .missingStart }
     try calls[call]!.answer!.add(piece)
     if calls[call]!.answer!.missing == 0 { finish(call, .success(calls[call]!.answer!.bytes)) }
   }
@@ -372,9 +372,8 @@ actor PeerLink {
   }
 
   /// Ends the link immediately and fails all calls. Does nothing if it has already ended.
-  func end(_ end: End) { self.end(end, closingWithin: nil) }
-
-  private func end(_ end: End, closingWithin time: Duration?) {
+  /// - Parameter time: how long to wait for the last bytes to be delivered; `nil` discards them.
+  func end(_ end: End, closingWithin time: Duration? = nil) {
     guard !hasEnded else { return }
     hasEnded = true
     timer.close()
@@ -415,8 +414,7 @@ actor PeerLink {
 
   private func endClosing() {
     stream.close()
-    closing?.close()
-    closing = nil
+    closing.take()?.close()
     closingWaiters.resumeAll()
   }
 

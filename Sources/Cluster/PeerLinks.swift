@@ -167,11 +167,10 @@ actor PeerLinks {
   }
 
   private func replace(_ others: [PeerLink], by link: PeerLink) {
-    let name = link.name
     for other in others {
       if other.peer.instance != link.peer.instance {
         other.assumeIsolated { $0.end(.lost("its node was restarted")) }
-      } else if initialHello.name < name {
+      } else if initialHello.name < link.name {
         other.assumeIsolated { $0.retire() }
       }
     }

@@ -32,10 +32,7 @@ actor PushPull {
   func push(_ state: MembershipState) async {
     let message = [Mode.push] + state.encoded()
     let deadline = MonotonicClock.now + .seconds(1)
-    let peers = await node.links.usable
-    await withDiscardingTaskGroup { group in
-      for link in peers { group.addTask { _ = try? await link.request(.pushPull, message, until: deadline) } }
-    }
+    _ = await node.links.usable.concurrentMap { try? await $0.request(.pushPull, message, until: deadline) }
   }
 
   /// Runs a push-pull with the node at an address.

@@ -40,15 +40,18 @@ struct RecordFile: Sendable {
   }
 
   private func contents() throws(RecordsUnreadable) -> [UInt8]? {
+    func failure(_ code: Int32) -> RecordsUnreadable {
+      RecordsUnreadable(path: path, reason: UVError(errno: code, operation: "read").message)
+    }
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     if descriptor < 0, errno == ENOENT { return nil }
-    guard descriptor >= 0 else { throw RecordsUnreadable(path: path, errno) }
+    guard descriptor >= 0 else { throw failure(errno) }
     defer { close(descriptor) }
     var bytes: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: 1 << 16)
     while true {
       let count = Glibc.read(descriptor, &buffer, buffer.count)
-      guard count >= 0 else { throw RecordsUnreadable(path: path, errno) }
+      guard count >= 0 else { throw failure(errno) }
       if count == 0 { return bytes }
       bytes += buffer[..<count]
     }
@@ -61,12 +64,6 @@ public struct RecordsUnreadable: Error, Hashable, Sendable {
   public let path: String
   /// The I/O error or the damage found, for the operator.
   public let reason: String
-}
-
-extension RecordsUnreadable {
-  fileprivate init(path: String, _ code: Int32) {
-    self.init(path: path, reason: UVError(errno: code, operation: "read").message)
-  }
 }
 
 /// A change to the records could not be persisted.

@@ -11,7 +11,7 @@ actor SnapshotWriter {
 
   private enum State {
     case written, scheduled, writing
-    /// Being written, and out of date already.
+    /// The members changed during the current write, so another must follow.
     case stale
   }
 
@@ -39,15 +39,13 @@ actor SnapshotWriter {
   func write() async {
     repeat {
       state = .writing
-      var next = PeerSnapshot()
-      next.incarnation = await node.gossip.membership.me.incarnation
-      next.peers = await node.gossip.membership.members.filter { $0.name != node.name && $0.state != .left }.map(
-        \.profile.address)
+      snapshot.incarnation = await node.gossip.membership.me.incarnation
+      let members = await node.gossip.membership.members
+      let peers = members.filter { $0.name != node.name && $0.state != .left }.map(\.profile.address)
       // Keep the previous peers, so that a network outage does not erase them.
-      if next.peers.isEmpty { next.peers = snapshot.peers }
-      snapshot = next
-      let (written, path) = (next, node.configuration.snapshotPath)
-      do { try await node.loop.blocking { try written.write(to: path) } } catch {
+      if !peers.isEmpty { snapshot.peers = peers }
+      let path = node.configuration.snapshotPath
+      do { try await node.loop.blocking { [snapshot] in try snapshot.write(to: path) } } catch {
         node.logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])
       }
     } while state == .stale
