@@ -20,11 +20,6 @@ extension ClusterNode {
     get async { await gossip?.membership.verdicts ?? Verdicts() }
   }
 
-  /// All records, by kind and name.
-  public var allRecords: [Record] {
-    get async { await gossip?.membership.records.all ?? [] }
-  }
-
   /// Makes all members forget a member that failed or left, now instead of after 72 hours. Waits up to a second for
   /// linked peers; offline members follow when they return.
   /// - Throws: `ForgetRefusal`.

@@ -85,15 +85,6 @@ public struct GossipSettings: Hashable, Sendable {
 }
 
 extension GossipSettings {
-  /// These settings with the Lifeguard extensions disabled, for measuring their benefit.
-  package var withoutLifeguard: GossipSettings {
-    var settings = self
-    settings.maximumHealthScore = 0
-    settings.suspicionMaximumMultiplier = 1
-    settings.usesBuddySystem = false
-    return settings
-  }
-
   /// How often a suspect is pinged just before its suspicion expires. Once is enough in a large cluster, where
   /// refutations are retransmitted more often and rarely miss anyone, and where every member would send these pings.
   func finalPings(members: Int) -> Int { members <= 100 ? 4 : 1 }

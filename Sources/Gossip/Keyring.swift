@@ -49,13 +49,11 @@ public struct Keyring: Sendable {
     public let reason: String
   }
 
-  /// A new random key.
-  public static func makeKey() -> [UInt8] { random(keyBytes) }
-
   /// Encrypts and authenticates a packet with the first key.
   public func seal(_ packet: [UInt8]) -> [UInt8] {
     // With random 96-bit nonces a key is safe for 2³² packets (SP 800-38D, §8.3): over a year at 100 a second.
-    let nonce = Self.random(Self.nonceBytes)
+    var nonce = [UInt8](repeating: 0, count: Self.nonceBytes)
+    precondition(RAND_bytes(&nonce, Int32(Self.nonceBytes)) == 1, "no random numbers")
     var sealed = [UInt8](repeating: 0, count: packet.count)
     var tag = [UInt8](repeating: 0, count: Self.tagBytes)
     let isSealed = Self.withContext { context in
@@ -103,11 +101,5 @@ public struct Keyring: Sendable {
     guard let context = EVP_CIPHER_CTX_new() else { return false }
     defer { EVP_CIPHER_CTX_free(context) }
     return body(context)
-  }
-
-  static func random(_ count: Int) -> [UInt8] {
-    var bytes = [UInt8](repeating: 0, count: count)
-    precondition(RAND_bytes(&bytes, Int32(count)) == 1, "no random numbers")
-    return bytes
   }
 }

@@ -7,8 +7,6 @@ import ExactText
 extension Record: GossipItem {
   /// The encoded size with one-byte names and an empty body.
   static let smallestSize = 16
-  /// The maximum encoded size. It fits into the smallest packet if that has no message.
-  static let largestSize = smallestSize - 2 + maximumNameBytes + MemberName.maximumBytes + maximumBodyBytes
 
   var encodedSize: Int { Self.smallestSize - 2 + name.rawValue.utf8.count + author.rawValue.utf8.count + body.count }
 

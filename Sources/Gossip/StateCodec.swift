@@ -45,10 +45,6 @@ extension MemberUpdate: GossipItem {
   static let maximumCounter = UInt64.max / 2
   /// The encoded size with one-byte names and a one-byte address.
   static let smallestSize = 29
-  /// The encoded size with all strings at their maximum length.
-  static let largestSize =
-    smallestSize - 3 + 4 + 2 * MemberName.maximumBytes + MemberAddress.maximumBytes
-    + MemberProfile.maximumAPIBytes + 2 * MemberProfile.maximumTextBytes
 
   var subject: MemberName { name }
 
@@ -93,8 +89,6 @@ extension MemberUpdate: GossipItem {
 extension RunnerClaim: GossipItem {
   /// The encoded size with one-byte names.
   static let smallestSize = 23
-  /// The encoded size with all names at their maximum length.
-  static let largestSize = smallestSize - 3 + 4 + 2 * maximumNameBytes + MemberName.maximumBytes
 
   var subject: ExactText { ExactText(runner) }
 

@@ -224,7 +224,7 @@ struct RecordTests {
       await nodes[1].crash()
       try await set("r", [20], at: keepers[0])
       let again = try await TestNode("b", directory: directory, records: path)
-      #expect(await again.cluster.allRecords.map(\.body) == [[19]])
+      #expect(await again.cluster.gossip?.membership.records.all.map(\.body) == [[19]])
       await again.stop()
       let back = try await TestNode("b", join: [nodes[0].address], directory: directory, records: path)
       await back.cluster.join()

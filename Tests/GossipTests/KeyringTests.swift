@@ -1,3 +1,4 @@
+import ExactText
 import TestKit
 import Testing
 
@@ -5,8 +6,8 @@ import Testing
 
 @SimulationThread @Suite("Keys", .timeLimit(.minutes(5)))
 struct KeyringTests {
-  private let old = Keyring.makeKey()
-  private let new = Keyring.makeKey()
+  private let old = [UInt8].random(count: Keyring.keyBytes)
+  private let new = [UInt8].random(count: Keyring.keyBytes)
   private let packet = Array("a packet".utf8)
 
   private func ring(_ keys: [UInt8]..., cluster: String = "hero") throws -> Keyring {

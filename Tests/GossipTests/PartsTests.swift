@@ -132,11 +132,11 @@ struct PartsTests {
       profile: MemberProfile(
         address: MemberAddress(text(64)), api: text(255), zone: text(64), version: text(64)),
       source: MemberName(text(128)))
-    #expect(update.encodedSize == MemberUpdate.largestSize)
+    #expect(update.encodedSize == 733)
     update.state = .suspect
     let claim = RunnerClaim(
       runner: text(128), queue: text(128), owner: update.name, epoch: 1, revision: 1, state: .removed)
-    #expect(claim.encodedSize == RunnerClaim.largestSize)
+    #expect(claim.encodedSize == 408)
     let packet = Packet(.ping(ProbeNumber(1), target: update.name), updates: [update], claims: [claim], digest: 1)
     #expect(packet.encoded().count <= SWIM.packetBytes.lowerBound)
     #expect((try? Packet(decoding: packet.encoded())) == packet)

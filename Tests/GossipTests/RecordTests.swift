@@ -164,7 +164,7 @@ struct RecordTests {
   func largest() throws {
     let text = String(repeating: "x", count: 128)
     let record = record(text, version: MemberUpdate.maximumCounter, by: text, body: [UInt8](repeating: 1, count: 1024))
-    #expect(record.encodedSize == Record.largestSize)
+    #expect(record.encodedSize == 1294)
     let packet = Packet(records: [record])
     #expect(packet.encoded().count <= SWIM.packetBytes.lowerBound)
     #expect(try Packet(decoding: packet.encoded()) == packet)
