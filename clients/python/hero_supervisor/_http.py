@@ -1,4 +1,4 @@
-"""HTTP/1.1 as bytes: requests out, answers in. Knows no sockets, so that both clients use it."""
+"""HTTP/1.1 encoding and parsing without I/O, shared by both clients."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from .endpoints import Endpoint
 
 _MAX_LINE = 64 * 1024
 
-#: Reads that go on with more bytes where these end; without any the connection has ended.
+#: A parsing step that yields when it needs more bytes. Empty input means end of stream.
 _Read = Generator[None, bytes, bytes]
 
 
 class Malformed(Exception):
-    """What comes is no HTTP."""
+    """The response is not valid HTTP."""
 
 
 class Ended(Exception):
@@ -29,19 +29,19 @@ class Answer:
     body: bytes
     #: Whether the connection can be used again.
     keeps_alive: bool
-    #: The members whose part is missing in it (`Hero-Unreachable`).
+    #: The members that did not contribute to the response (`Hero-Unreachable`).
     unreachable: tuple[str, ...]
 
 
-#: A larger body is only sent when the node wants it (RFC 9110, section 10.1.1): it may refuse so many bytes, and close
-#: the connection before its reason is read.
+#: A larger body uses `Expect: 100-continue` (RFC 9110, section 10.1.1). Otherwise a node that rejects its size could
+#: close the connection before the client reads the reason.
 _LARGE_BODY = 1 << 20
 
 
 def request_head(endpoint: Endpoint, key: Optional[str], length: int) -> bytes:
-    """The head of a POST of JSON.
+    """Returns the request line and headers of a JSON POST.
 
-    :param length: that of the body, which follows at once unless `waits_for_leave`.
+    :param length: the size of the body in bytes.
     """
     head = [
         f"POST {endpoint.path} HTTP/1.1",
@@ -52,18 +52,18 @@ def request_head(endpoint: Endpoint, key: Optional[str], length: int) -> bytes:
     ]
     if key:
         head.append(f"Authorization: Bearer {key}")
-    if waits_for_leave(length):
+    if expects_continue(length):
         head.append("Expect: 100-continue")
     return "\r\n".join([*head, "", ""]).encode()
 
 
-def waits_for_leave(length: int) -> bool:
-    """Whether a body waits until the node has said by status 100 that it wants it."""
+def expects_continue(length: int) -> bool:
+    """Whether a body of this size must wait for `100 Continue`."""
     return length > _LARGE_BODY
 
 
 class AnswerParser:
-    """Takes the bytes of one answer as they come.
+    """An incremental parser for one response.
 
     >>> parser = AnswerParser()
     >>> parser.feed(b"HTTP/1.1 200 OK\\r\\nContent-Le")
@@ -72,8 +72,8 @@ class AnswerParser:
     """
 
     def __init__(self) -> None:
-        #: Whether the node has said that it wants the body.
-        self.has_leave = False
+        #: Whether `100 Continue` has arrived.
+        self.got_continue = False
         self._buffer = bytearray()
         self._steps = self._answer()
         next(self._steps)
@@ -103,7 +103,7 @@ class AnswerParser:
                 name, value = name.lower(), value.strip()
                 # The same field again continues the list (RFC 9110, section 5.3).
                 fields[name] = f"{fields[name]}, {value}" if name in fields else value
-            self.has_leave = self.has_leave or status < 200
+            self.got_continue = self.got_continue or status < 200
         keeps_alive = version == b"HTTP/1.1" and "close" not in fields.get("connection", "").lower()
         if status == 204:
             body = b""
@@ -114,7 +114,7 @@ class AnswerParser:
         else:
             body, keeps_alive = (yield from self._rest()), False
         names = [name.strip() for name in fields.get("hero-unreachable", "").split(",")]
-        # Bytes behind an answer that nobody asked for make the connection useless.
+        # Unexpected bytes after the response make the connection unsafe to reuse.
         return Answer(status, body, keeps_alive and not self._buffer, tuple(unquote(name) for name in names if name))
 
     def _line(self) -> _Read:
@@ -139,7 +139,7 @@ class AnswerParser:
             parts.append((yield from self._exactly(size)))
             yield from self._line()
         while (yield from self._line()):
-            pass  # Trailers say nothing that we need.
+            pass  # Ignore trailers.
         return b"".join(parts)
 
     def _rest(self) -> _Read:

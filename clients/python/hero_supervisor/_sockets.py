@@ -1,4 +1,4 @@
-"""What both kinds of streams do with a new socket."""
+"""Socket setup and error handling that the blocking and asyncio streams share."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .endpoints import Endpoint, refusal_of_listener
 
 
 class _Socket(Protocol):
-    """A `socket.socket`, or what asyncio shows of one."""
+    """A `socket.socket`, or asyncio's wrapper of one."""
 
     def getsockopt(self, level: int, name: int, length: int) -> bytes: ...
 
@@ -24,7 +24,7 @@ class _Socket(Protocol):
 
 @contextlib.contextmanager
 def reachable(path: str) -> Iterator[str]:
-    """A path by which a unix socket can be connected to, whose own may be too long for that (unix(7))."""
+    """Yields a path to the unix socket that fits the length limit of unix(7)."""
     if len(os.fsencode(path)) < 108:
         yield path
         return
@@ -36,10 +36,9 @@ def reachable(path: str) -> Iterator[str]:
 
 
 def prepare(connection: _Socket, endpoint: Endpoint) -> None:
-    """Looks who listens at a unix socket, and has the system notice when the machine behind a TCP connection is gone,
-    since some calls wait for hours.
+    """Verifies the owner of a unix socket, or enables TCP keepalive, since some calls wait for hours.
 
-    :raise OSError: for a listener that is no node of ours; nothing was sent to it.
+    :raise OSError: if an untrusted user is listening. Nothing has been sent at that point.
     """
     if endpoint.socket is not None:
         credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
@@ -49,30 +48,30 @@ def prepare(connection: _Socket, endpoint: Endpoint) -> None:
         return
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    # Gone after 15 s without a sign of life, and 5 s for each of three questions. Not every system has all three.
+    # Probe after 15 idle seconds, three times at 5-second intervals. Some systems lack these options.
     for name, value in (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3)):
         if hasattr(socket, name):
             connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
 def is_quiet(descriptor: int) -> bool:
-    """Whether a connection that rests may be used again: nothing has come, not even its end."""
+    """Whether an idle connection has neither unread data nor an EOF, and so can be reused."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
     return not poll.poll(0)
 
 
 def reason(error: BaseException) -> str:
-    """An error of a socket in words."""
+    """Returns a readable message for a socket error."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not believed: {error.verify_message}"
     number = getattr(error, "errno", None)
     if isinstance(error, ssl.SSLError) or not number or number < 0:
         return getattr(error, "strerror", None) or str(error) or type(error).__name__
-    return os.strerror(number)  # asyncio has other words for it.
+    return os.strerror(number)  # Prefer the system's text to asyncio's.
 
 
 def is_refused_by_tls(error: BaseException) -> bool:
-    """Whether the node ended the handshake, as for want of a client's certificate; by TLS 1.3 that is heard only with
-    the first answer. It has read nothing then."""
+    """Whether the node rejected the handshake, for example for a missing client certificate. TLS 1.3 reports that only
+    on the first read; the node has not read the request."""
     return isinstance(error, ssl.SSLError) and "ALERT" in (error.reason or "")

@@ -1,4 +1,4 @@
-"""Where nodes are and which key they get, found as the command line finds it (docs/operations.md)."""
+"""Finds endpoints and the API key by the same rules as the command line (docs/operations.md)."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Optional, Union
 
 DEFAULT_PORT = 8082
-#: Where a node listens unless it is told otherwise. Any user of the machine may listen there instead.
-UNNAMED = f"127.0.0.1:{DEFAULT_PORT}"
+#: A node's default address. It is untrusted, because any local user could listen there.
+DEFAULT_ENDPOINT = f"127.0.0.1:{DEFAULT_PORT}"
 
 _PATTERN = re.compile(
     r"(?:(?P<scheme>[A-Za-z][A-Za-z0-9+.-]*)://)?"
@@ -34,7 +34,7 @@ class Endpoint:
 
     @classmethod
     def parse(cls, text: str) -> "Endpoint":
-        """Reads an endpoint as people write it; a `ValueError` says what is wrong."""
+        """Parses an endpoint; raises `ValueError` if it is malformed."""
         if text.startswith("unix:"):
             path = text[len("unix:") :]
             if not path or "\0" in path:
@@ -51,7 +51,7 @@ class Endpoint:
 
     @property
     def name(self) -> str:
-        """The host as its node knows it: without the zone of an address, which means nothing elsewhere (RFC 6874)."""
+        """The host without an IPv6 zone, which is meaningful only locally (RFC 6874)."""
         return self.host.partition("%")[0] if ":" in self.host else self.host
 
     @property
@@ -72,9 +72,9 @@ def find(
 ) -> tuple[list[Endpoint], Optional[str]]:
     """The nodes to call, and the key to send them.
 
-    Nodes that are not named are those of HERO_ENDPOINTS, else the one of this machine, by the socket in its data
-    directory. A key that is not given is HERO_SECRET, else the admin key in that directory. That one only goes to
-    sockets in directories of its owner, and any other only to a node that somebody named.
+    Endpoints default to HERO_ENDPOINTS, then to the socket in the local data directory. The key defaults to
+    HERO_SECRET, then to the admin key in that directory. The admin key is sent only to sockets in directories of its
+    owner, and no key is sent to the default TCP address unless that was given explicitly.
     """
     texts = [named] if isinstance(named, str) else list(named or [])
     if named is None:
@@ -90,15 +90,16 @@ def find(
             texts = [f"unix:{socket}"]
         elif key:
             raise ValueError(
-                f"the key is not sent to {UNNAMED}, where any user of this machine may listen: no node was named, and "
-                f"{directory} has none; give an endpoint, or set HERO_ENDPOINTS or HERO_DATA_DIR"
+                f"the key is not sent to {DEFAULT_ENDPOINT}, where any user of this machine may listen: "
+                f"no node was named, and {directory} has none; "
+                "give an endpoint, or set HERO_ENDPOINTS or HERO_DATA_DIR"
             )
         else:
-            texts = [UNNAMED]
+            texts = [DEFAULT_ENDPOINT]
     endpoints = [Endpoint.parse(text) for text in texts]
-    if key is None and all(_is_of_owner(endpoint.socket, key_file) for endpoint in endpoints):
+    if key is None and all(_has_same_owner(endpoint.socket, key_file) for endpoint in endpoints):
         key = _read_key(key_file)
-    # Control characters, such as the newline at the end of a file, are in no key.
+    # Strip control characters, such as a file's trailing newline; no key contains them.
     return endpoints, "".join(character for character in key or "" if character >= " " and character != "\x7f") or None
 
 
@@ -114,8 +115,8 @@ def _data_directory(environment: Mapping[str, str]) -> str:
     return f"/tmp/hero-supervisor-{os.getuid()}"
 
 
-def _is_of_owner(socket: Optional[str], key_file: str) -> bool:
-    """Whether a socket lies in a directory of whoever owns the key: root's key is not for another user's node."""
+def _has_same_owner(socket: Optional[str], key_file: str) -> bool:
+    """Whether the socket's directory and the key have one owner. Root's key must not reach another user's node."""
     try:
         return socket is not None and os.stat(key_file).st_uid == os.stat(os.path.dirname(socket) or ".").st_uid
     except OSError:
@@ -131,8 +132,8 @@ def _read_key(path: str) -> Optional[str]:
 
 
 def refusal_of_listener(uid: int, path: str) -> Optional[str]:
-    """Why whoever listens at a unix socket is no node of ours; `None` for the caller's own, for root's, and where root
-    calls the node of the directory's owner."""
+    """Returns why a unix socket's listener is untrusted, or `None` if it is the current user or root. Root also trusts
+    the owner of the socket's directory."""
     if uid in (0, os.geteuid()):
         return None
     if os.geteuid() == 0 and uid == os.stat(os.path.dirname(path) or ".").st_uid:
@@ -146,7 +147,7 @@ def tls_context(
     key: Optional[str],
     environment: Mapping[str, str] = os.environ,
 ) -> ssl.SSLContext:
-    """Whom `https://` endpoints must prove to be, and who this client is to them."""
+    """Builds the TLS context from the trusted authorities and the optional client certificate."""
     certificate = certificate or environment.get("HERO_TLS_CERTIFICATE") or None
     key = key or environment.get("HERO_TLS_KEY") or None
     if (certificate is None) != (key is None):
@@ -160,7 +161,7 @@ def tls_context(
     context.set_alpn_protocols(["http/1.1"])
     if certificate:
         try:
-            # With a password nobody is asked for one at a terminal.
+            # An empty password prevents a terminal prompt.
             context.load_cert_chain(certificate, key, password="")
         except OSError as error:
             raise ValueError(f"cannot use the certificate {certificate} with the key {key}: {error}") from error

@@ -1,4 +1,4 @@
-"""Why a call has no result."""
+"""The exceptions of this package."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any, Optional
 
 
 class HeroError(Exception):
-    """All errors of this package."""
+    """The base class of this package's errors."""
 
 
 class CannotConnect(HeroError):
@@ -14,7 +14,7 @@ class CannotConnect(HeroError):
 
 
 class ConnectionLost(HeroError):
-    """A node was reached and did not answer: it may have carried the call out, or not."""
+    """The connection was lost while the call was in flight, so its outcome is unknown."""
 
 
 class TimedOut(ConnectionLost, TimeoutError):
@@ -22,7 +22,7 @@ class TimedOut(ConnectionLost, TimeoutError):
 
 
 class HTTPError(HeroError):
-    """What answered is not a node, or refused the request before it became a call."""
+    """The server is not a node, or it rejected the request at the HTTP level."""
 
     def __init__(self, endpoint: str, status: int, reason: str) -> None:
         super().__init__(f"{endpoint} answered with HTTP status {status}{': ' if reason else ''}{reason}")
@@ -30,7 +30,7 @@ class HTTPError(HeroError):
 
 
 class InvalidAnswer(HeroError):
-    """What answered does not speak JSON-RPC 2.0."""
+    """The response is not valid JSON-RPC 2.0."""
 
 
 class JobFailed(HeroError):
@@ -47,26 +47,26 @@ class JobFailed(HeroError):
 
 
 class RPCError(HeroError):
-    """The error that a node answered (JSON-RPC 2.0, section 5.1); each code of the API has a class of its own."""
+    """An error response (JSON-RPC 2.0, section 5.1). Each error code of the API has a subclass."""
 
     def __init__(self, code: int, message: str, data: Any = None) -> None:
         super().__init__(f"{message} ({code})")
         self.code = code
         self.message = message
-        #: What the node says besides, as docs/protocol.md lists it for each code.
+        #: Additional details; docs/protocol.md lists them for each code.
         self.data: dict[str, Any] = data if isinstance(data, dict) else {}
 
 
 class ParseError(RPCError):
-    """-32700: the request is not JSON as nodes take it."""
+    """-32700: the request is not valid JSON."""
 
 
 class InvalidRequest(RPCError):
-    """-32600: JSON, but no request."""
+    """-32600: the JSON is not a valid request."""
 
 
 class MethodNotFound(RPCError):
-    """-32601"""
+    """-32601: the method does not exist."""
 
 
 class InvalidParams(RPCError):
@@ -74,7 +74,7 @@ class InvalidParams(RPCError):
 
 
 class InternalError(RPCError):
-    """-32603"""
+    """-32603: the node failed internally."""
 
 
 class Unauthorized(RPCError):
@@ -86,11 +86,11 @@ class NotFound(RPCError):
 
 
 class WrongState(RPCError):
-    """-32003: not in the present state."""
+    """-32003: the current state does not allow the operation."""
 
 
 class Conflict(RPCError):
-    """-32004: the id or the name belongs to something else."""
+    """-32004: the ID or name is already in use."""
 
 
 class OwnerUnreachable(RPCError):
@@ -98,19 +98,19 @@ class OwnerUnreachable(RPCError):
 
 
 class RequestTooBig(RPCError):
-    """-32007"""
+    """-32007: the request exceeds the size limit."""
 
 
 class ResponseTooBig(RPCError):
-    """-32008"""
+    """-32008: the response exceeds the size limit."""
 
 
 class Unavailable(RPCError):
-    """-32009: nodes take no work now; try again after `data["retry_after_ms"]`."""
+    """-32009: temporarily unavailable; retry after `data["retry_after_ms"]`."""
 
 
 class BatchTooBig(RPCError):
-    """-32010"""
+    """-32010: the batch has too many calls."""
 
 
 class NotFinished(RPCError):

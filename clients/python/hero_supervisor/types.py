@@ -1,4 +1,4 @@
-"""What nodes answer, as values. Fields that a newer node adds are left out; `Client.call` has them."""
+"""The API's data types. They ignore fields that newer nodes add; use `Client.call` to read those."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def _read_time(text: Optional[str]) -> Optional[datetime]:
 
 
 def write_time(time: Any) -> Any:
-    """A `datetime` by RFC 3339, in UTC; one without a zone is local time, as everywhere in Python. All else as it is."""
+    """Formats a `datetime` as RFC 3339 in UTC, treating a naive one as local time. Other values pass through."""
     return time.astimezone(timezone.utc).isoformat().replace("+00:00", "Z") if isinstance(time, datetime) else time
 
 
@@ -31,7 +31,7 @@ def _time() -> Any:
 
 
 class Record:
-    """Made of an object of JSON."""
+    """A dataclass that can be read from a JSON object."""
 
     @classmethod
     def read(cls: type[Self], data: Mapping[str, Any]) -> Self:
@@ -46,8 +46,7 @@ class Record:
 class Job(Record):
     """What is to be run, and where.
 
-    The id makes repeated calls harmless: the same job again runs nothing twice. A random one is made when none is
-    given.
+    The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
     """
 
     runner: str
@@ -59,42 +58,42 @@ class Job(Record):
     timeout: float = 0
     env_vars: Mapping[str, str] = field(default_factory=dict)
     id: str = field(default_factory=lambda: str(uuid.uuid4()))
-    #: Who asks, and what it belongs to: filters of `Client.jobs`.
+    #: Labels for the submitter and the job's context; `Client.jobs` can filter by them.
     caller_id: str = "python"
     context_id: str = ""
     #: Set by the node.
     created_at: Optional[datetime] = _time()
     updated_at: Optional[datetime] = _time()
-    #: Of the jobs that wait, those with the highest go first: -100 to 100.
+    #: From -100 to 100; queued jobs with a higher priority start first.
     priority: Optional[int] = None
-    #: It does not start before, and fails if it was not started by then.
+    #: The earliest start time, and the time at which the job fails if it has not started.
     run_at: Optional[datetime] = _time()
     start_before: Optional[datetime] = _time()
-    #: Ids of jobs that must have ended before, and what becomes of it if one did not complete: `fail`, `run`, `wait`.
+    #: The IDs of jobs that must end first, and what to do if one of them does not complete: `fail`, `run` or `wait`.
     after: Optional[Sequence[str]] = None
     on_failure: Optional[str] = None
-    #: At most so many jobs of one key at a time in the queue: `{"key": "customer-7", "concurrency": 2}`; or so many starts in a
-    #: time: `{"key": "customer-7", "rate": {"starts": 10, "seconds": 60}}`.
+    #: A limit for the queue's jobs with the same key, on concurrency (`{"key": "customer-7", "concurrency": 2}`) or on
+    #: rate (`{"key": "customer-7", "rate": {"starts": 10, "seconds": 60}}`).
     limit: Optional[Mapping[str, Any]] = None
     #: Refused while another job of the runner has this key: `{"key": "sync-7", "for": 3600}`.
     unique: Optional[Mapping[str, Any]] = None
-    #: The trace to which it belongs, as the header of this name has it.
+    #: A W3C Trace Context `traceparent` value.
     traceparent: Optional[str] = None
-    #: How often it may be started in all, and after what it is started again: `failed`, `timeout`, `signal`, exit statuses.
+    #: The attempt limit, and the outcomes that cause a retry: `failed`, `timeout`, `signal` or exit statuses.
     max_attempts: Optional[int] = None
     retry_on: Optional[Sequence[Union[str, int]]] = None
-    #: The pauses between: `{"kind": "exponential", "seconds": 1, "factor": 2, "max_seconds": 300, "jitter": 0.1}`.
+    #: The retry delays: `{"kind": "exponential", "seconds": 1, "factor": 2, "max_seconds": 300, "jitter": 0.1}`.
     backoff: Optional[Mapping[str, Any]] = None
 
     def to_json(self) -> dict[str, Any]:
-        """All ten fields of the contract, and of the others those that say something."""
+        """Returns the ten required fields, plus the optional ones that are set."""
         data = {column.name: getattr(self, column.name) for column in fields(Job)}
         given = {name: _plain(value) for name, value in data.items() if value is not None}
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
 
 
 def _plain(value: Any) -> Any:
-    """As JSON has it."""
+    """Converts a value to a type that JSON can encode."""
     return list(value) if isinstance(value, (tuple, set, frozenset)) else write_time(value)
 
 
@@ -114,7 +113,7 @@ class Attempt(Record):
 
 @dataclass(frozen=True)
 class JobDetails(Record):
-    """A job with its state, as far as it was asked for: what was not is `None`."""
+    """A job and its state. Fields that were not requested are `None`."""
 
     id: str
     #: `created`, `queued`, `running`, `completed`, `failed` or `timeout`.
@@ -130,15 +129,15 @@ class JobDetails(Record):
     updated_at: Optional[datetime] = _time()
     started_at: Optional[datetime] = _time()
     completed_at: Optional[datetime] = _time()
-    #: Until when it waits for its time, or for its next attempt.
+    #: The earliest start of a delayed job or of its next attempt.
     not_before: Optional[datetime] = _time()
     #: How often the job was started.
     attempt: Optional[int] = None
     #: `{"success": …}` or `{"error": …}`, once it has ended.
     result: Optional[Mapping[str, str]] = None
-    #: Names of fields that are left out, since the job with them is bigger than an answer may be.
+    #: The fields that were omitted to keep the response within its size limit.
     omitted: tuple[str, ...] = field(default=(), metadata={"read": tuple})
-    #: Of `Client.get` only: the node that has the job, why it waits, and its attempts.
+    #: Set only by `Client.get`: the job's node, why it is waiting, and its attempts.
     node: Optional[str] = None
     waiting: Optional[str] = None
     attempts: tuple[Attempt, ...] = field(
@@ -165,7 +164,7 @@ class JobStatus(Record):
     created_at: Optional[datetime] = _time()
     started_at: Optional[datetime] = _time()
     completed_at: Optional[datetime] = _time()
-    #: Why its queue starts nothing, while the machine or the store is short of something.
+    #: Why the job's queue is on hold, during a resource shortage of the machine or the store.
     on_hold: Optional[str] = None
 
     @property
@@ -178,13 +177,13 @@ class LogPart:
     """A part of what a job wrote."""
 
     data: bytes
-    #: Where to read on.
+    #: The offset of the next read.
     offset: int
     #: Whether the job has ended and this part reaches the end.
     eof: bool
     #: Bytes that were not kept.
     dropped: int
-    #: Which attempt wrote it; with each the output begins anew.
+    #: The attempt that wrote it. Each attempt has its own output.
     attempt: int
 
 
@@ -218,12 +217,11 @@ class Event(Record):
     #: The state of the job from then on.
     status: Optional[str] = None
     reason: Optional[str] = None
-    #: Who asked for it, such as `key "ci"`; none for what nodes do by themselves.
+    #: The initiator, such as `key "ci"`; `None` for a node's own actions.
     by: Optional[str] = None
     #: To which trace the job belongs (W3C Trace Context).
     traceparent: Optional[str] = None
-    #: Where to go on after this event, at any node: `Client.events(after=…)`. Events that came together have it once,
-    #: at the last of them.
+    #: The position for `Client.events(after=…)`, valid at any node. Set only on the last event of each page.
     cursor: Optional[str] = None
 
 
@@ -244,7 +242,7 @@ class RunnerStatus(Record):
     node: str
     #: `running`, `stopping`, `stopped`, or `unavailable` when the owner cannot be reached.
     state: str
-    #: Grows with each other owner.
+    #: Grows with each change of owner.
     epoch: int = 0
     concurrency: int = 0
     #: How many jobs are in which state; `queued` is that of the whole queue.
@@ -253,15 +251,15 @@ class RunnerStatus(Record):
     completed: int = 0
     failed: int = 0
     timeout: int = 0
-    #: Whether it takes jobs and starts none.
+    #: Whether the runner accepts jobs without starting them.
     paused: bool = False
-    #: When the job was created that stands first in its queue.
+    #: The creation time of the job at the head of the queue.
     waiting_since: Optional[datetime] = _time()
 
 
 @dataclass(frozen=True)
 class Member(Record):
-    """A node as the node that answers sees it."""
+    """A member as the responding node sees it."""
 
     name: str
     #: `alive`, `suspect`, `failed` or `left`.
@@ -271,19 +269,19 @@ class Member(Record):
     incarnation: int
     zone: str
     version: str
-    #: How many it owns.
+    #: The number of runners that it owns.
     runners: int
     since: Optional[datetime] = _time()
     draining: bool = False
-    #: What it says of itself, such as `gpu` or `arch=arm64`.
+    #: Its placement labels, such as `gpu` or `arch=arm64`.
     labels: tuple[str, ...] = field(default=(), metadata={"read": tuple})
-    #: What does not work between it and other members that are there.
+    #: Connectivity faults between it and other live members.
     problems: tuple[str, ...] = field(default=(), metadata={"read": tuple})
 
 
 @dataclass(frozen=True)
 class ClusterStatus(Record):
-    """How the node that answers sees the cluster, and how it is itself; `openrpc.json` describes each field."""
+    """The responding node's health and its view of the cluster; `openrpc.json` describes each field."""
 
     node: str
     cluster: str
@@ -301,22 +299,22 @@ class ClusterStatus(Record):
 
 @dataclass(frozen=True)
 class Key(Record):
-    """A key of the API, as far as it may be shown."""
+    """An API key's metadata."""
 
-    #: `None` without a key.
+    #: `None` if the client sent no key.
     name: Optional[str]
-    #: Of `admin`, `user`, `register`, `read` and `worker`.
+    #: Any of `admin`, `user`, `register`, `read` and `worker`.
     scopes: tuple[str, ...] = field(metadata={"read": tuple})
-    #: The runners whose jobs it may see and touch; `None` for all.
+    #: The runners whose jobs it may access; `None` for all.
     runners: Optional[tuple[str, ...]] = field(metadata={"read": lambda names: names and tuple(names)})
     created_at: Optional[datetime] = _time()
     expires_at: Optional[datetime] = _time()
     #: `valid`, `expired` or `revoked`, and the node that made or revoked it; in lists only.
     state: Optional[str] = None
     node: Optional[str] = None
-    #: The key itself, which `Client.create_key` answers this once.
+    #: The secret, which only `Client.create_key` returns.
     key: Optional[str] = field(default=None, repr=False)
-    #: The only one that its jobs may have; `None` for any.
+    #: The caller ID that its jobs must have; `None` for any.
     caller_id: Optional[str] = None
 
 
@@ -331,5 +329,5 @@ class LeasedJob(Job):
     _written: SimpleQueue[str] = field(default_factory=SimpleQueue, compare=False, repr=False)
 
     def write(self, text: str) -> None:
-        """Says how far it is: others read it while the job runs, as they read what a process writes. For any thread."""
+        """Appends to the job's standard output, which clients can read while the job runs. Thread-safe."""
         self._written.put(text)

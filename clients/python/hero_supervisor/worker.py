@@ -1,4 +1,4 @@
-"""Workers: processes that run jobs of a runner by functions of Python."""
+"""A remote worker that executes a runner's jobs with Python functions."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ log = logging.getLogger("hero_supervisor.worker")
 Executor = Callable[[LeasedJob], Union[Optional[str], Awaitable[Optional[str]]]]
 F = TypeVar("F", bound=Executor)
 
-#: How many seconds a node waits for jobs at a time. A worker that is stopped waits for that answer: it may bring jobs,
-#: which are given back.
+#: The duration of one long poll for jobs, in seconds. A stopping worker lets the poll finish and releases any jobs that
+#: it returns.
 _FETCH_SECONDS = 5
 #: The most jobs that one call may fetch.
-_MOST_JOBS = 100
-#: Between two tries of what no node could answer, in seconds.
+_MAX_FETCH = 100
+#: The delay between retries, in seconds.
 _PAUSE = 1.0
 
 
@@ -46,16 +46,15 @@ class Worker:
 
         worker.run()
 
-    An executor returns the job's result, a text or `None`; any exception fails the job, `JobFailed` with a reason of
-    its own. A plain function runs in a thread. An `async` one runs on the loop of the worker, and must not block it.
+    An executor returns the job's result: a string or `None`. Any exception fails the job; raise `JobFailed` to set the
+    reason. A plain function runs in a thread. An `async` one runs on the worker's event loop and must not block it.
 
-    A job may be taken back: it was stopped, or the worker could not renew its lease in time, and another may have it.
-    Then `job.cancelled` is set, and an `async` function is cancelled. What a function returns after the loss of its
-    lease is dropped. A function that ignores it keeps its place in the worker.
+    If a job is stopped or its lease expires, `job.cancelled` is set and an `async` function is cancelled. A result
+    returned after the loss of the lease is discarded. A function that ignores cancellation keeps occupying its slot.
 
     :param runner: the name of the runner.
     :param concurrency: how many jobs run at a time.
-    :param name: how the worker is called in lists; else by its host and process.
+    :param name: the worker's name in listings. Defaults to `HOST:PID`.
     :param options: those of `AsyncClient`, such as `ca_file`.
     """
 
@@ -80,7 +79,7 @@ class Worker:
         self._is_stopping = False
 
     def executor(self, name: str) -> Callable[[F], F]:
-        """Has the function below run the jobs whose executor has this name."""
+        """Returns a decorator that registers a function as the executor with this name."""
 
         def add(function: F) -> F:
             self._executors[name] = function
@@ -89,8 +88,8 @@ class Worker:
         return add
 
     def run(self) -> None:
-        """Runs jobs until SIGTERM or Ctrl-C, and then lets those that run end. The second signal cancels them, and
-        gives them back."""
+        """Runs jobs until SIGTERM or Ctrl-C, then waits for the running ones. A second signal cancels and releases
+        them."""
         try:
             asyncio.run(self._run())
         except asyncio.CancelledError:
@@ -98,7 +97,7 @@ class Worker:
 
     async def _run(self) -> None:
         if threading.current_thread() is not threading.main_thread():
-            return await self.serve()  # Signals are for the main thread.
+            return await self.serve()  # Only the main thread can handle signals.
         loop, this = asyncio.get_running_loop(), asyncio.current_task()
         assert this
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -106,19 +105,18 @@ class Worker:
         await self.serve()
 
     def stop(self) -> None:
-        """Takes no more jobs: `run` and `serve` return when those that run have ended. For any thread."""
+        """Stops fetching jobs; `run` and `serve` return once the running ones have ended. Thread-safe."""
         self._is_stopping = True
 
     async def serve(self) -> None:
-        """As `run`, on a loop that runs already, until `stop`. When it is cancelled, it cancels the jobs that run, and
-        gives them back.
+        """Runs jobs on the current event loop until `stop`. Cancelling it cancels and releases the running jobs.
 
-        :raise RPCError: when nodes refuse the worker, as for its key, once the jobs that run have ended.
+        :raise RPCError: if nodes reject the worker, for example for its key. Running jobs finish first.
         """
         if not self._executors:
             raise ValueError("the worker has no executor")
         refusal = None
-        # Its threads are not those of others, who could use them up.
+        # Use a dedicated pool, which other code cannot exhaust.
         with ThreadPoolExecutor(self._concurrency, thread_name_prefix="hero-job") as threads:
             try:
                 try:
@@ -141,14 +139,14 @@ class Worker:
         while not self._is_stopping:
             free = self._concurrency - len(self._jobs)
             if free == 0:
-                # Now and then it is looked whether the worker is to stop.
+                # Time out regularly to check `_is_stopping`.
                 await asyncio.wait(self._jobs, timeout=1, return_when=asyncio.FIRST_COMPLETED)
                 continue
             since = time.monotonic()
-            for item in await self._fetch(min(free, _MOST_JOBS)):
+            for item in await self._fetch(min(free, _MAX_FETCH)):
                 work = _Work(self._client, item, since)
                 executor = self._executors[work.job.executor]
-                task = asyncio.ensure_future(work.give_back() if self._is_stopping else work.run(executor, threads))
+                task = asyncio.ensure_future(work.release() if self._is_stopping else work.run(executor, threads))
                 self._jobs.add(task)
                 task.add_done_callback(self._jobs.discard)
 
@@ -160,26 +158,26 @@ class Worker:
             "max": count,
             "wait_seconds": _FETCH_SECONDS,
         }
-        has_told = False
+        has_warned = False
         while not self._is_stopping:
             try:
                 return list(await self._client.call("work.fetch", params))
             except HeroError as error:
                 if isinstance(error, RPCError) and not isinstance(error, (OwnerUnreachable, Unavailable)):
                     raise
-                if not has_told:
+                if not has_warned:
                     log.warning("cannot fetch jobs: %s; trying again", error)
-                has_told = True
+                has_warned = True
             await asyncio.sleep(_PAUSE)
         return []
 
 
 class _Lease:
-    """The time for which a job is this worker's, by the worker's own clock."""
+    """A job's lease, timed by the worker's own clock."""
 
     def __init__(self, text: str, seconds: float, since: float) -> None:
         """
-        :param since: when the node was asked: it answered later, so that this ends before the node's time does.
+        :param since: when the request was sent, so that the lease expires here before it does at the node.
         """
         self.text = text
         self._seconds = seconds
@@ -189,8 +187,8 @@ class _Lease:
         self._since = since
 
     @property
-    def rest(self) -> float:
-        """Seconds until the job must not be worked on any more, with a margin of a tenth."""
+    def remaining(self) -> float:
+        """The seconds until the lease expires, less a safety margin of 10 %."""
         return self._since + self._seconds * 0.9 - time.monotonic()
 
     @property
@@ -211,35 +209,35 @@ class _Work:
         self._pieces = 0
 
     async def run(self, executor: Executor, threads: ThreadPoolExecutor) -> None:
-        if self._lease.rest <= 0:
-            await self._renew()  # It was long on its way.
+        if self._lease.remaining <= 0:
+            await self._renew()  # The fetch took so long that the lease may have expired.
         if self._is_lost:
             return
         if inspect.iscoroutinefunction(executor):
             self._function = asyncio.ensure_future(_outcome_of_async(executor, self.job))
         else:
             self._function = asyncio.get_running_loop().run_in_executor(threads, _outcome, executor, self.job)
-        keeper = asyncio.ensure_future(self._keep())
-        teller = asyncio.ensure_future(self._tell_output())
+        renewer = asyncio.ensure_future(self._keep_renewing())
+        streamer = asyncio.ensure_future(self._stream_output())
         try:
             try:
                 await asyncio.wait([self._function])
             except asyncio.CancelledError:
-                # The worker ends before the job does. Nobody else may have it before the function has ended.
+                # The worker is shutting down. Release the job only after the function has returned.
                 self._end()
                 await asyncio.wait([self._function])
                 if "success" not in self._function.result():
-                    await self.give_back()
+                    await self.release()
                     raise
-            teller.cancel()
-            await asyncio.wait([teller])
+            streamer.cancel()
+            await asyncio.wait([streamer])
             await self._send_output()
             await self._report("work.finish", self._function.result())
         finally:
-            keeper.cancel()
-            teller.cancel()
+            renewer.cancel()
+            streamer.cancel()
 
-    async def give_back(self) -> None:
+    async def release(self) -> None:
         await self._report("work.release", {})
 
     def _end(self) -> None:
@@ -250,53 +248,53 @@ class _Work:
         if isinstance(self._function, asyncio.Task):
             self._function.cancel()
 
-    async def _keep(self) -> None:
+    async def _keep_renewing(self) -> None:
         """Renews the lease at a third of its time, until it is lost."""
         while not self._is_lost:
             await asyncio.sleep(max(self._lease.time_to_renewal, 0))
             await self._renew()
 
-    async def _tell_output(self) -> None:
-        # It is cancelled, and ends without it too: before Python 3.12 asyncio.wait_for may lose a cancellation.
+    async def _stream_output(self) -> None:
+        # Do not rely on cancellation alone: before Python 3.12, asyncio.wait_for may lose it.
         while not self._is_lost and not (self._function and self._function.done()):
             await asyncio.sleep(1)
             await self._send_output()
 
     async def _send_output(self) -> None:
-        """Hands over what the job has written since the last time."""
+        """Sends the output that the job has written since the last call."""
         while not self.job._written.empty():
             self._output += self.job._written.get()
         if not self._output or self._is_lost:
             return
         piece = {"lease": self._lease.text, "number": self._pieces, "stdout": _utf8(self._output)}
-        # What is written meanwhile, or could not be told, comes with the next.
-        told, self._output = self._output, ""
+        # Output that arrives meanwhile, or that fails to send, goes into the next piece.
+        unsent, self._output = self._output, ""
         try:
             await self._client.call("work.output", piece)
             self._pieces += 1
         except asyncio.CancelledError:
-            self._output = told + self._output
+            self._output = unsent + self._output
             raise
         except HeroError as error:
-            self._output = told + self._output
+            self._output = unsent + self._output
             log.warning("cannot tell what job %s writes: %s", self.job.id, error)
 
     async def _renew(self) -> None:
         since = time.monotonic()
         try:
             leases = await self._client.call(
-                "work.renew", {"leases": [self._lease.text]}, timeout=max(self._lease.rest, 1)
+                "work.renew", {"leases": [self._lease.text]}, timeout=max(self._lease.remaining, 1)
             )
             state = leases[0]["state"]
-        except (HeroError, LookupError, TypeError) as error:  # Whatever it is, the lease runs out.
-            if self._lease.rest > 0:
+        except (HeroError, LookupError, TypeError) as error:  # Any failure leaves the lease unrenewed.
+            if self._lease.remaining > 0:
                 log.warning("cannot renew the lease of job %s: %s; trying again", self.job.id, error)
-                await asyncio.sleep(min(_PAUSE, self._lease.rest))
+                await asyncio.sleep(min(_PAUSE, self._lease.remaining))
                 return
             state = "lost"
         if state == "lost":
             self._is_lost = True
-            if not self._function or not self._function.done():  # Else its end may have been told just now.
+            if not self._function or not self._function.done():  # Otherwise work.finish may have ended the lease.
                 log.warning("job %s is not this worker's any more", self.job.id)
         else:
             self._lease.renew(since)
@@ -304,13 +302,13 @@ class _Work:
             self._end()
 
     async def _report(self, method: str, outcome: Mapping[str, Any]) -> None:
-        """Tells what became of the job, for as long as it is this worker's."""
+        """Reports the job's outcome, retrying for as long as the lease is held."""
         while not self._is_lost:
             try:
                 await self._client.call(method, {"lease": self._lease.text, **outcome})
                 return
             except WrongState:
-                # Or it was told before, by a call whose answer was lost.
+                # The lease expired, or an earlier report succeeded but its response was lost.
                 log.warning("job %s was not this worker's any more when it ended", self.job.id)
                 return
             except HeroError as error:
@@ -318,16 +316,16 @@ class _Work:
                 if isinstance(error, RPCError) and not isinstance(error, (OwnerUnreachable, Unavailable)):
                     if "success" not in outcome:
                         return
-                    # Such as a result that is too big: without a word the job would run again.
+                    # The result may be too large. Report a failure instead, or the job would run again.
                     outcome = {"error": f"its result was refused: {error}"}
             await asyncio.sleep(_PAUSE)
 
 
 def _outcome(executor: Executor, job: LeasedJob) -> dict[str, Any]:
-    """What a plain function makes of a job, as work.finish takes it."""
+    """Runs a plain function and returns its outcome as parameters for work.finish."""
     try:
         return _success(executor(job))
-    except BaseException as error:  # Nothing that a job does, such as sys.exit(), ends the worker.
+    except BaseException as error:  # Not even sys.exit() in a job may end the worker.
         return _failure(job, error)
 
 
@@ -355,5 +353,5 @@ def _failure(job: LeasedJob, error: BaseException) -> dict[str, Any]:
 
 
 def _utf8(text: str) -> str:
-    """Without what UTF-8 cannot have, such as the bytes of a file's name that is none."""
+    """Replaces lone surrogates, such as those from an undecodable file name."""
     return text.encode("utf-8", "replace").decode()

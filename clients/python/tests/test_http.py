@@ -35,10 +35,10 @@ class AnswerParserTests(unittest.TestCase):
     def test_tells_leave_to_send_a_body_from_a_refusal(self) -> None:
         parser = AnswerParser()
         parser.feed(b"HTTP/1.1 100 Continue\r\n\r\n")
-        self.assertTrue(parser.has_leave)
+        self.assertTrue(parser.got_continue)
         parser = AnswerParser()
         parser.feed(b"HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\n")
-        self.assertFalse(parser.has_leave)
+        self.assertFalse(parser.got_continue)
 
     def test_names_those_whose_part_is_missing(self) -> None:
         fields = b"Hero-Unreachable: n3, n%204\r\nhero-unreachable: n5\r\nContent-Length: 0\r\n\r\n"

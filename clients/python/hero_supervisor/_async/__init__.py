@@ -1,1 +1,1 @@
-"""The client for asyncio, from which `_sync` is made by `make_sync.py`; only `streams.py` is written twice."""
+"""The asyncio client. `make_sync.py` generates `_sync` from it, except for `streams.py`."""

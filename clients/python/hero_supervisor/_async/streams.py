@@ -1,4 +1,4 @@
-"""Connections of asyncio, and its clock."""
+"""Socket I/O and `sleep` for the asyncio client."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ sleep = asyncio.sleep
 
 
 class Stream:
-    """A connection to a node. What goes wrong is an `OSError`; `TimeoutError` is one."""
+    """A connection to a node. Failures raise `OSError` or its subclass `TimeoutError`."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -22,7 +22,7 @@ class Stream:
 
     @classmethod
     async def open(cls, endpoint: Endpoint, tls: Optional[ssl.SSLContext], timeout: float) -> "Stream":
-        """Looks the name up, connects, and makes the TLS handshake if there is one."""
+        """Resolves the host, connects, and performs the TLS handshake if `tls` is given."""
         try:
             reader, writer = await asyncio.wait_for(_connect(endpoint, tls), timeout)
         except asyncio.TimeoutError:
@@ -30,7 +30,7 @@ class Stream:
         stream = cls(reader, writer)
         connection = writer.get_extra_info("socket")
         if connection is None:
-            return stream  # It has ended already; whoever uses it hears why.
+            return stream  # Already closed; the first read or write reports why.
         try:
             prepare(connection, endpoint)
         except BaseException:
@@ -39,7 +39,7 @@ class Stream:
         return stream
 
     async def send(self, data: memoryview, timeout: Optional[float]) -> int:
-        """Sends a part of the data, and returns how much."""
+        """Sends a prefix of the data and returns its length."""
         part = data[:65536]
         self._writer.write(part)
         try:
@@ -49,17 +49,17 @@ class Stream:
         return len(part)
 
     async def receive(self, timeout: Optional[float]) -> bytes:
-        """The next bytes; none at the end of the connection."""
+        """Returns the next bytes, or an empty result at end of stream."""
         try:
             return await asyncio.wait_for(self._reader.read(65536), timeout)
         except asyncio.TimeoutError:
             raise TimeoutError from None
 
-    def can_be_used_again(self) -> bool:
-        """Whether the node has not closed it, and the loop that it belongs to still runs."""
+    def is_reusable(self) -> bool:
+        """Whether the connection is still open and belongs to the running event loop."""
         if self._loop is not asyncio.get_running_loop() or self._writer.is_closing() or self._reader.at_eof():
             return False
-        # The loop may not have been there yet.
+        # Poll the socket too: the event loop may not have seen the EOF yet.
         return is_quiet(self._writer.get_extra_info("socket").fileno())
 
     def close(self) -> None:

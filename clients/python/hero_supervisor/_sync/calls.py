@@ -1,5 +1,5 @@
 # Made by make_sync.py from the file of this name in _async: change that one.
-"""How calls are repeated and followed, until they have an answer."""
+"""Retries and long polling."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from ..errors import HeroError, JobFailed
 from .streams import sleep
 from .transport import Transport, Call, Result, log
 
-#: How many seconds a node is asked to wait at a time; one that is silent for longer is lost.
+#: The duration of one long poll, in seconds. Bounding it lets the client detect a dead node.
 LONGEST_WAIT = 10
 
 
 class Calls:
-    """What stands between the methods of a client and its connections."""
+    """The retry layer between the client's methods and the transport."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -28,7 +28,7 @@ class Calls:
         self._transport.close()
 
     def answer(self, method: str, params: Any = None, timeout: Optional[float] = None) -> Result:
-        """Makes one call. What nodes cannot answer now is asked again, for as long as a node may be silent."""
+        """Makes one call, retrying temporary refusals until `timeout` or, by default, the failover timeout."""
         repeatable = method in _rpc.REPEATABLE
         start = time.monotonic()
         deadline = None if timeout is None else start + timeout
@@ -39,7 +39,7 @@ class Calls:
                 break
             except HeroError as error:
                 pause = _rpc.pause_before_retry(error, repeatable)
-                if pause is None or time.monotonic() + pause > (deadline or start + self._transport.patience):
+                if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
                     raise
             sleep(pause)
         if result.unreachable:
@@ -47,24 +47,23 @@ class Calls:
         return result
 
     def follow(self, method: str, params: Mapping[str, Any]) -> Any:
-        """Reads what goes on, and bears with nodes that cannot answer, for as long as it takes."""
-        has_told = False
+        """Makes one long poll, retrying indefinitely while nodes are unavailable."""
+        has_warned = False
         while True:
             try:
                 return (self.answer(method, params)).value
             except HeroError as error:
-                if not _rpc.lets_another_node_try(error, True):
+                if not _rpc.can_fail_over(error, True):
                     raise
-                if not has_told:
+                if not has_warned:
                     log.warning("%s; trying again", error)
-                has_told = True
+                has_warned = True
             sleep(1)
 
     def wait_for_job(self, method: str, params: Mapping[str, Any], job_id: str, seconds: Optional[float]) -> str:
-        """Makes a call that waits for a job, `job.run` or `job.result`, and follows the job by its id over the loss of
-        any node.
+        """Calls `job.run` or `job.result`. If a node is lost, keeps waiting for the job by its ID.
 
-        :param seconds: for how long; `None` for as long as it takes.
+        :param seconds: the timeout; `None` for no limit.
         """
         wait = JobWait(method, job_id, len(self._transport.endpoints))
         deadline = None if seconds is None else time.monotonic() + seconds
@@ -72,7 +71,7 @@ class Calls:
             start = time.monotonic()
             rest = LONGEST_WAIT if deadline is None else min(max(math.ceil(deadline - start), 0), LONGEST_WAIT)
             asked = {**(params if wait.method == method else {"job_id": job_id}), "wait_seconds": rest}
-            call = Call(wait.method, asked, wait.method == "job.result", rest, follows_loss=True)
+            call = Call(wait.method, asked, wait.method == "job.result", rest, raises_on_loss=True)
             try:
                 result = (self._transport.send(call)).value
                 break

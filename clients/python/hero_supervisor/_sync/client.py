@@ -32,26 +32,26 @@ from .transport import Transport, log
 
 
 class Client:
-    """A client of a node, or of a cluster by several of its nodes.
+    """A client for one node, or for a cluster through several of its nodes.
 
     ::
 
         with Client("http://127.0.0.1:8082", key="…") as client:
             print(client.run(Job("demo", "echo hello")))
 
-    Calls may be made at the same time; each takes a connection of its own.
+    Calls may run concurrently; each uses its own connection.
 
-    A node that cannot be reached, or is silent for `patience` seconds, makes the client ask the next one, as far as the
-    call may be made twice. What a node cannot answer now is asked again for as long. `logging` has a warning of it,
-    under the name `hero_supervisor`.
+    If a node is unreachable or silent for `patience` seconds, the client fails over to the next one, provided that the
+    call is safe to repeat. Temporary refusals are retried for the same time. Failovers are logged as warnings by the
+    `hero_supervisor` logger.
 
-    :param endpoint: one or several of `HOST:PORT`, `http://HOST:PORT`, `https://HOST:PORT` and `unix:PATH`. Without any
-        those of HERO_ENDPOINTS, else the node of this machine.
-    :param key: a key of the API. Without one HERO_SECRET, else, for a node of this machine by its socket, the admin key
-        in its data directory. `""` sends none.
-    :param ca_file: the authorities that are believed at `https://`, as PEM; else HERO_CA_FILE, else the system's.
-    :param tls_certificate: this client's certificate, for nodes that ask for one, as PEM; else HERO_TLS_CERTIFICATE.
-    :param tls_key: the file of its key; else HERO_TLS_KEY.
+    :param endpoint: one or more of `HOST:PORT`, `http://HOST:PORT`, `https://HOST:PORT` and `unix:PATH`. Defaults to
+        HERO_ENDPOINTS, then to the local node.
+    :param key: an API key. Defaults to HERO_SECRET, then, for a local node's unix socket, to the admin key in its data
+        directory. `""` sends no key.
+    :param ca_file: a PEM file of trusted certificate authorities. Defaults to HERO_CA_FILE, then to the system's.
+    :param tls_certificate: a PEM file with the client certificate. Defaults to HERO_TLS_CERTIFICATE.
+    :param tls_key: a PEM file with its private key. Defaults to HERO_TLS_KEY.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Closes the connections that rest; the client may be used again all the same."""
+        """Closes idle connections. The client remains usable."""
         self._calls.close()
 
     # Any method
@@ -86,21 +86,21 @@ class Client:
     def call(self, method: str, params: Any = None, *, timeout: Optional[float] = None) -> Any:
         """Calls any method of the API, and returns its result as JSON.
 
-        Where it waits for a job, `run` and `result` do more: they go on when a node is lost.
+        To wait for a job, prefer `run` and `result`, which survive the loss of a node.
 
-        :param params: a list or a dictionary, as docs/protocol.md has them.
-        :param timeout: seconds for all of it; without one a call ends when nodes are silent.
+        :param params: a list or a dictionary, as described in docs/protocol.md.
+        :param timeout: the overall limit in seconds. Without it, only the per-node timeouts apply.
         """
         return (self._calls.answer(method, params, timeout)).value
 
     # Jobs
 
     def run(self, job: Job, *, wait_seconds: Optional[float] = None) -> str:
-        """Runs a job, waits for it across the loss of any node, and returns what it wrote or answered.
+        """Runs a job and returns its result. The wait survives the loss of any node.
 
-        The same job again, by its id, runs nothing twice and answers the same.
+        Repeating the call with the same job ID returns the same result without running the job again.
 
-        :param wait_seconds: for how long; after that it raises `NotFinished`, and the job goes on.
+        :param wait_seconds: how long to wait before raising `NotFinished`. The job keeps running.
         :raise JobFailed: when the job ends without success.
         """
         return self._calls.wait_for_job("job.run", {"job": job.to_json()}, job.id, wait_seconds)
@@ -110,7 +110,7 @@ class Client:
         return self._calls.wait_for_job("job.result", {"job_id": job_id}, job_id, wait_seconds)
 
     def submit(self, job: Job) -> str:
-        """Creates and starts a job without waiting for it, and returns its id. Again it runs nothing twice."""
+        """Creates and starts a job without waiting for it, and returns its ID. Idempotent."""
         self.create(job)
         try:
             self.start(job.id)
@@ -125,7 +125,7 @@ class Client:
     ) -> list[dict[str, Any]]:
         """Creates up to 10,000 jobs, and starts them in this order.
 
-        Returns for each `{"id"}`, with an `error` as the API writes it if it was refused.
+        Returns `{"id"}` for each job, plus an `error` object if the job was refused.
 
         :param atomic: whether none is created if one is refused.
         """
@@ -135,23 +135,23 @@ class Client:
         return list(self.call("jobs.submit", params))
 
     def start_many(self, job_ids: Iterable[str]) -> list[dict[str, Any]]:
-        """Queues jobs that were created, and answers as `submit_many`."""
+        """Enqueues jobs that were created. The result is like that of `submit_many`."""
         return list(self.call("jobs.start", {"ids": list(job_ids)}))
 
     def stop_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
-        """Stops all jobs that match the filters, which are those of `jobs`: unfinished ones, if no `status` is among them.
+        """Stops the jobs that match the filters (see `jobs`). Without a `status` filter, matches unfinished jobs.
 
-        Returns their `ids`, those that were `refused`, each with its `error`, and whether there are `more`: one call takes
-        10,000. With `dry_run` it only tells which jobs they are.
+        Returns their `ids`, the `refused` ones with each `error`, and whether there are `more` than the 10,000 that one
+        call handles. `dry_run` lists the jobs without stopping them.
         """
         return self._act("jobs.stop", filters, dry_run)
 
     def retry_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
-        """Queues all jobs again that failed and match; else as `stop_matching`."""
+        """Retries the failed jobs that match. Parameters and result are as for `stop_matching`."""
         return self._act("jobs.retry", filters, dry_run)
 
     def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
-        """Forgets all jobs that have ended and match; else as `stop_matching`."""
+        """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
         return self._act("jobs.delete", filters, dry_run)
 
     def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool) -> dict[str, Any]:
@@ -163,7 +163,7 @@ class Client:
         return str(self.call("jobs.create", {"job": job.to_json()}))
 
     def start(self, job_id: str) -> None:
-        """Queues a job that was created. One that is queued or runs stays as it is."""
+        """Enqueues a created job. Does nothing if it is already queued or running."""
         self.call("job.start", {"job_id": job_id})
 
     def stop(self, job_id: str) -> None:
@@ -175,14 +175,14 @@ class Client:
         self.call("job.retry", {"job_id": job_id})
 
     def delete(self, job_id: str) -> None:
-        """Forgets a job that does not run."""
+        """Deletes a job that is not running."""
         self.call("job.delete", {"job_id": job_id})
 
     def status(self, job_id: str) -> JobStatus:
         return JobStatus.read(self.call("job.status", {"job_id": job_id}))
 
     def get(self, job_id: str) -> JobDetails:
-        """A job with all that is known of it: where it is, why it waits, each of its attempts."""
+        """Returns a job's details, including its node, why it is waiting, and its attempts."""
         return JobDetails.read(self.call("job.get", {"job_id": job_id}))
 
     def history(self, job_id: str) -> list[Event]:
@@ -200,9 +200,9 @@ class Client:
         created_before: Union[datetime, str, None] = None,
         fields: Optional[Sequence[str]] = None,
     ) -> Iterator[JobDetails]:
-        """The jobs that match all filters, newest first, read as they are asked for.
+        """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
-        :param fields: names of fields to show; else all but payload, variables and result.
+        :param fields: the fields to return. Defaults to all but payload, variables and result.
         """
         cursor = None
         while True:
@@ -240,7 +240,7 @@ class Client:
 
         :param view: `summary`, or `full` for all fields.
         :param cursor: the `next` of the page before.
-        :param limit: at most so many jobs, up to 1000.
+        :param limit: the page size, up to 1000.
         """
         filters = {
             "runner": runner,
@@ -262,7 +262,7 @@ class Client:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
         return [Job.read(job) for job in self.call("jobs.list")]
 
-    # What jobs write, and what happens to them
+    # Output and events
 
     def logs(
         self,
@@ -273,14 +273,14 @@ class Client:
         tail: Optional[int] = None,
         attempt: Optional[int] = None,
     ) -> Iterator[bytes]:
-        """What a job wrote, in pieces as they come.
+        """Iterates over a job's output in chunks.
 
-        A job that is started again, as after the loss of its node, begins its output anew; a warning says so.
+        If the job restarts, for example after the loss of its node, its output starts over and a warning is logged.
 
         :param stream: `stdout` or `stderr`.
         :param follow: go on until the job has ended, across the loss of any node.
-        :param tail: begin with so many last lines.
-        :param attempt: the output of this attempt only; else of the last one, and of those that follow it.
+        :param tail: start this many lines before the end.
+        :param attempt: read only this attempt. Defaults to the latest attempt and any later ones.
         """
         offset, last = 0, 0
         while True:
@@ -324,15 +324,15 @@ class Client:
         runner: Optional[str] = None,
         caller_id: Optional[str] = None,
     ) -> Iterator[Event]:
-        """What happens to the jobs of the whole cluster: each event once, whichever nodes are lost meanwhile.
+        """Iterates over the cluster's job events. Each arrives once, even if nodes fail meanwhile.
 
-        Events of a node that is away come when it is back.
+        Events of an unreachable node arrive when it returns.
 
-        :param after: the `cursor` of an event, or of `list_events`, after which to go on; else from the first step of
-            the iteration on.
+        :param after: the `cursor` of an event or of `list_events` to resume from. By default, only events after the
+            start of the iteration are returned.
         :param kinds: such as `job.failed`.
-        :raise WrongState: when the next events are not kept any more (`retention.events`); `data["oldest"]` is the
-            cursor of the oldest that are.
+        :raise WrongState: if the next events have expired (`retention.events`); `data["oldest"]` is the cursor of the
+            oldest retained event.
         """
         if after is None:
             after = (self.list_events(limit=1)).cursor
@@ -358,7 +358,7 @@ class Client:
         limit: Optional[int] = None,
         wait_seconds: int = 0,
     ) -> EventPage:
-        """The events after a cursor, or the last ones, and the cursor with which to go on."""
+        """Returns the events after a cursor, or the latest ones, and the cursor to resume from."""
         filters = {"kinds": kinds and list(kinds), "job": job, "runner": runner, "caller_id": caller_id}
         params = {**filters, "after": after, "limit": limit, "wait_seconds": wait_seconds}
         return _event_page(self.call("events.list", _given(params)))
@@ -369,41 +369,41 @@ class Client:
         return list(self.call("list_runners"))
 
     def register_runner(self, name: str, queue: Optional[str] = None) -> None:
-        """Makes a runner, which starts by itself.
+        """Creates and starts a runner.
 
-        :param queue: the queue that it drains, alone or with others; else one of its own name.
+        :param queue: the queue that it drains, which runners may share. Defaults to the runner's name.
         """
         self.call("register_runner", {"name": name, "queue": queue or name})
 
     def remove_runner(self, name: str) -> None:
-        """Forgets a runner; its jobs that have not ended fail."""
+        """Removes a runner and fails its unfinished jobs."""
         self.call("remove_runner", [name])
 
     def start_runner(self, name: str) -> None:
         self.call("start_runner", [name])
 
     def stop_runner(self, name: str, *, force: bool = False) -> None:
-        """Has a runner take no more jobs, and returns when those that run have ended; `force` stops them."""
+        """Stops a runner and waits for its running jobs to end; `force` stops them too."""
         self.call("stop_runner", [name, force])
 
     def start_all_runners(self) -> dict[str, str]:
-        """Starts all runners; says of each `success`, or why not."""
+        """Starts all runners. Maps each name to `success` or an error message."""
         return dict(self.call("start_all"))
 
     def stop_all_runners(self, *, force: bool = False) -> dict[str, str]:
-        """Stops all runners; says of each `success`, or why not."""
+        """Stops all runners. Maps each name to `success` or an error message."""
         return dict(self.call("stop_all", [force]))
 
     def runner_settings(self, name: str) -> dict[str, Any]:
-        """How a runner works, as the API writes it."""
+        """Returns a runner's settings as JSON."""
         return dict(self.call("runner.get", [name]))
 
     def update_runner(self, name: str, **settings: Any) -> dict[str, Any]:
-        """Changes how a runner works, at once: `concurrency`, `retry_on` … `None` takes back what was said."""
+        """Changes settings such as `concurrency` or `retry_on` immediately. `None` removes an override."""
         return dict(self.call("runner.update", {"name": name, **settings}))
 
     def pause_runner(self, name: str) -> None:
-        """Has a runner take jobs and start none, until it is resumed."""
+        """Pauses a runner: it accepts jobs but starts none until it is resumed."""
         self.call("runner.pause", {"name": name})
 
     def resume_runner(self, name: str) -> None:
@@ -427,18 +427,18 @@ class Client:
         """Gives a runner, with its queue, to another node."""
         self.call("runner.move", {"name": name, "node": node})
 
-    # Schedules, as the API writes them
+    # Schedules, as JSON objects
 
     def create_schedule(self, name: str, job: Mapping[str, Any], **timing: Any) -> dict[str, Any]:
-        """Runs a job again and again.
+        """Creates a schedule for a recurring job.
 
-        :param job: `runner` and `payload`, and what else a job has but an id and times.
+        :param job: `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`.
         """
         return dict(self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
 
     def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
-        """Changes what is given; all else stays."""
+        """Changes the given fields of a schedule and keeps the others."""
         return dict(self.call("schedule.update", {"name": name, **changes}))
 
     def schedules(self) -> list[dict[str, Any]]:
@@ -454,7 +454,7 @@ class Client:
         self.call("schedule.resume", {"name": name})
 
     def delete_schedule(self, name: str) -> None:
-        """Forgets a schedule; its jobs stay."""
+        """Deletes a schedule but not the jobs that it created."""
         self.call("schedule.delete", {"name": name})
 
     def trigger_schedule(self, name: str) -> str:
@@ -464,18 +464,18 @@ class Client:
     # The cluster
 
     def members(self) -> list[Member]:
-        """The nodes of the cluster, those that are gone too until they are forgotten."""
+        """Returns the cluster's members, including departed ones that have not been forgotten."""
         return [Member.read(member) for member in self.call("cluster.members")]
 
     def cluster_status(self) -> ClusterStatus:
         return ClusterStatus.read(self.call("cluster.status"))
 
     def node_history(self, node: Optional[str] = None) -> dict[str, Any]:
-        """The last hour of the jobs of a node, or of all nodes: lists with a number for each minute."""
+        """Returns per-minute job statistics of the last hour, for one node or for all."""
         return dict(self.call("node.history", [node] if node else []))
 
     def webhooks(self) -> list[dict[str, Any]]:
-        """The servers that are told of the ends of jobs, and what became of their messages, for each node."""
+        """Returns each node's webhooks and their delivery status."""
         return [dict(webhook) for webhook in self.call("webhook.list")]
 
     def drain_node(self, node: str, *, undo: bool = False) -> None:
@@ -487,7 +487,7 @@ class Client:
         self.call("cluster.forget", {"node": node})
 
     def confirm_clock(self) -> int:
-        """Says that the clock of the node that answers is right; returns by how many seconds its date had leapt."""
+        """Confirms that the responding node's clock is correct. Returns the size of its jump, in seconds."""
         return int((self.call("store.confirm_clock", {}))["confirmed_seconds"])
 
     # Keys
@@ -501,11 +501,11 @@ class Client:
         expires_at: Union[datetime, str, None] = None,
         caller_id: Optional[str] = None,
     ) -> Key:
-        """Makes a key; its `key` is answered this once.
+        """Creates an API key. Its secret, `key`, is returned only by this call.
 
-        :param scopes: of `admin`, `user`, `register`, `read` and `worker`.
-        :param runners: the runners whose jobs it may see and touch; else all.
-        :param caller_id: the only one that its jobs may have; else any.
+        :param scopes: any of `admin`, `user`, `register`, `read` and `worker`.
+        :param runners: the runners whose jobs it may access. Defaults to all.
+        :param caller_id: the caller ID that its jobs must have. Defaults to any.
         """
         limits = {"runners": None if runners is None else list(runners), "expires_at": write_time(expires_at)}
         limits["caller_id"] = caller_id

@@ -1,4 +1,4 @@
-"""Connections of the socket module, and its clock."""
+"""Socket I/O and `sleep` for the blocking client."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ..endpoints import Endpoint
 
 
 class Stream:
-    """A connection to a node. What goes wrong is an `OSError`; `TimeoutError` is one."""
+    """A connection to a node. Failures raise `OSError` or its subclass `TimeoutError`."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._socket = connection
@@ -21,7 +21,7 @@ class Stream:
 
     @classmethod
     def open(cls, endpoint: Endpoint, tls: Optional[ssl.SSLContext], timeout: float) -> "Stream":
-        """Looks the name up, connects, and makes the TLS handshake if there is one."""
+        """Resolves the host, connects, and performs the TLS handshake if `tls` is given."""
         try:
             if endpoint.socket is not None:
                 connection = socket.socket(socket.AF_UNIX)
@@ -43,7 +43,7 @@ class Stream:
         return cls(connection)
 
     def send(self, data: memoryview, timeout: Optional[float]) -> int:
-        """Sends a part of the data, and returns how much."""
+        """Sends a prefix of the data and returns its length."""
         self._socket.settimeout(timeout)
         try:
             return self._socket.send(data)
@@ -51,15 +51,15 @@ class Stream:
             raise TimeoutError from None
 
     def receive(self, timeout: Optional[float]) -> bytes:
-        """The next bytes; none at the end of the connection."""
+        """Returns the next bytes, or an empty result at end of stream."""
         self._socket.settimeout(timeout)
         try:
             return self._socket.recv(65536)
         except socket.timeout:
             raise TimeoutError from None
 
-    def can_be_used_again(self) -> bool:
-        """Whether the node has not closed it, and it is this process's own, not that of the one that forked it."""
+    def is_reusable(self) -> bool:
+        """Whether the connection is still open and was not inherited through a fork."""
         return self._process == os.getpid() and is_quiet(self._socket.fileno())
 
     def close(self) -> None:

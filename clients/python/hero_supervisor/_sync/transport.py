@@ -1,5 +1,5 @@
 # Made by make_sync.py from the file of this name in _async: change that one.
-"""Requests to whichever node answers: connections that are kept, and the rules of failover."""
+"""Connection pooling and failover between endpoints."""
 
 from __future__ import annotations
 
@@ -17,53 +17,53 @@ from .streams import Stream
 
 log = logging.getLogger("hero_supervisor")
 
-#: Nodes close a connection that rested for 60 s, and a request that meets its end is lost.
-_LONGEST_REST = 30.0
+#: Nodes close a connection after 60 idle seconds, and a request that races with that close is lost.
+_MAX_IDLE_SECONDS = 30.0
 
-#: How many seconds a large body waits for the node to want it.
-_LONGEST_WAIT_FOR_LEAVE = 2.0
+#: How many seconds to wait for `100 Continue` before sending a large body anyway.
+_CONTINUE_TIMEOUT = 2.0
 
 
 @dataclass(frozen=True)
 class Call:
     method: str
     params: Any
-    #: Whether it does no harm when two nodes get it.
+    #: Whether the call is idempotent.
     repeatable: bool
-    #: How many seconds the node is asked to wait for its answer; `None` for as long as it takes.
+    #: How many seconds the node may hold the call before it responds; `None` for no limit.
     wait: Optional[float] = 0
-    #: When it must be over, by `time.monotonic`.
+    #: The overall deadline, in `time.monotonic` time.
     deadline: Optional[float] = None
-    #: Whether the caller decides what follows the loss of a node.
-    follows_loss: bool = False
+    #: Whether a lost connection is raised to the caller instead of causing a failover.
+    raises_on_loss: bool = False
 
 
 @dataclass(frozen=True)
 class Result:
     value: Any
-    #: The members of the cluster whose part is missing in it.
+    #: The members that did not contribute to the result.
     unreachable: tuple[str, ...]
 
 
 class Transport:
-    """Sends calls to the first of several endpoints that answers, and begins there the next time.
+    """Sends each call to the endpoint that last responded, and fails over to the others.
 
-    After a refused connection the next one is asked at once, since nothing was sent. After a connection that was lost
-    under way, silence, or an answer that another node may give better, only when the call is repeatable.
+    A failure to connect always fails over, since nothing was sent. A lost connection, a timeout or a temporary refusal
+    fails over only if the call is repeatable.
     """
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], key: Optional[str], tls: Optional[ssl.SSLContext], patience: float
+        self, endpoints: Sequence[Endpoint], key: Optional[str], tls: Optional[ssl.SSLContext], timeout: float
     ) -> None:
         self.endpoints = endpoints
         #: How many seconds an endpoint may be silent before the next one is asked.
-        self.patience = patience
+        self.timeout = timeout
         self._key = key
         self._tls = tls
         self._preferred = 0
-        #: Endpoints that did not answer when they were asked last, of which a warning has told.
-        self._away: set[Endpoint] = set()
-        #: Connections that rest, with the time since when.
+        #: Endpoints whose last call failed, so that each outage is logged once.
+        self._failing: set[Endpoint] = set()
+        #: Idle connections, each with the time of its last use.
         self._pool: dict[Endpoint, list[tuple[Stream, float]]] = {endpoint: [] for endpoint in endpoints}
 
     def send(self, call: Call) -> Result:
@@ -78,51 +78,51 @@ class Transport:
             try:
                 result = self._ask(endpoint, call, is_last)
             except HeroError as error:
-                is_away = _rpc.is_loss(error) or isinstance(error, (CannotConnect, Unavailable))
-                self._preferred = following if is_away else number
-                failure = _more_telling(failure, error)
+                is_down = _rpc.is_loss(error) or isinstance(error, (CannotConnect, Unavailable))
+                self._preferred = following if is_down else number
+                failure = _more_informative(failure, error)
                 is_over = call.deadline is not None and time.monotonic() >= call.deadline
-                if call.follows_loss and _rpc.is_loss(error):
+                if call.raises_on_loss and _rpc.is_loss(error):
                     raise
-                if is_last or is_over or not _rpc.lets_another_node_try(error, call.repeatable):
+                if is_last or is_over or not _rpc.can_fail_over(error, call.repeatable):
                     raise failure from None
-                if endpoint not in self._away:
+                if endpoint not in self._failing:
                     log.warning("%s; asking %s", error, self.endpoints[following])
-                self._away.add(endpoint)
+                self._failing.add(endpoint)
             else:
                 self._preferred = number
-                self._away.discard(endpoint)
+                self._failing.discard(endpoint)
                 return result
         raise AssertionError("a client has an endpoint")
 
     def _ask(self, endpoint: Endpoint, call: Call, is_last: bool) -> Result:
         number, body = _rpc.request(call.method, call.params)
-        # Nodes wait up to ten seconds for each other, which the last one to be asked is given. Nobody can say what
-        # became of a call that may not be made twice, so it gets more.
-        patience = self.patience * (6 if not call.repeatable else 3 if is_last else 1)
-        if call.follows_loss:
-            patience = self.patience
-        silence = None if call.wait is None else call.wait + patience
-        answer = self._exchange(endpoint, body, silence, call.deadline)
+        # The last endpoint gets longer, because nodes wait up to ten seconds for each other. A call that cannot be
+        # repeated gets longer still, because a timeout leaves its outcome unknown.
+        timeout = self.timeout * (6 if not call.repeatable else 3 if is_last else 1)
+        if call.raises_on_loss:
+            timeout = self.timeout
+        idle_timeout = None if call.wait is None else call.wait + timeout
+        answer = self._exchange(endpoint, body, idle_timeout, call.deadline)
         return Result(_rpc.result(answer, number, str(endpoint)), answer.unreachable)
 
     def _exchange(
-        self, endpoint: Endpoint, body: bytes, silence: Optional[float], deadline: Optional[float]
+        self, endpoint: Endpoint, body: bytes, idle_timeout: Optional[float], deadline: Optional[float]
     ) -> _http.Answer:
-        """Sends a request on a connection of its own, and waits for the answer as long as anything moves."""
+        """Sends a request and reads the response. `idle_timeout` limits each read and write, `deadline` the total."""
         stream = self._connection(endpoint, deadline)
         parser = _http.AnswerParser()
         answer, is_sent = None, False
         try:
             head = _http.request_head(endpoint, self._key, len(body))
-            if _http.waits_for_leave(len(body)):
-                _send_all(stream, head, silence, deadline)
+            if _http.expects_continue(len(body)):
+                _send_all(stream, head, idle_timeout, deadline)
                 answer = _refusal(stream, parser, deadline)
                 head = b""
             if not answer:
-                is_sent = _send_all(stream, head + body, silence, deadline)
+                is_sent = _send_all(stream, head + body, idle_timeout, deadline)
             while not answer:
-                answer = parser.feed(stream.receive(_least(silence, deadline)))
+                answer = parser.feed(stream.receive(_io_timeout(idle_timeout, deadline)))
         except TimeoutError:
             raise TimedOut(f"no answer from {endpoint} in time") from None
         except (OSError, _http.Ended) as error:
@@ -141,12 +141,12 @@ class Transport:
         return answer
 
     def _connection(self, endpoint: Endpoint, deadline: Optional[float]) -> Stream:
-        while rested := self._take(endpoint):
-            stream, since = rested
-            if time.monotonic() - since < _LONGEST_REST and stream.can_be_used_again():
+        while idle := self._take(endpoint):
+            stream, since = idle
+            if time.monotonic() - since < _MAX_IDLE_SECONDS and stream.is_reusable():
                 return stream
             stream.close()
-        timeout = _least(self.patience, deadline)
+        timeout = _io_timeout(self.timeout, deadline)
         assert timeout is not None
         try:
             return Stream.open(endpoint, self._tls if endpoint.is_secure else None, timeout)
@@ -156,34 +156,34 @@ class Transport:
     def _take(self, endpoint: Endpoint) -> Optional[tuple[Stream, float]]:
         try:
             return self._pool[endpoint].pop()
-        except IndexError:  # Not asked before: other threads take from it, too.
+        except IndexError:  # Checking for emptiness first would race with other threads.
             return None
 
     def close(self) -> None:
-        """Closes the connections that rest."""
+        """Closes idle connections."""
         for endpoint in self.endpoints:
-            while rested := self._take(endpoint):
-                rested[0].close()
+            while idle := self._take(endpoint):
+                idle[0].close()
 
 
 def _refusal(stream: Stream, parser: _http.AnswerParser, deadline: Optional[float]) -> Optional[_http.Answer]:
-    """What a node answers instead of taking the body; `None` when it is to be sent."""
+    """Waits for `100 Continue`. Returns the node's early response, or `None` if the body should be sent."""
     try:
-        while not parser.has_leave:
-            answer = parser.feed(stream.receive(_least(_LONGEST_WAIT_FOR_LEAVE, deadline)))
+        while not parser.got_continue:
+            answer = parser.feed(stream.receive(_io_timeout(_CONTINUE_TIMEOUT, deadline)))
             if answer:
                 return answer
     except TimeoutError:
-        pass  # Whoever is between us and the node does not know this question.
+        pass  # A proxy may not support `Expect: 100-continue`.
     return None
 
 
-def _send_all(stream: Stream, data: bytes, silence: Optional[float], deadline: Optional[float]) -> bool:
-    """Whether the node took it. One that closed the connection instead may have said why: that is still to be read."""
+def _send_all(stream: Stream, data: bytes, idle_timeout: Optional[float], deadline: Optional[float]) -> bool:
+    """Returns whether all data was sent. If not, the node may still have sent an error response."""
     rest = memoryview(data)
     try:
         while rest:
-            rest = rest[stream.send(rest, _least(silence, deadline)) :]
+            rest = rest[stream.send(rest, _io_timeout(idle_timeout, deadline)) :]
     except TimeoutError:
         raise
     except OSError:
@@ -191,17 +191,17 @@ def _send_all(stream: Stream, data: bytes, silence: Optional[float], deadline: O
     return True
 
 
-def _least(silence: Optional[float], deadline: Optional[float]) -> Optional[float]:
-    """Seconds for the next step."""
+def _io_timeout(idle_timeout: Optional[float], deadline: Optional[float]) -> Optional[float]:
+    """Returns the timeout of the next I/O operation, in seconds."""
     if deadline is None:
-        return silence
+        return idle_timeout
     rest = max(deadline - time.monotonic(), 0.001)
-    return rest if silence is None else min(rest, silence)
+    return rest if idle_timeout is None else min(rest, idle_timeout)
 
 
-def _more_telling(earlier: Optional[HeroError], later: HeroError) -> HeroError:
-    """Of the errors of two endpoints the one to report: what a node answered says more than that another is away, and a
-    connection lost under way may have done something, which one that never came about has not."""
+def _more_informative(earlier: Optional[HeroError], later: HeroError) -> HeroError:
+    """Picks the error to report. A node's response ranks first, then a lost connection, whose call may have been
+    executed, then a failure to connect."""
 
     def weight(error: HeroError) -> int:
         return 0 if isinstance(error, CannotConnect) else 1 if isinstance(error, ConnectionLost) else 2
