@@ -23,7 +23,7 @@ static int set_limit(int resource, uint64_t value) {
   return setrlimit(resource, &limit);
 }
 
-/* Takes the capabilities away that a later execve(2) could give back: bounding and ambient set (capabilities(7)). */
+/* Clears the bounding and ambient sets, so that execve(2) cannot restore capabilities (capabilities(7)). */
 static int empty_bounding_set(void) {
   if (prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) != 0) return -1;
   for (int capability = 0; capability < 64; capability++) {
@@ -32,7 +32,7 @@ static int empty_bounding_set(void) {
   return 0;
 }
 
-/* Effective, permitted and inheritable set. */
+/* Clears the effective, permitted and inheritable sets. */
 static int empty_capabilities(void) {
   struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
   struct __user_cap_data_struct data[2] = {{0}, {0}};
@@ -58,14 +58,14 @@ enum step restrict_process(const struct order *order) {
     return STEP_LIMITS;
   }
   int has_identity = (order->flags & FLAG_IDENTITY) != 0, is_sandbox = (order->flags & FLAG_SANDBOX) != 0;
-  int is_final = (order->flags & FLAG_NO_NEW_PRIVILEGES) != 0;
-  if (is_final && (has_identity || is_sandbox) && empty_bounding_set() != 0) return STEP_PRIVILEGES;
+  int no_new_privs = (order->flags & FLAG_NO_NEW_PRIVILEGES) != 0;
+  if (no_new_privs && (has_identity || is_sandbox) && empty_bounding_set() != 0) return STEP_PRIVILEGES;
   if (has_identity && change_identity(order->uid, order->gid) != 0) return STEP_IDENTITY;
   /* The creator of a user namespace has every capability in it. */
   if (is_sandbox && empty_capabilities() != 0) return STEP_PRIVILEGES;
   /* Set RLIMIT_NPROC after changing user; otherwise execve(2) fails if that user is already over the limit. */
   if (!is_sandbox && limit_processes(order) != 0) return STEP_LIMITS;
-  if (is_final && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return STEP_PRIVILEGES;
+  if (no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return STEP_PRIVILEGES;
   return 0;
 }
 
@@ -79,13 +79,13 @@ static int is_child(pid_t child, pid_t parent) {
   close(file);
   if (size <= 0) return 0;
   text[size] = 0;
-  /* The name in parentheses may have any character; behind it: the state, and the parent. */
+  /* The command name in parentheses may contain any character. The state and the parent's PID follow it. */
   char *name_end = strrchr(text, ')');
   int found = 0;
   return name_end && sscanf(name_end + 1, " %*c %d", &found) == 1 && found == parent;
 }
 
-/* Kills a process that somebody else may reap meanwhile. */
+/* Kills a process through a pidfd, because its parent may reap it and free its PID at any time. */
 static void kill_grandchild(pid_t child, pid_t parent) {
   int process = syscall(SYS_pidfd_open, child, 0);
   if (process < 0) return;

@@ -8,12 +8,12 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* What the launcher inherits from the node beside the job's three standard streams. */
+/* The descriptors that the launcher inherits from the node, in addition to the job's standard streams. */
 enum {
   ORDER_DESCRIPTOR = 3,    /* a memory file with the order, which the report is written into */
   LIFE_DESCRIPTOR = 4,     /* a pipe that reaches EOF when the node exits */
   LAUNCHER_DESCRIPTOR = 5, /* this program */
-  GROUP_DESCRIPTOR = 6,    /* the directory of the job's control group, if FLAG_GROUP says so */
+  GROUP_DESCRIPTOR = 6,    /* with FLAG_GROUP: the directory of the job's control group */
   BEGIN_DESCRIPTOR = 7,    /* with FLAG_BEGIN: a pipe that is closed once the command has started or failed to */
 };
 
@@ -23,7 +23,7 @@ enum {
   FLAG_NO_NEW_PRIVILEGES = 2, /* prctl(2), PR_SET_NO_NEW_PRIVS */
   FLAG_GROUP = 4,             /* start the job in the control group of GROUP_DESCRIPTOR */
   FLAG_INNER = 8,             /* behind a wrapper: only execute the command; no node sets this */
-  FLAG_SANDBOX = 16,          /* namespaces of its own, `mounts` for its files, and a filter of system calls */
+  FLAG_SANDBOX = 16,          /* use new namespaces, a root built from `mounts`, and a seccomp filter */
   FLAG_USER_NAMESPACE = 32,   /* with a user namespace, for a node that is not root */
   FLAG_NETWORK = 64,          /* in the node's network namespace */
   FLAG_BEGIN = 128,           /* the node waits for EOF on BEGIN_DESCRIPTOR */
@@ -57,23 +57,23 @@ enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 #define ORDER_VERSION 3
 #define UNLIMITED UINT64_MAX
 
-/* The head of the memory file. LaunchOrder.swift writes it. Strings follow it, each ended by a NUL: first the words of
-   the wrapper, then its environment, the mounts of the sandbox, the words of the command, and the job's environment;
-   last comes the filter, as many `struct sock_filter` as `filter_size` says. */
+/* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
+   ("words") and environment ("variables"), the sandbox's mounts, and the job's argv and environment. The seccomp filter
+   comes last, as `filter_size` instances of `struct sock_filter`. */
 struct order {
   uint64_t version;
   uint64_t size; /* of the whole file, bytes */
   uint64_t flags;
   uint64_t uid, gid;
-  uint64_t limits[LIMIT_COUNT]; /* UNLIMITED leaves the node's own */
+  uint64_t limits[LIMIT_COUNT]; /* UNLIMITED inherits the node's limit */
   int64_t priority;             /* added to the node's nice value */
-  int64_t oom_score;            /* of proc_pid_oom_score_adj(5), if the node's is lower */
+  int64_t oom_score;            /* the minimum value of proc_pid_oom_score_adj(5) */
   uint64_t memory;              /* the size of the sandbox's tmpfs, in bytes */
   uint64_t wrapper_words, wrapper_variables, mounts, words, variables, filter_size;
   /* The report, zero until the launcher writes it. */
   uint64_t failed_step, error; /* enum step, and errno(3), if the job could not be started */
   uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended */
-  uint64_t survivors;          /* 1 if something of the job could not be killed */
+  uint64_t survivors;          /* 1 if a process of the job could not be killed */
   uint64_t main_ended, main_status; /* like `has_ended` and `status`, but written by the sandbox's init */
 };
 
@@ -83,7 +83,7 @@ struct command {
   char **environment;
 };
 
-/* An order that was read. */
+/* An order with pointers to its parsed strings and filter. */
 struct work {
   struct order *order;
   struct command wrapper, job;
@@ -104,7 +104,7 @@ enum step restrict_process(const struct order *order);
 /* Sets the limit of processes; `restrict_process` does so where there is no sandbox. Returns -1 with errno set. */
 int limit_processes(const struct order *order);
 
-/* Kills all processes that descend from this one: its children, and from the third round on theirs. */
+/* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
 
 /* sandbox.c */
@@ -122,6 +122,6 @@ enum step filter_system_calls(const struct work *work);
 
 /* The main loop of the sandbox's init: waits for the job's main process, records its status and exits, which kills
    every other process in the sandbox (pid_namespaces(7)). */
-_Noreturn void keep_sandbox(struct order *order, pid_t job);
+_Noreturn void run_sandbox_init(struct order *order, pid_t job);
 
 #endif

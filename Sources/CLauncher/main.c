@@ -40,11 +40,11 @@ static const int64_t kill_seconds = 2;
 /* The node's nice value. */
 static int node_priority;
 
-static volatile sig_atomic_t is_told_to_end, is_told_to_kill;
+static volatile sig_atomic_t got_sigterm, must_kill;
 
 static void on_signal(int number) {
-  if (number == SIGTERM) is_told_to_end = 1;
-  if (number == SIGQUIT) is_told_to_kill = 1;
+  if (number == SIGTERM) got_sigterm = 1;
+  if (number == SIGQUIT) must_kill = 1;
 }
 
 /* The order in the memory file `descriptor`, or a null pointer with errno set. */
@@ -80,9 +80,9 @@ static char **take_strings(char **next, const char *end, uint64_t count) {
 /* Reads the order's strings and its filter. Returns 0, or -1 with errno set. */
 static int read_work(struct work *work) {
   const struct order *order = work->order;
-  uint64_t filter = order->filter_size * sizeof(struct sock_filter), room = order->size - sizeof(struct order);
+  uint64_t filter = order->filter_size * sizeof(struct sock_filter), available = order->size - sizeof(struct order);
   char *next = (char *)(order + 1), *end = (char *)order + order->size;
-  if (order->filter_size <= BPF_MAXINSNS && filter <= room) {
+  if (order->filter_size <= BPF_MAXINSNS && filter <= available) {
     end -= filter;
     work->filter = end;
     work->wrapper.words = take_strings(&next, end, order->wrapper_words);
@@ -175,7 +175,7 @@ static enum step become_job(const struct work *work, pid_t parent) {
   if (has_wrapper && write_inner_order(work) != 0) return STEP_EXECUTE;
   unsigned first = has_wrapper ? ORDER_DESCRIPTOR + 1 : ORDER_DESCRIPTOR;
   if (work->order->flags & FLAG_BEGIN) {
-    /* Closed by the execution of the command, or by the end of this process without one. */
+    /* The pipe closes on exec, or on exit if the exec fails. */
     if (fcntl(BEGIN_DESCRIPTOR, F_SETFD, FD_CLOEXEC) != 0) return STEP_EXECUTE;
     if (close_range(first, BEGIN_DESCRIPTOR - 1, 0) != 0) return STEP_EXECUTE;
     first = BEGIN_DESCRIPTOR + 1;
@@ -184,8 +184,8 @@ static enum step become_job(const struct work *work, pid_t parent) {
   /* Reset the signals that the launcher handles, and the two that posix_spawn(3) leaves ignored. The node has reset
      all others. */
   static const int changed[] = {SIGCHLD, SIGTERM, SIGQUIT, 32, 33};
-  static const unsigned long by_default[4];
-  for (int i = 0; i < 5; i++) syscall(SYS_rt_sigaction, changed[i], by_default, 0, sizeof(uint64_t));
+  static const unsigned long default_action[4];
+  for (int i = 0; i < 5; i++) syscall(SYS_rt_sigaction, changed[i], default_action, 0, sizeof(uint64_t));
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);
@@ -193,7 +193,7 @@ static enum step become_job(const struct work *work, pid_t parent) {
   return STEP_EXECUTE;
 }
 
-/* In the first process of a sandbox. Returns only if that failed: the step, with errno set. */
+/* Runs as the sandbox's init. Returns only on failure, with the failed step and errno set. */
 static enum step become_sandbox(const struct work *work, int launcher) {
   enum step failed = enter_sandbox(work);
   if (!failed) failed = restrict_process(work->order);
@@ -210,7 +210,7 @@ static enum step become_sandbox(const struct work *work, int launcher) {
        others from starting. */
     return limit_processes(work->order) != 0 ? STEP_LIMITS : become_job(work, 1);
   }
-  keep_sandbox(work->order, job);
+  run_sandbox_init(work->order, job);
 }
 
 /* Moves this process into the job's control group. */
@@ -236,7 +236,7 @@ __asm__("clone_sharing: pop %rdx; mov $435, %eax; syscall; push %rdx; ret");
 __asm__("clone_sharing: mov x8, #435; svc #0; ret");
 #endif
 
-/* Starts the job. Returns its process, or -1 with the report written. */
+/* Starts the job. Returns its PID, or -1 after writing the report. */
 static pid_t start(const struct work *work) {
   struct order *order = work->order;
   pid_t parent = getpid();
@@ -251,7 +251,7 @@ static pid_t start(const struct work *work) {
     arguments.flags |= namespaces;
     child = syscall(SYS_clone3, &arguments, sizeof arguments);
   } else {
-    /* This process has nothing to do until the command is executed, and need not be copied for that. */
+    /* Use vfork semantics to avoid copying the launcher, which is idle until the exec anyway. */
     arguments.flags |= CLONE_VM | CLONE_VFORK;
     child = clone_sharing(&arguments, sizeof arguments);
     if (child < 0) {
@@ -260,10 +260,10 @@ static pid_t start(const struct work *work) {
     }
   }
   /* Seccomp cannot inspect the flags of clone3, so some filters return ENOSYS (systemd's RestrictNamespaces=). */
-  int is_plain = child < 0 && errno == ENOSYS;
-  if (is_plain) child = syscall(SYS_clone, namespaces | SIGCHLD, 0, 0, 0, 0);
+  int lacks_clone3 = child < 0 && errno == ENOSYS;
+  if (lacks_clone3) child = syscall(SYS_clone, namespaces | SIGCHLD, 0, 0, 0, 0);
   if (child == 0) {
-    enum step failed = is_plain && has_group && join_group() != 0 ? STEP_FORK : begin(work, parent, launcher);
+    enum step failed = lacks_clone3 && has_group && join_group() != 0 ? STEP_FORK : begin(work, parent, launcher);
     order->error = errno;
     order->failed_step = failed;
     _exit(127);
@@ -286,7 +286,7 @@ void signal_job(pid_t job, int number) {
   if (kill(-job, number) != 0) kill(job, number);
 }
 
-/* Ends what is in the job's control group at once, also what forks faster than it can be found (cgroup.kill). */
+/* Kills every process in the job's control group atomically, even a fork bomb (cgroup.kill). */
 static void kill_group(void) {
   int file = openat(GROUP_DESCRIPTOR, "cgroup.kill", O_WRONLY | O_CLOEXEC);
   if (file < 0) return;
@@ -296,7 +296,7 @@ static void kill_group(void) {
   close(file);
 }
 
-/* Reaps what has ended. Returns whether anything is left. */
+/* Reaps exited children. Returns whether any children remain. */
 static int reap(struct order *order, pid_t job) {
   siginfo_t end = {0};
   /* Kill the process group before reaping its leader, while its ID cannot be reused. */
@@ -315,7 +315,7 @@ static int reap(struct order *order, pid_t job) {
   }
 }
 
-/* Waits until nothing of the job is left. */
+/* Forwards signals and reaps children until all the job's processes are gone. */
 static void supervise(struct order *order, pid_t job) {
   /* The signal mask for ppoll(2): only these three signals are ever delivered. */
   sigset_t others;
@@ -326,7 +326,7 @@ static void supervise(struct order *order, pid_t job) {
   struct pollfd life = {.fd = LIFE_DESCRIPTOR};
   int64_t deadline = 0;
   for (int round = 0; reap(order, job);) {
-    if (order->has_ended || is_told_to_kill) {
+    if (order->has_ended || must_kill) {
       if (round == 0) {
         deadline = seconds() + kill_seconds;
         if (!order->has_ended) signal_job(job, SIGKILL);
@@ -342,15 +342,15 @@ static void supervise(struct order *order, pid_t job) {
       ppoll(0, 0, &pause, &others);
       continue;
     }
-    if (is_told_to_end) {
-      is_told_to_end = 0;
+    if (got_sigterm) {
+      got_sigterm = 0;
       signal_job(job, SIGTERM);
     }
-    if (ppoll(&life, 1, 0, &others) > 0) is_told_to_kill = 1;
+    if (ppoll(&life, 1, 0, &others) > 0) must_kill = 1;
   }
 }
 
-/* Behind a wrapper: gives the job's environment to the command. */
+/* Runs inside a wrapper: executes the command with the job's environment. */
 static int run_inner(struct work *work) {
   if (read_work(work) == 0) {
     close_range(ORDER_DESCRIPTOR, ~0U, 0);

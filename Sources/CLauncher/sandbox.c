@@ -88,7 +88,7 @@ static int clone_mount(const char *source, unsigned attributes) {
 }
 
 /* Creates a mount point and its parent directories. */
-static int make_place(int root, const char *place, mode_t type, mode_t mode) {
+static int make_mount_point(int root, const char *place, mode_t type, mode_t mode) {
   char path[PATH_MAX];
   if (snprintf(path, sizeof path, "%s", place) >= (int)sizeof path) {
     errno = ENAMETOOLONG;
@@ -103,11 +103,11 @@ static int make_place(int root, const char *place, mode_t type, mode_t mode) {
   return result == 0 || errno == EEXIST ? 0 : -1;
 }
 
-/* Attaches a mount at `place`, relative to `root`. For a bind mount, `tree` is the result of `take`. */
-static int put(int root, int kind, const char *place, int tree) {
+/* Attaches a mount at `place`, relative to `root`. For a bind mount, `tree` is the result of `clone_mount`. */
+static int attach(int root, int kind, const char *place, int tree) {
   struct stat status = {.st_mode = S_IFDIR};
   if (kind != MOUNT_PROCESSES && kind != MOUNT_EMPTY && fstat(tree, &status) != 0) return -1;
-  if (make_place(root, place, status.st_mode, kind == MOUNT_EMPTY ? 01777 : 0755) != 0) return -1;
+  if (make_mount_point(root, place, status.st_mode, kind == MOUNT_EMPTY ? 01777 : 0755) != 0) return -1;
   if (kind == MOUNT_PROCESSES) {
     /* The procfs of the new PID namespace. It is read-only because it exposes kernel settings. */
     tree = make_file_system("proc", 0, MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC);
@@ -134,8 +134,8 @@ static int start_loopback(void) {
   return result;
 }
 
-static int build(const struct work *work) {
-  const unsigned closed = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
+static int build_root(const struct work *work) {
+  const unsigned read_only = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
   const unsigned own = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, device = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC;
   uint64_t count = work->order->mounts;
   int *trees = calloc(count + 1, sizeof(int));
@@ -143,7 +143,7 @@ static int build(const struct work *work) {
   /* Clone the host's paths first, because the new root is staged on /usr and hides it. */
   for (uint64_t i = 0; i < count; i++) {
     const char *mount = work->mounts[i], *place = mount + 1;
-    trees[i] = *mount == MOUNT_SYSTEM   ? clone_mount(place, closed)
+    trees[i] = *mount == MOUNT_SYSTEM   ? clone_mount(place, read_only)
                : *mount == MOUNT_DEVICE ? clone_mount(place, device)
                : *mount == MOUNT_OWN    ? clone_mount(".", own)
                                         : -2;
@@ -154,7 +154,7 @@ static int build(const struct work *work) {
   const char *directory = "/";
   for (uint64_t i = 0; i < count; i++) {
     /* Skip the kind letter and the leading slash to get a path relative to the root. */
-    if (trees[i] != -1 && put(root, *work->mounts[i], work->mounts[i] + 2, trees[i]) != 0) return -1;
+    if (trees[i] != -1 && attach(root, *work->mounts[i], work->mounts[i] + 2, trees[i]) != 0) return -1;
     if (*work->mounts[i] == MOUNT_OWN) directory = work->mounts[i] + 1;
   }
   free(trees);
@@ -164,7 +164,7 @@ static int build(const struct work *work) {
   for (size_t i = 0; i < sizeof links / sizeof *links; i++) {
     if (symlinkat(links[i][0], root, links[i][1]) != 0) return -1;
   }
-  struct mount_attr change = {.attr_set = closed};
+  struct mount_attr change = {.attr_set = read_only};
   if (mount_setattr(root, "", AT_EMPTY_PATH, &change, sizeof change) != 0 || fchdir(root) != 0) return -1;
   close(root);
   /* pivot_root(2) stacks the old root on the new one; the unmount then detaches it. */
@@ -176,7 +176,7 @@ enum step enter_sandbox(const struct work *work) {
   if ((work->order->flags & FLAG_USER_NAMESPACE) && map_identity(work->order) != 0) return STEP_NAMESPACES;
   if (!(work->order->flags & FLAG_NETWORK) && start_loopback() != 0) return STEP_NAMESPACES;
   mode_t mask = umask(0);
-  int result = build(work);
+  int result = build_root(work);
   umask(mask);
   return result == 0 ? 0 : STEP_MOUNTS;
 }
@@ -187,7 +187,7 @@ enum step filter_system_calls(const struct work *work) {
   return prctl(PR_SET_SECCOMP, 2 /* SECCOMP_MODE_FILTER */, &program, 0, 0) == 0 ? 0 : STEP_FILTER;
 }
 
-void keep_sandbox(struct order *order, pid_t job) {
+void run_sandbox_init(struct order *order, pid_t job) {
   sigset_t awaited;
   sigemptyset(&awaited);
   sigaddset(&awaited, SIGCHLD);

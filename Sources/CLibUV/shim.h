@@ -1,4 +1,4 @@
-/* libuv, and the calls of the system that Swift cannot make by itself: they take variable arguments, or are GNU's. */
+/* libuv, plus system calls that Swift cannot import because they are variadic or need _GNU_SOURCE. */
 #include <uv.h>
 #include <fcntl.h>
 #include <spawn.h>
@@ -23,10 +23,10 @@ static inline int hero_memory_file(const char *name) { return memfd_create(name,
 int accept4(int descriptor, struct sockaddr *address, socklen_t *size, int flags);
 static inline int hero_accept(int descriptor) { return accept4(descriptor, 0, 0, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 
-/* open(2): a descriptor that only names what it was opened for; glibc shows O_PATH with _GNU_SOURCE only. */
+/* O_PATH of open(2), which glibc hides without _GNU_SOURCE. */
 enum { HERO_O_PATH = __O_PATH };
 
-/* Who is at the other end of a unix socket: SO_PEERCRED (unix(7)), whose struct ucred is GNU's. */
+/* The peer of a unix socket (unix(7), SO_PEERCRED). Mirrors struct ucred, which needs _GNU_SOURCE. */
 struct hero_credentials { int pid; unsigned uid; unsigned gid; };
 static inline int hero_peer_credentials(int descriptor, struct hero_credentials *peer) {
   socklen_t size = sizeof *peer;

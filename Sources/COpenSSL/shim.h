@@ -20,7 +20,7 @@ static inline void hero_ssl_harden(SSL_CTX *context) {
 }
 /* Makes idle connections free their buffers, about 33 KiB each. */
 static inline void hero_ssl_release_buffers(SSL_CTX *context) { SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS); }
-/* Sessions are kept in tickets, which the client holds, and not here. */
+/* Disables the server's session cache; clients resume with tickets instead. */
 static inline void hero_ssl_keep_no_sessions(SSL_CTX *context) {
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
 }

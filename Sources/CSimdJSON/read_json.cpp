@@ -77,12 +77,12 @@ private:
   bool add(simdjson::dom::object members, size_t depth) {
     const size_t place = values.size();
     add(HERO_JSON_OBJECT);
-    std::string_view first[few];
+    std::string_view first[pairwise_limit];
     uint32_t count = 0;
     for (auto member : members) {
       const auto key = member.key;
       if (memchr(key.data(), 0, key.size())) return false;
-      if (count < few) {
+      if (count < pairwise_limit) {
         if (std::find(first, first + count, key) != first + count) return false;
         first[count] = key;
       }
@@ -91,11 +91,11 @@ private:
       count++;
     }
     values[place].count = count;
-    return count <= few || !has_equal_keys(members, count);
+    return count <= pairwise_limit || !has_equal_keys(members, count);
   }
 
   // Up to this many keys are checked pairwise for duplicates; more are sorted to avoid quadratic time.
-  static constexpr uint32_t few = 16;
+  static constexpr uint32_t pairwise_limit = 16;
 
   static bool has_equal_keys(simdjson::dom::object members, uint32_t count) {
     std::vector<std::string_view> keys;

@@ -48,15 +48,15 @@ public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
   case notOfThisCluster
   /// One end rejected the other's certificate, for the given reason.
   case untrusted(String)
-  /// It speaks other versions of the protocol.
+  /// The peer shares no protocol version with this node.
   case protocolVersions(theirs: ClosedRange<UInt8>, ours: ClosedRange<UInt8>)
-  /// It is this node itself.
+  /// The connection leads back to this node.
   case isSelf
-  /// It is another node of the same name.
+  /// The peer is another node with this node's name.
   case sameName(Hello)
-  /// It uses the name of a member that still responds at the given address.
+  /// The peer uses the name of a member that still responds at the given address.
   case nameTaken(by: MemberAddress)
-  /// It did not answer in time.
+  /// The connection attempt or the handshake timed out.
   case timedOut
   /// This node is stopping.
   case closed

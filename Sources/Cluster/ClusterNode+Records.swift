@@ -50,7 +50,7 @@ extension ClusterNode {
     get async { await gossip?.membership.isolated ?? [] }
   }
 
-  /// Tells all members when no peer can call this one any more, and when one can again.
+  /// Publishes changes of this node's isolation, that is, of whether any peer can call it.
   func publishIsolation() async {
     let isIsolated = isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     guard await isolatedMembers.contains(name) != isIsolated else { return }

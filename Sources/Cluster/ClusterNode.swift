@@ -121,11 +121,11 @@ public actor ClusterNode {
 
   /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
   /// cancellation; discovery then continues in the background.
-  /// - Returns: whether it found anyone.
+  /// - Returns: whether a peer was found.
   @discardableResult
   public func join() async -> Bool { await discovery?.join() ?? false }
 
-  /// Where peers find this node. An advertised port 0 is the one that the system chose.
+  /// Returns the address to advertise, replacing port 0 with the bound port.
   private func advertised(_ bound: SocketAddress) -> SocketAddress {
     guard let advertise = configuration.advertise else { return bound.reachable(on: loop) }
     guard advertise.port == 0 else { return advertise }
@@ -152,7 +152,7 @@ public actor ClusterNode {
     }
   }
 
-  // MARK: What is known
+  // MARK: Queries
 
   /// Whether `close` has been called.
   public var isClosed: Bool { tasks.isClosed }
@@ -178,7 +178,7 @@ public actor ClusterNode {
   public func member(_ name: MemberName) async -> Member? { await gossip?.member(name) }
   /// Returns the winning claim for a runner, which may be a removal.
   public func claim(of runner: String) async -> RunnerClaim? { await gossip?.claim(of: runner) }
-  /// Peers with whom there is a link.
+  /// The peers that have a usable link.
   public var linked: [MemberName] {
     get async { await links?.usable.map(\.name) ?? [] }
   }

@@ -40,7 +40,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   public typealias InvocationDecoder = ClusterInvocationDecoder
   public typealias ResultHandler = ClusterResultHandler
 
-  /// The longest that a call may take unless its caller says otherwise.
+  /// The default timeout of a remote call.
   public static let defaultLimit = Duration.seconds(10)
   /// The timeout of the current task's remote calls; `nil` waits as long as the link stays open.
   @TaskLocal public static var limit: Duration? = ClusterSystem.defaultLimit

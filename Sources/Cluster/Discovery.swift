@@ -13,7 +13,7 @@ actor Discovery {
   private var failures = JoinFailures()
   /// Whether background discovery has started.
   private var isSeeking = false
-  /// Where each seed was when it was last looked up.
+  /// The most recently resolved addresses of each seed.
   private var seedAddresses: [String: [MemberAddress]] = [:]
 
   init(_ node: ClusterContext, _ identity: NodeIdentity, _ pushPull: PushPull, _ snapshots: SnapshotWriter) {
@@ -75,9 +75,9 @@ actor Discovery {
     }
   }
 
-  // MARK: Alone
+  // MARK: Failures
 
-  /// Why this node is alone, though it was told to join others or knew some; `nil` when it is not.
+  /// See `ClusterNode.joinFailure`.
   var joinFailure: String? {
     get async {
       guard let reason = failures.reason, await node.peers().isEmpty else { return nil }
@@ -107,7 +107,7 @@ actor Discovery {
     var reasons: [String] {
       failures.filter { failure in !(failure.loopbackOfSeed.map(ownSeeds.contains) ?? false) }.map(\.reason)
     }
-    /// There is nobody to find: no seed but this node itself, and nobody remembered.
+    /// Whether there was no other seed or former peer to contact.
     var isAlone: Bool { !isCutShort && reasons.isEmpty }
   }
 

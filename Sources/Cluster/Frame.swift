@@ -93,10 +93,10 @@ extension Frame {
 /// A message that arrives in pieces.
 struct Assembly: Sendable {
   private(set) var bytes: [UInt8] = []
-  /// How much of it has still to come.
+  /// The number of bytes that have not arrived yet.
   private(set) var missing: Int
 
-  /// - Parameter start: its length, and the first piece.
+  /// - Parameter start: the payload of the start frame: the total length, then the first piece.
   init(_ start: [UInt8]) throws(LinkFault) {
     guard start.count >= Frame.lengthBytes else { throw LinkFault(reason: "a message without a length") }
     let length = start.withUnsafeBytes { Int(UInt32(bigEndian: $0.loadUnaligned(as: UInt32.self))) }
@@ -112,10 +112,10 @@ struct Assembly: Sendable {
     bytes.append(contentsOf: piece)
   }
 
-  /// Drops the pieces of a message that is not wanted; those that still come are only counted (`drop`).
+  /// Frees the buffered pieces of a refused message. Pass its remaining pieces to `drop`.
   mutating func forget() { bytes = [] }
 
-  /// Counts a piece of a message that is not wanted.
+  /// Accounts for a piece without storing it.
   mutating func drop(_ count: Int) throws(LinkFault) {
     guard count <= missing else { throw LinkFault(reason: "a message exceeds its declared length") }
     missing -= count

@@ -13,11 +13,11 @@ public struct Hello: Hashable, Sendable, WireValue {
 
   /// A node's progress in joining. Of two nodes with the same name, the one with the higher value stops.
   public enum Standing: UInt8, Sendable, Comparable {
-    /// It has joined other members.
+    /// The node has joined other members.
     case member
-    /// It has found nobody so far, and works alone.
+    /// The node found no peers and runs standalone.
     case alone
-    /// It looks for others, and runs nothing yet.
+    /// The node is still discovering peers and runs no jobs yet.
     case joining
 
     public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }

@@ -65,7 +65,7 @@ actor LinkConnector {
 
   // MARK: Dialling
 
-  /// Waits for the connection to an address that is being made, or makes one.
+  /// Connects to an address, or joins an attempt that is already in progress.
   func connection(
     to address: MemberAddress, until deadline: Duration?
   ) async -> Result<PeerLink, LinkRefusal> {

@@ -6,7 +6,7 @@ import Logging
 actor LinkMonitor {
   nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
   private let node: ClusterContext
-  /// Peers for which a link is being made, until they have one or are gone.
+  /// The peers that have a running dial loop.
   private var connecting: Set<MemberName> = []
   private(set) var faults = PathFaults()
   /// The last dial error of each peer.

@@ -1,4 +1,4 @@
-/// The time since an origin that no operator and no time server moves (`CLOCK_MONOTONIC`).
+/// The time since a process-wide origin, unaffected by wall-clock adjustments (`CLOCK_MONOTONIC`).
 enum MonotonicClock {
   private static let origin = SuspendingClock().now
   static var now: Duration { origin.duration(to: SuspendingClock().now) }

@@ -19,7 +19,7 @@ actor PeerLink {
   enum End: Sendable {
     /// Either end closed it deliberately.
     case closed
-    /// It broke, or became useless.
+    /// The connection broke, timed out or is no longer trusted.
     case lost(String)
   }
 
@@ -82,7 +82,7 @@ actor PeerLink {
     liveness = LinkLiveness(limits, at: MonotonicClock.now)
   }
 
-  /// Whether calls may be made on it.
+  /// Whether the link accepts new calls.
   var isUsable: Bool { !hasEnded && !isRetiring }
 
   // MARK: Calls

@@ -114,7 +114,7 @@ actor PeerLinks {
     return result
   }
 
-  // MARK: Choosing
+  // MARK: Duplicate links
 
   private func handle(_ event: LinkConnector.Event) {
     switch event {
@@ -143,11 +143,11 @@ actor PeerLinks {
   private func arbitrate(_ newcomer: PeerLink, against member: PeerLink) async {
     var asked = [member]
     while true {
-      let lives = await asked.last!.ping(within: limits.nameConflictTimeout)
+      let isAlive = await asked.last!.ping(within: limits.nameConflictTimeout)
       guard await !connector.isClosed, let all = links[newcomer.name], all.contains(where: { $0 === newcomer }) else {
         return
       }
-      if lives {
+      if isAlive {
         onEvent(.refused(.nameTaken(by: member.peer.profile.address), from: newcomer.peer.profile.address.rawValue))
         return await newcomer.retire()
       }

@@ -2,8 +2,8 @@ import EventLoop
 import Glibc
 import Gossip
 
-/// What a node remembers of the cluster from one run to the next: its incarnation, and where its peers were, so that it
-/// finds them again without any seed. A text file in the data directory:
+/// The state that lets a restarted node rejoin without a seed: its incarnation and its peers' addresses. It is a text
+/// file in the data directory:
 ///
 ///     incarnation 7
 ///     peer 10.0.0.2:7946

@@ -18,7 +18,7 @@ struct RecordFile: Sendable {
     return UInt64(clamping: status.st_mtim.tv_sec) * 1000
   }
 
-  /// - Throws: `RecordsUnreadable`. A file that is not there has no records.
+  /// Reads the records. A missing file counts as empty.
   func read() throws(RecordsUnreadable) -> [Record] {
     guard let bytes = try contents() else { return [] }
     guard bytes.count >= Self.head.count + SHA256.digestBytes, bytes.starts(with: Self.head),

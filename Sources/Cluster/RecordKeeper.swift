@@ -19,8 +19,8 @@ public actor RecordKeeper {
   private let date: @Sendable () -> UInt64
   private var trusted: TrustedDate
   private var map: RecordMap
-  /// For each subject whose change is being written: the record before it, and those that peers have sent since. One of
-  /// them is back in force if the write fails.
+  /// The rollback candidates of each subject that is being written: its previous record, and any that peers have sent
+  /// since. The winner among them is restored if the write fails.
   private var fallbacks: [Record.Subject: [Record]] = [:]
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
@@ -29,7 +29,7 @@ public actor RecordKeeper {
   private var isWriting = false
   private var writer: Task<Void, Never>?
   private var isClosed = false
-  private let ends: Waiters
+  private let writeWaiters: Waiters
 
   /// Loads the records of the previous run. Blocking.
   /// - Parameters:
@@ -54,7 +54,7 @@ public actor RecordKeeper {
     file = RecordFile(path: path)
     trusted = TrustedDate(former: file.date, date: date(), at: MonotonicClock.now)
     map = RecordMap(rules: rules)
-    ends = Waiters(on: loop)
+    writeWaiters = Waiters(on: loop)
     for record in try file.read() where map.merge(record, date: Self.never) { onChange(record) }
   }
 
@@ -80,7 +80,7 @@ public actor RecordKeeper {
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
     // No change builds on one that may still be rolled back.
-    await ends.wait(while: { fallbacks[subject] != nil })
+    await writeWaiters.wait(while: { fallbacks[subject] != nil })
     let change: Change?
     do throws(Refusal) { change = try decide(map[subject], map) } catch { return .failure(error) }
     guard let change else {
@@ -101,13 +101,13 @@ public actor RecordKeeper {
     return .success(record)
   }
 
-  /// Puts a record in force and writes it. If the write fails, it is rolled back unless it is a removal.
+  /// Applies a record and writes it. If the write fails, it is rolled back unless it is a removal.
   private func commit(_ record: Record) async throws(RecordsUnwritable) {
     let subject = record.subject
     fallbacks[subject] = map[subject].map { [$0] } ?? []
     defer {
       fallbacks[subject] = nil
-      ends.resumeAll()
+      writeWaiters.resumeAll()
     }
     guard learn(record) else {
       // The limit applies only to new subjects. An existing record can win by the conflict rule of its kind.
@@ -187,7 +187,7 @@ public actor RecordKeeper {
   /// Drops the records that have expired by the trusted date.
   private func forget() {
     let date = trusted.advance(to: date(), at: MonotonicClock.now)
-    for record in map.reap(date: date, keepingTrace: true) { onForget(record) }
+    for record in map.reap(date: date, keepingNewest: true) { onForget(record) }
   }
 
   /// Returns when all changes up to now are on the disk.
@@ -195,7 +195,7 @@ public actor RecordKeeper {
     let wanted = changes
     while written < wanted {
       if isWriting {
-        await ends.wait(while: { isWriting })
+        await writeWaiters.wait(while: { isWriting })
         continue
       }
       isWriting = true
@@ -203,7 +203,7 @@ public actor RecordKeeper {
       let (records, upTo) = (map.all, changes)
       defer {
         isWriting = false
-        ends.resumeAll()
+        writeWaiters.resumeAll()
       }
       do { try await loop.blocking { [file] in try file.write(records) } } catch {
         throw RecordsUnwritable(reason: "\(error)")

@@ -3,7 +3,7 @@ import Glibc
 
 /// How a process ended.
 public struct ExitStatus: Hashable, Sendable {
-  /// What it passed to exit(3); meaningless when a signal ended it.
+  /// The exit code; meaningless if a signal ended the process.
   public let code: Int64
   /// The signal that ended it, or 0.
   public let signal: Int32
@@ -124,7 +124,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
         theirs.append(pipe?.theirs ?? (stream == .inherit ? Int32(number) : -1))
       }
       let pid = Spawn.start(
-        executable, words: [name] + options.arguments, environment: options.environment,
+        executable, argv: [name] + options.arguments, environment: options.environment,
         workingDirectory: options.workingDirectory, newSession: options.newSession,
         descriptors: theirs + options.inherited)
       try UVError.check(pid, operation)
@@ -189,7 +189,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     if status == nil { Glibc.kill(-pid, signal) }
   }
 
-  /// A child that still runs is not touched, and remains among the live handles until it ends and is reaped.
+  /// Defers closing until the child has been reaped. Does not kill a running child.
   override func closeHandle() {
     guard status != nil else { return }
     super.closeHandle()

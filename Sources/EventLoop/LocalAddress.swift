@@ -3,8 +3,8 @@ import Glibc
 
 /// The path of a unix socket, of any length (unix(7)).
 ///
-/// An address has room for 107 bytes. A longer path is reached through a descriptor of its directory, as
-/// `/proc/self/fd/N/NAME`: that needs neither a link nor another working directory, which all threads would share.
+/// A `sockaddr_un` holds 107 bytes. A longer path is reached through a descriptor of its directory, as
+/// `/proc/self/fd/N/NAME`. That avoids both a symbolic link and chdir(2), which would affect all threads.
 struct LocalAddress: CustomStringConvertible {
   static let maximumBytes = 107
 
@@ -56,14 +56,14 @@ struct LocalAddress: CustomStringConvertible {
     return descriptor
   }
 
-  /// Connects a socket; a unix socket does that at once or not at all.
+  /// Connects a socket. On a unix socket this succeeds or fails immediately.
   /// - Returns: 0, or `errno`: `EAGAIN` when the listener's backlog is full.
   func connect(_ descriptor: Int32) -> Int32 {
-    var place: Int32 = -1
+    var parent: Int32 = -1
     if path.utf8.count > Self.maximumBytes {
-      do throws(UVError) { place = try openDirectory() } catch { return -error.code }
+      do throws(UVError) { parent = try openDirectory() } catch { return -error.code }
     }
-    defer { if place >= 0 { close(place) } }
-    return withSockaddr(place) { Glibc.connect(descriptor, $0, $1) } == 0 ? 0 : errno
+    defer { if parent >= 0 { close(parent) } }
+    return withSockaddr(parent) { Glibc.connect(descriptor, $0, $1) } == 0 ? 0 : errno
   }
 }

@@ -77,7 +77,7 @@ extension EventLoop {
 private final class FirstResult<Value: Sendable>: Sendable {
   private let state = Mutex<(value: Value?, waiter: CheckedContinuation<Value, Never>?)>((nil, nil))
 
-  /// - Returns: whether it is the first.
+  /// Sets the value and returns `true`, unless it was already set.
   @discardableResult
   func resolve(_ value: Value) -> Bool {
     let (isFirst, waiter) = state.withLock { state -> (Bool, CheckedContinuation<Value, Never>?) in

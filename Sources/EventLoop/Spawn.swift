@@ -11,10 +11,10 @@ enum Spawn {
   /// It gets the default action for every signal, an empty signal mask, and no other descriptor.
   /// - Parameters:
   ///   - executable: a path, relative to the working directory, or absolute.
-  ///   - words: the program's name and its arguments.
+  ///   - argv: the program's name and its arguments.
   /// - Returns: its pid, or a negated errno(3).
   static func start(
-    _ executable: String, words: [String], environment: [String], workingDirectory: String?, newSession: Bool,
+    _ executable: String, argv: [String], environment: [String], workingDirectory: String?, newSession: Bool,
     descriptors: [Int32]
   ) -> Int32 {
     var attributes = posix_spawnattr_t()
@@ -47,8 +47,8 @@ enum Spawn {
     }
     guard failure == 0 else { return -failure }
     var pid: Int32 = 0
-    failure = withCStrings(words) { words in
-      withCStrings(environment) { posix_spawn(&pid, executable, &actions, &attributes, words, $0) }
+    failure = withCStrings(argv) { argv in
+      withCStrings(environment) { posix_spawn(&pid, executable, &actions, &attributes, argv, $0) }
     }
     return failure == 0 ? pid : -failure
   }

@@ -10,16 +10,16 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
   }
 
   /// A heap element. It is stale if its entry has since been replaced or sent.
-  private struct Place: Comparable {
+  private struct Rank: Comparable {
     let sent: Int
     let number: Int
     let subject: Item.Subject
-    static func < (a: Place, b: Place) -> Bool { (a.sent, b.number) < (b.sent, a.number) }
-    static func == (a: Place, b: Place) -> Bool { (a.sent, a.number) == (b.sent, b.number) }
+    static func < (a: Rank, b: Rank) -> Bool { (a.sent, b.number) < (b.sent, a.number) }
+    static func == (a: Rank, b: Rank) -> Bool { (a.sent, a.number) == (b.sent, b.number) }
   }
 
   private var entries: [Item.Subject: Entry] = [:]
-  private var order = Heap<Place>()
+  private var order = Heap<Rank>()
   private var nextNumber = 0
 
   var isEmpty: Bool { entries.isEmpty }
@@ -28,11 +28,11 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
   /// Enqueues an item, replacing any pending item about the same subject.
   mutating func add(_ item: Item) {
     entries[item.subject] = Entry(item: item, sent: 0, number: nextNumber)
-    order.insert(Place(sent: 0, number: nextNumber, subject: item.subject))
+    order.insert(Rank(sent: 0, number: nextNumber, subject: item.subject))
     nextNumber += 1
     // Stale elements are dropped only when popped, which may never happen, so rebuild a heap that has too many.
     if order.count > 2 * entries.count + 64 {
-      order = Heap(entries.values.map { Place(sent: $0.sent, number: $0.number, subject: $0.item.subject) })
+      order = Heap(entries.values.map { Rank(sent: $0.sent, number: $0.number, subject: $0.item.subject) })
     }
   }
 
@@ -45,30 +45,30 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
   mutating func take(into capacities: inout [Int], limit: Int, copies: Int = 1) -> [[Item]] {
     var packets = [[Item]](repeating: [], count: capacities.count)
     var packet = 0
-    var taken: [Place] = []
-    var tooLarge: [Place] = []
+    var taken: [Rank] = []
+    var tooLarge: [Rank] = []
     // Try only a few items for the space left in the last packet; the queue may hold thousands.
-    while packet < capacities.count, tooLarge.count < 4, let place = order.popMin() {
-      guard let entry = entries[place.subject], entry.number == place.number, entry.sent == place.sent else { continue }
+    while packet < capacities.count, tooLarge.count < 4, let rank = order.popMin() {
+      guard let entry = entries[rank.subject], entry.number == rank.number, entry.sent == rank.sent else { continue }
       let size = entry.item.encodedSize
       while packet < capacities.count - 1 && size > capacities[packet] { packet += 1 }
       guard size <= capacities[packet] else {
-        tooLarge.append(place)
+        tooLarge.append(rank)
         continue
       }
       capacities[packet] -= size
       packets[packet].append(entry.item)
-      taken.append(place)
+      taken.append(rank)
       if capacities[packet] < Item.smallestSize { packet += 1 }
     }
-    for place in tooLarge { order.insert(place) }
-    for place in taken {
-      let sent = place.sent + copies
+    for rank in tooLarge { order.insert(rank) }
+    for rank in taken {
+      let sent = rank.sent + copies
       if sent >= limit {
-        entries[place.subject] = nil
+        entries[rank.subject] = nil
       } else {
-        entries[place.subject]!.sent = sent
-        order.insert(Place(sent: sent, number: place.number, subject: place.subject))
+        entries[rank.subject]!.sent = sent
+        order.insert(Rank(sent: sent, number: rank.number, subject: rank.subject))
       }
     }
     return packets

@@ -8,7 +8,7 @@ struct FailureDetector: Sendable {
 
   var isProbing: Bool { !probes.isEmpty }
 
-  /// When `advance` has something to do next.
+  /// The time at which `advance` must next be called.
   var nextDeadline: Duration? {
     func earlier(_ a: Duration?, _ b: Duration?) -> Duration? { if let a, let b { min(a, b) } else { a ?? b } }
     return earlier(

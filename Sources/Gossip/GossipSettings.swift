@@ -57,7 +57,7 @@ public struct GossipSettings: Hashable, Sendable {
     usesBuddySystem: true, pauseTolerance: .milliseconds(500), pushPullInterval: .seconds(30),
     reapAfter: .seconds(72 * 3600))
 
-  /// Several data centres: round trips of a tenth of a second, and lines that fail for seconds.
+  /// Several data centres: round trips of a tenth of a second, and network outages of several seconds.
   public static let wan = {
     var settings = lan
     settings.probeInterval = .seconds(5)

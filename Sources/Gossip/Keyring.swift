@@ -7,8 +7,8 @@ import COpenSSL
 //
 // `ReplayFilter` drops replays of recent packets; replays of older ones are harmless.
 
-/// The keys of a cluster: all of them open packets, the first one seals. To change the key without a pause, every
-/// member first learns the new key, then puts it first, then forgets the old one.
+/// The keys of a cluster: all of them decrypt packets, and the first one encrypts. To rotate keys without downtime,
+/// every member adds the new key, then moves it to the front, then removes the old one.
 public struct Keyring: Sendable {
   /// The size of a key, in bytes.
   public static let keyBytes = 32
@@ -22,7 +22,7 @@ public struct Keyring: Sendable {
 
   let keys: [[UInt8]]
   let cluster: [UInt8]
-  /// What packets are sealed with: derived from `keys`, in the same order.
+  /// The encryption keys for packets, derived from `keys` and in the same order.
   private let packetKeys: [[UInt8]]
 
   /// Creates a keyring and derives its packet keys.
@@ -92,7 +92,7 @@ public struct Keyring: Sendable {
   }
 
   /// Returns the first eight bytes of a sealed packet's nonce.
-  /// - Precondition: `open` opened it.
+  /// - Precondition: `open` accepted the packet.
   static func nonce(of sealed: UnsafeRawBufferPointer) -> UInt64 {
     sealed.loadUnaligned(fromByteOffset: 1, as: UInt64.self)
   }

@@ -1,8 +1,8 @@
 import ExactText
 
-// Who is in the cluster, as one member sees it.
+// The types that describe cluster members and updates about them.
 
-/// A member's name: 1 to 128 bytes of UTF-8, checked where it comes in.
+/// A member's name: 1 to 128 bytes of UTF-8, validated when it is decoded or configured.
 public struct MemberName: ComparedExactly, Sendable, CustomStringConvertible {
   /// The maximum length of a name in UTF-8.
   public static let maximumBytes = 128

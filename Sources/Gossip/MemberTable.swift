@@ -1,13 +1,13 @@
 import HashTreeCollections
 
-/// All members that this one has heard of and not forgotten, itself among them.
+/// The local view of all known members, including this one.
 struct MemberTable: Sendable {
   private let name: MemberName
   /// A persistent tree, whose copies share storage, so that the tables of ten thousand simulated members fit in memory.
   private var entries: TreeDictionary<MemberName, Member> = [:]
-  /// The others that are present.
+  /// The alive and suspected peers.
   private var order = ProbeOrder()
-  /// Those that failed or left, the latest last.
+  /// The members that failed or left, oldest departure first.
   private(set) var gone: [MemberName] = []
   /// A hash of each member's name, incarnation, profile and state. It treats suspected members as alive.
   private(set) var digest: UInt64 = 0
@@ -17,7 +17,7 @@ struct MemberTable: Sendable {
     set(me)
   }
 
-  // MARK: What is known
+  // MARK: Queries
 
   subscript(name: MemberName) -> Member? { entries[name] }
   var me: Member { entries[name]! }
@@ -29,7 +29,7 @@ struct MemberTable: Sendable {
   /// The number of alive and suspected members, including this one.
   var presentCount: Int { order.names.count + 1 }
 
-  /// Members that failed after a time. Only the latest are looked at: after a partition there may be thousands.
+  /// Returns members that failed after `time`. Checks only recent departures, as a partition can cause thousands.
   func failed(since time: Duration) -> [MemberName] {
     gone.suffix(64).filter { entries[$0]!.state == .failed && entries[$0]!.since > time }
   }
@@ -75,7 +75,7 @@ struct MemberTable: Sendable {
     remove(name)
   }
 
-  /// Forgets all that have been gone since before a time.
+  /// Removes the members that departed before `time`.
   /// - Returns: their names.
   mutating func reap(before time: Duration) -> [MemberName] {
     let old = gone.filter { entries[$0]!.since < time }
@@ -86,11 +86,11 @@ struct MemberTable: Sendable {
     return old
   }
 
-  /// Whom to probe next, if there is anybody.
+  /// Returns the next member to probe, or `nil` if there are no peers.
   mutating func takeProbeTarget(using generator: inout SeededGenerator) -> MemberName? { order.take(using: &generator) }
 
-  /// See `SWIM.acquaint`.
-  mutating func acquaint(with other: MemberTable, using generator: inout SeededGenerator) {
+  /// See `SWIM.copyMembers`.
+  mutating func copyMembers(from other: MemberTable, using generator: inout SeededGenerator) {
     entries = other.entries
     digest = other.digest
     order = other.order

@@ -4,7 +4,7 @@ struct Probes: Sendable {
   private struct Probe {
     let number: ProbeNumber
     let target: MemberName
-    /// When proxies are asked; `nil` once they are.
+    /// The deadline of the direct probe; `nil` once proxies have been asked.
     var directUntil: Duration?
     /// When the target is suspected.
     var until: Duration
@@ -38,7 +38,7 @@ struct Probes: Sendable {
   }
 
   /// Starts indirect probes of targets that have not responded, and ends probes that have timed out.
-  /// - Returns: a target that did not answer in time. To be called again until there is none.
+  /// - Returns: a target that timed out. Call repeatedly until it returns `nil`.
   mutating func advance(_ context: inout ProtocolContext) -> MemberName? {
     for index in inFlight.indices {
       guard let until = inFlight[index].directUntil, context.now >= until else { continue }
@@ -46,8 +46,8 @@ struct Probes: Sendable {
       inFlight[index].proxies = Self.askProxies(inFlight[index], &context)
       inFlight[index].silentProxies = inFlight[index].proxies
     }
-    while let place = inFlight.firstIndex(where: { context.now >= $0.until }) {
-      let probe = inFlight.remove(at: place)
+    while let index = inFlight.firstIndex(where: { context.now >= $0.until }) {
+      let probe = inFlight.remove(at: index)
       let member = context.members[probe.target]
       unanswered.note(probe.target, member, isDirect: false, at: context.now)
       // When the proxies answered, the target alone is silent, and this member is healthy. When they are silent too, or
@@ -58,7 +58,7 @@ struct Probes: Sendable {
     return nil
   }
 
-  /// - Returns: how many were asked.
+  /// Starts the indirect probe and returns the number of proxies.
   private static func askProxies(_ probe: Probe, _ context: inout ProtocolContext) -> Int {
     guard let member = context.members[probe.target] else { return 0 }
     let proxies = context.chooseProxies(for: probe.target)
@@ -73,8 +73,8 @@ struct Probes: Sendable {
   /// Completes the probe that an acknowledgement belongs to.
   /// - Parameter sender: the packet's source address; `nil` if the response came over the peer link.
   mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?, _ context: inout ProtocolContext) {
-    guard let place = inFlight.firstIndex(where: { $0.number == number }) else { return }
-    let probe = inFlight.remove(at: place)
+    guard let index = inFlight.firstIndex(where: { $0.number == number }) else { return }
+    let probe = inFlight.remove(at: index)
     let member = context.members[probe.target]
     // Before proxies were asked only the target can have answered, from whatever address.
     let isDirect = sender != nil && (probe.directUntil != nil || sender == member?.profile.address)
@@ -84,8 +84,8 @@ struct Probes: Sendable {
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
   mutating func deny(_ number: ProbeNumber) {
-    guard let place = inFlight.firstIndex(where: { $0.number == number }) else { return }
-    inFlight[place].silentProxies = max(0, inFlight[place].silentProxies - 1)
+    guard let index = inFlight.firstIndex(where: { $0.number == number }) else { return }
+    inFlight[index].silentProxies = max(0, inFlight[index].silentProxies - 1)
   }
 
   /// Cancels the probes of a target.

@@ -4,7 +4,7 @@ struct ProtocolContext: Sendable {
   let name: MemberName
   let settings: GossipSettings
   private(set) var now: Duration
-  /// What the date is when `now` is zero.
+  /// The wall-clock time at the origin of `now`.
   private var dateAtZero: Duration
   var generator: SeededGenerator
   var health: LocalHealth
@@ -73,7 +73,7 @@ struct ProtocolContext: Sendable {
     noteChange()
   }
 
-  /// Forgets members that have been gone for long.
+  /// Removes members that departed more than `reapAfter` ago.
   /// - Returns: their names.
   mutating func reapMembers() -> [MemberName] { members.reap(before: now - settings.reapAfter) }
 
@@ -87,14 +87,14 @@ struct ProtocolContext: Sendable {
       .prefix(settings.indirectProbes).compactMap { members[$0] }
   }
 
-  /// See `SWIM.acquaint`.
-  mutating func acquaint(with other: ProtocolContext) {
-    members.acquaint(with: other.members, using: &generator)
+  /// See `SWIM.copyMembers`.
+  mutating func copyMembers(from other: ProtocolContext) {
+    members.copyMembers(from: other.members, using: &generator)
     lastChange = now - settings.convergenceTime
     dissemination.dropUpdates()
   }
 
-  // MARK: Statements
+  // MARK: Updates
 
   /// Returns an update with a member's current state and this member as its source.
   func update(of member: Member) -> MemberUpdate {
@@ -104,7 +104,7 @@ struct ProtocolContext: Sendable {
     return update
   }
 
-  /// An update by which this member says that another is suspected or has failed; `nil` if that one is not known.
+  /// Returns an update that reports `target` as suspected or failed, or `nil` if the target is unknown.
   func accusation(_ state: MemberState, of target: MemberName) -> MemberUpdate? {
     guard let member = members[target] else { return nil }
     var update = update(of: member)

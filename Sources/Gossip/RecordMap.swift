@@ -41,13 +41,13 @@ public struct RecordMap: Sendable {
   }
 
   /// Drops the records that have expired by `date`, in milliseconds since 1970.
-  /// - Parameter keepingTrace: keeps the newest record of a kind that would become empty, as evidence that the kind was
+  /// - Parameter keepingNewest: keeps the newest record of a kind that would become empty, as evidence that it was
   ///   in use.
   /// - Returns: the dropped records.
   @discardableResult
-  public mutating func reap(date: UInt64, keepingTrace: Bool = false) -> [Record] {
+  public mutating func reap(date: UInt64, keepingNewest: Bool = false) -> [Record] {
     var expired = entries.winners.values.filter { hasExpired($0, at: date) }
-    if keepingTrace {
+    if keepingNewest {
       for (kind, records) in Dictionary(grouping: expired, by: \.kind) where records.count == counts[kind] {
         let newest = records.max { $1.isNewer(than: $0) }
         expired.removeAll { $0 == newest }

@@ -5,9 +5,9 @@ struct Relays: Sendable {
     let number: ProbeNumber
     let target: MemberName
     let address: MemberAddress
-    /// Whether the requester suspects the target, and has to hear of a refutation.
+    /// Whether the requester suspects the target, and so needs any refutation.
     let isSuspected: Bool
-    /// When the requester is told that there is no answer yet; `nil` once it was.
+    /// When to send the negative acknowledgement; `nil` once it is sent.
     var negativeAt: Duration?
     var until: Duration
     /// When to ping again; empty unless the request is urgent.
@@ -41,7 +41,7 @@ struct Relays: Sendable {
     context.send(Packet(.ping(ownNumber, target: target), updates: [suspicion].compactMap(\.self)), to: address)
   }
 
-  /// - Returns: whether the number is that of a relay, whose requester gets the answer.
+  /// Forwards an acknowledgement to the requester. Returns whether the number belongs to a relay.
   mutating func acknowledge(_ number: ProbeNumber, _ context: inout ProtocolContext) -> Bool {
     guard let relay = inFlight.removeValue(forKey: number) else { return false }
     Self.answer(.acknowledge(relay.number), relay, &context)

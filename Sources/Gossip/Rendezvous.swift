@@ -21,8 +21,8 @@ public enum Rendezvous {
   }
 }
 
-/// A hash that is the same on every machine and in every version: FNV-1a, with the finish of SplitMix64, since FNV
-/// alone leaves the high bits of similar strings alike.
+/// A hash that is the same on every machine and in every version: FNV-1a with the SplitMix64 finalizer, since FNV alone
+/// gives similar strings similar high bits.
 struct StableHash {
   private var state: UInt64 = 0xCBF2_9CE4_8422_2325
 

@@ -7,7 +7,7 @@ struct ReplayFilter: Sendable {
   /// Nonces per generation: a few minutes of one node's traffic in a large cluster.
   static let generation = 8192
 
-  /// - Returns: whether it is new.
+  /// Records a nonce and returns whether it is new.
   mutating func admit(_ nonce: UInt64) -> Bool {
     guard !recent.contains(nonce) && !older.contains(nonce) else { return false }
     if recent.count >= Self.generation { (older, recent) = (recent, []) }

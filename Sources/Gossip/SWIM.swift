@@ -7,14 +7,14 @@ import ExactText
 /// The time and the random seed come in as arguments; side effects go out as directives. This type applies updates and
 /// wires the following parts, each of which keeps its state private:
 ///
-/// | part | question |
+/// | part | responsibility |
 /// | --- | --- |
-/// | `MemberTable` | who is in the cluster? |
-/// | `FailureDetector` | who of them lives? |
-/// | `Dissemination` | what do the others have to hear? |
-/// | `AntiEntropy` | who knows something else? |
-/// | `NameConflict` | does anybody else bear this member's name? |
-/// | `ReplicatedFacts` | who owns which runner, and which records are there? |
+/// | `MemberTable` | tracks the members and their states |
+/// | `FailureDetector` | probes peers and times out suspicions |
+/// | `Dissemination` | queues updates for gossip |
+/// | `AntiEntropy` | detects and repairs diverged state |
+/// | `NameConflict` | detects another process with this member's name |
+/// | `ReplicatedFacts` | holds runner claims and records |
 public struct SWIM: Sendable {
   /// Versions of the protocol, lowest and highest, that this program speaks.
   public static let supportedProtocols: ClosedRange<UInt8> = 5...5
@@ -62,7 +62,7 @@ public struct SWIM: Sendable {
     context.dissemination.add(context.update(of: me))
   }
 
-  // MARK: What is known
+  // MARK: Queries
 
   /// The local member's name.
   public var name: MemberName { context.name }
@@ -74,7 +74,7 @@ public struct SWIM: Sendable {
   public var members: [Member] { context.members.all }
   /// The local view of a member; `nil` if it is unknown or forgotten.
   public subscript(name: MemberName) -> Member? { context.members[name] }
-  /// How many members are present, this one among them.
+  /// The number of alive and suspected members, including this one.
   public var present: Int { context.members.presentCount }
   /// The winning claims, sorted by runner name, including removals that have not expired.
   public var claims: [RunnerClaim] { facts.claims.all }
@@ -125,7 +125,7 @@ public struct SWIM: Sendable {
   /// - Parameter date: in milliseconds since 1970.
   public mutating func set(date: UInt64, at time: Duration) { context.set(date: date, at: time) }
 
-  /// When `advance` has something to do next.
+  /// The time at which `advance` must next be called.
   public var nextDeadline: Duration {
     min(nextGossip, nextPushPull, nextProbe, detector.nextDeadline ?? nextGossip)
   }
@@ -215,7 +215,7 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
-  // MARK: This member's own statements
+  // MARK: Local changes
 
   /// Publishes a changed local profile, such as a drain or a new address, under a new incarnation.
   /// - Precondition: the profile's strings are within their length limits.
@@ -257,7 +257,7 @@ public struct SWIM: Sendable {
   public mutating func restore(_ records: [Record]) {
     for record in records {
       // A record that forgets this member applies even if the file was copied from another node.
-      if facts.restore(record, date: date), record.name.rawValue.isExactly(name.rawValue) { followForgetting(record) }
+      if facts.restore(record, date: date), record.name.rawValue.isExactly(name.rawValue) { applyForgetRecord(record) }
     }
   }
 
@@ -329,12 +329,12 @@ public struct SWIM: Sendable {
   // MARK: Records
 
   private mutating func apply(_ record: Record) {
-    if facts.apply(record, &context) { followForgetting(record) }
+    if facts.apply(record, &context) { applyForgetRecord(record) }
   }
 
   /// Applies a `forgottenMember` record and ignores other kinds. If the record names this member, raises the
   /// incarnation, because peers now ignore the earlier ones.
-  private mutating func followForgetting(_ record: Record) {
+  private mutating func applyForgetRecord(_ record: Record) {
     guard let incarnation = record.forgottenIncarnation else { return }
     let subject = MemberName(record.name.rawValue)
     if subject == name {
@@ -361,5 +361,5 @@ public struct SWIM: Sendable {
 
   /// Copies another member's table and drops pending updates, to simulate an established cluster. The copies share
   /// storage, which allows ten thousand members. A real node joins through `merge`.
-  package mutating func acquaint(with other: SWIM) { context.acquaint(with: other.context) }
+  package mutating func copyMembers(from other: SWIM) { context.copyMembers(from: other.context) }
 }

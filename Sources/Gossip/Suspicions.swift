@@ -22,7 +22,7 @@ struct Suspicions: Sendable {
   private var numbers: [MemberName: ProbeNumber] = [:]
   private var pinged: [ProbeNumber: MemberName] = [:]
 
-  /// When `next` may have something; perhaps earlier than needed, never later.
+  /// A lower bound on the time of the next event.
   var nextEvent: Duration? { order.min?.time }
 
   mutating func begin(_ suspicion: Suspicion, of name: MemberName) {

@@ -1,5 +1,4 @@
-/// Members that answer probes only through proxies or over the peer link, or not at all: packets between them and this
-/// member are lost, though they live.
+/// Tracks members that miss direct probes. If such a member is alive, UDP packets to or from it are being lost.
 struct UnansweredProbes: Sendable {
   /// Probes in a row that the member itself did not answer.
   private struct Run {

@@ -86,7 +86,7 @@ package struct Simulator {
     generator = SeededGenerator(seed: seed)
     self.settings = settings
     for _ in 0..<count { add() }
-    if isAcquainted { acquaint() }
+    if isAcquainted { copyMembers() }
   }
 
   package static func name(_ number: Int) -> MemberName { MemberName("n\(number)") }
@@ -110,13 +110,13 @@ package struct Simulator {
       incarnation: Incarnation(incarnation), settings: settings, seed: generator.next(), now: now)
   }
 
-  private mutating func acquaint() {
+  private mutating func copyMembers() {
     var state = MembershipState()
     for node in nodes { state.updates += node.swim.state.updates }
     var first = nodes[0].swim
     _ = first.merge(state, at: now)
     for number in nodes.indices {
-      nodes[number].swim.acquaint(with: first)
+      nodes[number].swim.copyMembers(from: first)
       rearm(number)
     }
   }

@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* What statx(2) says of an open file. */
+/* The statx(2) fields of an open file. */
 struct hero_file {
   uint64_t mount; /* STATX_MNT_ID; 0 from a kernel before 5.8 */
   uint64_t device;
@@ -14,7 +14,7 @@ struct hero_file {
   uint32_t owner;
 };
 
-/* Opens a directory for reading, and nothing else: O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC. */
+/* Opens a directory for reading. Fails for symbolic links and other file types. */
 int hero_open_directory(int parent, const char *name);
 /* The same with O_PATH, which needs no permission on the directory. */
 int hero_open_directory_path(int parent, const char *name);

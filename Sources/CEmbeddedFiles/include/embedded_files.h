@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-/* A file of the repository as the binary carries it. */
+/* A repository file that is embedded in the binary. */
 struct hero_embedded_file {
   const char *name;
   const unsigned char *bytes;

@@ -1,4 +1,4 @@
-/* llhttp as Debian's node-llhttp ships it; the sources below are compiled from there, nothing is vendored.
- * Strict mode must be said before the header and before the sources, or they would disagree. */
+/* The header of Debian's node-llhttp; nothing is vendored. LLHTTP_STRICT_MODE must have the same value here and in the
+   .c files of this target. */
 #define LLHTTP_STRICT_MODE 1
 #include "/usr/share/include/llhttp/llhttp.h"
