@@ -29,7 +29,7 @@ public struct Method<Context: Sendable>: Sendable {
   /// the positions.
   private let names: [String]
   /// The field that receives a bare string passed instead of the `params` object.
-  private let alone: String?
+  private let shorthandField: String?
   /// Advice for the client when the response exceeds the size limit.
   public let tooBigHint: String
   private let body: Body
@@ -40,12 +40,13 @@ public struct Method<Context: Sendable>: Sendable {
   /// Creates a method that returns its result as a value.
   /// - Parameters:
   ///   - byName: additional parameters that cannot be passed by position.
-  ///   - alone: the field that receives a bare string passed instead of the `params` object.
+  ///   - shorthandField: the field that receives a bare string passed instead of the `params` object.
   public init(
-    parameters: [String] = [], byName: [String] = [], alone: String? = nil, tooBigHint: String = "ask for less",
+    parameters: [String] = [], byName: [String] = [], shorthandField: String? = nil,
+    tooBigHint: String = "ask for less",
     handler: @escaping Handler
   ) {
-    self.init(.makes(handler), parameters, byName, alone: alone, tooBigHint)
+    self.init(.makes(handler), parameters, byName, shorthandField: shorthandField, tooBigHint)
   }
 
   /// Creates a method that writes a possibly large result directly into the response, without building a JSON tree.
@@ -60,10 +61,12 @@ public struct Method<Context: Sendable>: Sendable {
     self.init(.opens(opener), parameters, byName, tooBigHint)
   }
 
-  private init(_ body: Body, _ parameters: [String], _ byName: [String], alone: String? = nil, _ tooBigHint: String) {
+  private init(
+    _ body: Body, _ parameters: [String], _ byName: [String], shorthandField: String? = nil, _ tooBigHint: String
+  ) {
     self.body = body
     self.parameters = parameters
-    self.alone = alone
+    self.shorthandField = shorthandField
     self.tooBigHint = tooBigHint
     wrapsObject = parameters == ["params"]
     names = parameters + byName
@@ -95,7 +98,7 @@ public struct Method<Context: Sendable>: Sendable {
   /// Names the values of a request's `params`: by position, by name, or, for a method whose one parameter is the
   /// object `params`, that object's fields directly.
   ///
-  /// A method whose only parameter is `params` receives that object's fields, or a bare string as the field `alone`.
+  /// A method whose only parameter is `params` receives that object's fields, or a bare string as the field `shorthandField`.
   func params(from value: JSON?) throws(JSONRPCError) -> Params {
     switch value {
     case nil, .null?: return wrapsObject ? Params(JSONObject(), path: "params") : Params(JSONObject())
@@ -106,8 +109,8 @@ public struct Method<Context: Sendable>: Sendable {
           expected: parameters.isEmpty
             ? "no values" : "at most \(parameters.count) values (\(parameters.joined(separator: ", ")))")
       }
-      if let alone, values.count == 1, case .string = values[0] {
-        return Params(JSONObject(members: [(key: alone, value: values[0])]), path: "params")
+      if let shorthandField, values.count == 1, case .string = values[0] {
+        return Params(JSONObject(members: [(key: shorthandField, value: values[0])]), path: "params")
       }
       let named = JSONObject(members: zip(parameters, values).map { (key: $0, value: $1) })
       if !wrapsObject { return Params(named) }

@@ -77,7 +77,8 @@ extension SupervisorAPI {
         _ = try authenticator.admit(.jobReading, params, call)
         return .null
       },
-      "job.logs": Method(parameters: ["params"], alone: "job_id") { (params, call) async throws(JSONRPCError) in
+      "job.logs": Method(parameters: ["params"], shorthandField: "job_id") {
+        (params, call) async throws(JSONRPCError) in
         try await logs(params, call)
       },
     ]
