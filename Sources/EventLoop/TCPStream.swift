@@ -14,7 +14,9 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
 
   /// Takes ownership of a connected, close-on-exec socket. If libuv rejects it, closes it and returns `nil`.
   static func adopt(_ descriptor: Int32, on loop: EventLoop) -> TCPStream? {
-    guard let stream = try? TCPStream(on: loop), uv_tcp_open(stream.pointer(), descriptor) == 0 else {
+    let stream = try? TCPStream(on: loop)
+    guard let stream, uv_tcp_open(stream.pointer(), descriptor) == 0 else {
+      stream?.close()
       Glibc.close(descriptor)
       return nil
     }
