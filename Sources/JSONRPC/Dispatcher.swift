@@ -37,11 +37,14 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Answers a request or a batch.
-  /// - Parameter capacity: the memory budget. Response bytes stay reserved until the caller releases them; temporary
-  ///   reservations are released here.
+  /// - Parameters:
+  ///   - capacity: the memory budget. Response bytes stay reserved until the caller releases them; temporary
+  ///     reservations are released here.
+  ///   - offload: parses a large body, which requests dispatched later may then overtake; `nil` parses in place.
   /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(
-    _ body: [UInt8], context: Context, capacity: any AnswerCapacity = UnboundedCapacity()
+    _ body: [UInt8], context: Context, capacity: any AnswerCapacity = UnboundedCapacity(),
+    offload: ParsedBody.Offload? = nil
   ) async -> Answer? {
     // Check the limits before building the tree: an empty object takes three bytes as text and a hundred once parsed.
     let scan = BatchScan(body)
@@ -49,46 +52,29 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       return Answer(refusal(.batchTooBig(limit: maximumBatch, count: count)))
     }
     // A body with too many values needs no reservation, since the parser rejects it before building anything.
-    let tree =
-      body.count > Cost.free && scan.values <= maximumValues(of: body) ? body.count + scan.values * Cost.value : 0
+    let limit = maximumValues(of: body)
+    let tree = body.count > Cost.free && scan.values <= limit ? body.count + scan.values * Cost.value : 0
     guard tree == 0 || capacity.take(tree) else { return Answer(refusal(.budgetExhausted)) }
     defer { if tree > 0 { capacity.giveBack(tree) } }
-    let value: JSON
-    let ids: WrittenIDs?
-    do { (value, ids) = try parse(body) } catch { return Answer(refusal(.parseError(error))) }
-    guard case .array(let requests) = value else { return await answer(to: value, ids?[0], context, capacity) }
+    let parsed: ParsedBody
+    do throws(JSONParseError) {
+      if let offload, body.count > ParsedBody.offloadThreshold {
+        parsed = try await offload { ParsedBody.parse(body, maximumValues: limit) }.get()
+      } else {
+        parsed = try ParsedBody.parse(body, maximumValues: limit).get()
+      }
+    } catch {
+      return Answer(refusal(.parseError(error)))
+    }
+    guard case .array(let requests) = parsed.value else {
+      return await answer(to: parsed.value, parsed.ids?[0], context, capacity)
+    }
     if requests.isEmpty { return Answer(refusal(.invalidRequest("the batch is empty"))) }
-    return await answer(toBatch: requests, ids, context, capacity).map { Answer($0) }
+    return await answer(toBatch: requests, parsed.ids, context, capacity).map { Answer($0) }
   }
 
   /// Serializes an error response with a null id, for a body that was rejected as a whole.
   public func refusal(_ error: JSONRPCError) -> [UInt8] { error.answer(to: .null) }
-
-  /// Parses a body. Also returns the verbatim ids if the parsed values may not preserve them.
-  private func parse(_ body: [UInt8]) throws(JSONParseError) -> (JSON, WrittenIDs?) {
-    do throws(JSONParseError) {
-      let value = try JSON.parse(body, maximumValues: maximumValues(of: body))
-      return (value, Self.losesID(value) ? WrittenIDs(body) : nil)
-    } catch {
-      let ids = WrittenIDs(body)
-      if ids.isEmpty { throw error }
-      return (try JSON.parse(ids.replaced, maximumValues: maximumValues(of: body)), ids)
-    }
-  }
-
-  /// Whether serializing a parsed id might change its spelling, as with `1e2` or `-0`.
-  private static func losesID(_ value: JSON) -> Bool {
-    switch value {
-    case .object(let call):
-      switch call["id"] {
-      case .double?, .int(0)?: true
-      default: false
-      }
-    case .array(let calls):
-      calls.contains { if case .object = $0 { losesID($0) } else { false } }
-    default: false
-    }
-  }
 
   /// Runs a batch with bounded concurrency. Calls start in order while the memory budget allows, and none starts after
   /// cancellation. Responses appear in completion order.

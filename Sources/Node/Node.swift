@@ -196,7 +196,7 @@ package actor Node {
       methods: methods.methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
     let endpoint = HTTPEndpoint(
-      dispatcher: dispatcher, authenticator: auth, metrics: metrics, document: document,
+      loop: loop, dispatcher: dispatcher, authenticator: auth, metrics: metrics, document: document,
       audit: trail, members: { MemberSite.all(in: registry) },
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }

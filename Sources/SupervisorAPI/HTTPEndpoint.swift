@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import HTTPServer
 import JSONRPC
@@ -6,6 +7,8 @@ import Supervisor
 /// Routes a node's HTTP requests: JSON-RPC by POST; probes, metrics, the OpenRPC document and the dashboard by GET.
 public struct HTTPEndpoint: Sendable {
   private let dispatcher: Dispatcher<APICall>
+  /// Parses large bodies off the loop, one at a time, so that the other pool threads stay free for the store.
+  private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
   private let metrics: Metrics
   private let document: [UInt8]
@@ -26,12 +29,14 @@ public struct HTTPEndpoint: Sendable {
   ///   - unreadiness: returns why the node is not ready, or `nil` if it is.
   ///   - notice: returns a warning to append to a successful `/ready` response.
   public init(
-    dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, document: JSON,
+    loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, document: JSON,
     audit: AuditTrail? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
     unreadiness: @escaping @Sendable () async -> String?,
     notice: @escaping @Sendable () async -> String? = { nil }
   ) {
     self.dispatcher = dispatcher
+    let parsing = SerialWork(on: loop)
+    offload = { await parsing.run($0) }
     self.authenticator = authenticator
     self.metrics = metrics
     self.document = document.serialized()
@@ -113,7 +118,7 @@ public struct HTTPEndpoint: Sendable {
     }
     let call = APICall(request)
     let capacity: any AnswerCapacity = request.capacity ?? UnboundedCapacity()
-    let answer = await dispatcher.dispatch(request.body, context: call, capacity: capacity)
+    let answer = await dispatcher.dispatch(request.body, context: call, capacity: capacity, offload: offload)
     if !call.wrongKeys.isEmpty { await authenticator.delayResponse(call) }
     guard let answer else { return .empty(200) }
     var response = HTTPResponse.json(answer.bytes)

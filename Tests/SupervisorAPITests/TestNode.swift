@@ -152,7 +152,7 @@ struct TestNode {
       maximumResponseBytes: options.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
     let endpoint = HTTPEndpoint(
-      dispatcher: dispatcher, authenticator: authenticator, metrics: metrics, document: document,
+      loop: loop, dispatcher: dispatcher, authenticator: authenticator, metrics: metrics, document: document,
       audit: options.audit,
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }

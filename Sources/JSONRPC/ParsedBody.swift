@@ -1,0 +1,42 @@
+/// The body of a request or a batch as a JSON value.
+public struct ParsedBody: Sendable {
+  /// Runs `parse` on another thread and returns its result.
+  public typealias Offload =
+    @Sendable (_ parse: @escaping @Sendable () -> Result<ParsedBody, JSONParseError>) async -> Result<
+      ParsedBody, JSONParseError
+    >
+
+  /// Bodies larger than this many bytes take a millisecond or more to parse, and are worth offloading.
+  static let offloadThreshold = 256 << 10
+
+  let value: JSON
+  /// The verbatim ids, if `value` may not preserve them.
+  let ids: WrittenIDs?
+
+  static func parse(_ body: [UInt8], maximumValues: Int) -> Result<ParsedBody, JSONParseError> {
+    Result { () throws(JSONParseError) in
+      do throws(JSONParseError) {
+        let value = try JSON.parse(body, maximumValues: maximumValues)
+        return ParsedBody(value: value, ids: losesID(value) ? WrittenIDs(body) : nil)
+      } catch {
+        let ids = WrittenIDs(body)
+        if ids.isEmpty { throw error }
+        return ParsedBody(value: try JSON.parse(ids.replaced, maximumValues: maximumValues), ids: ids)
+      }
+    }
+  }
+
+  /// Whether serializing a parsed id might change its spelling, as with `1e2` or `-0`.
+  private static func losesID(_ value: JSON) -> Bool {
+    switch value {
+    case .object(let call):
+      switch call["id"] {
+      case .double?, .int(0)?: true
+      default: false
+      }
+    case .array(let calls):
+      calls.contains { if case .object = $0 { losesID($0) } else { false } }
+    default: false
+    }
+  }
+}
