@@ -52,7 +52,7 @@ public actor RecordKeeper {
     self.onForget = onForget
     self.date = date
     file = RecordFile(path: path)
-    trusted = TrustedDate(former: file.date, date: date(), at: MonotonicClock.now)
+    trusted = TrustedDate(previousRun: file.date, date: date(), at: MonotonicClock.now)
     map = RecordMap(rules: rules)
     writeWaiters = Waiters(on: loop)
     for record in try file.read() where map.merge(record, date: Self.never) { onChange(record) }

@@ -14,21 +14,21 @@ struct TrustedDate: Sendable {
   private var start: (date: UInt64, time: Duration)
 
   /// - Parameters:
-  ///   - former: the date as the run before knew it, in milliseconds since 1970; 0 for none.
+  ///   - previousRun: the wall-clock time saved by the previous run, in milliseconds since 1970; 0 for none.
   ///   - date: the current wall-clock time, in the same unit.
   ///   - time: the monotonic time, from any origin.
-  init(former: UInt64, date: UInt64, at time: Duration) {
-    trusted = former
+  init(previousRun: UInt64, date: UInt64, at time: Duration) {
+    trusted = previousRun
     start = (date, time)
   }
 
   /// - Returns: the latest trusted date, capped at `date`.
   mutating func advance(to date: UInt64, at time: Duration) -> UInt64 {
-    let counted = Int64((time - start.time) / .milliseconds(1))
-    let moved = Int64(clamping: date) - Int64(clamping: start.date)
-    if abs(moved - counted) > Self.tolerance {
+    let monotonicElapsed = Int64((time - start.time) / .milliseconds(1))
+    let wallElapsed = Int64(clamping: date) - Int64(clamping: start.date)
+    if abs(wallElapsed - monotonicElapsed) > Self.tolerance {
       start = (date, time)
-    } else if counted >= Self.trial {
+    } else if monotonicElapsed >= Self.trial {
       trusted = max(trusted, date)
       start = (date, time)
     }

@@ -63,7 +63,7 @@ extension TLSError {
     case .untrusted(.revoked), .untrusted(.other): ["give the node a new certificate"]
     case .refused where isRefusedCertificate:
       ["pass a certificate that the node trusts with --tls-certificate and --tls-key"]
-    case .notTLS, .plainHTTP, .truncated: ["does it speak TLS there? without TLS it is http:// in place of https://"]
+    case .notTLS, .plainHTTP, .truncated: ["if the node does not serve TLS, use http:// in place of https://"]
     default: []
     }
   }

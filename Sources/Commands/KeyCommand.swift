@@ -43,7 +43,7 @@ struct KeyCreate: AsyncParsableCommand {
   var scope: [String]
   @Option(help: "A runner that it is limited to; may be repeated. (default: all)", completion: .runnerName)
   var runner: [String] = []
-  @Option(help: "The only caller_id that its jobs may have, whose limits then hold for the key. (default: any)")
+  @Option(help: "Restrict the key to this caller_id and apply the limits of that caller. (default: any)")
   var callerID: String?
   @Option(help: ArgumentHelp("When it expires, as RFC 3339. (default: never)", valueName: "time"))
   var expiresAt: String?

@@ -7,6 +7,7 @@ import Terminal
 /// discovers new jobs through cluster events.
 struct RunnerLogs {
   let runner: String
+  /// Fetches job output from the node and prints it.
   let copy: JobLogCopy
   /// The number of trailing lines to print of jobs that have already started.
   let tail: Int?
@@ -35,7 +36,7 @@ struct RunnerLogs {
     let followed = FollowedJobs(maxConcurrent: Self.maxConcurrent)
     try await withThrowingDiscardingTaskGroup { group in
       func begin(_ job: String, attempt: Int64, byEvent: Bool) {
-        guard followed.begins(job, attempt: attempt, byEvent: byEvent) else { return }
+        guard followed.recordStart(job, attempt: attempt, byEvent: byEvent) else { return }
         group.addTask {
           var next: String? = job
           var tail = byEvent ? nil : tail
@@ -129,7 +130,7 @@ final class FollowedJobs: Sendable {
   /// Records that a job has started.
   /// - Parameter byEvent: whether an event reported the start (once per attempt), rather than a query.
   /// - Returns: whether the caller should start a new task to follow the job.
-  func begins(_ job: String, attempt: Int64, byEvent: Bool) -> Bool {
+  func recordStart(_ job: String, attempt: Int64, byEvent: Bool) -> Bool {
     state.withLock { state in
       if let printed = state.printed[job], byEvent {
         if attempt >= printed { state.printed[job] = nil }

@@ -110,7 +110,7 @@ struct SettingReader {
     return node[key].flatMap { kind.read($0, "\(path + key)", findings) }
   }
 
-  /// Returns a user-defined list or object, empty if absent. Untyped layers supply it as JSON text.
+  /// Returns a user-defined list or object, empty if absent. Text-only sources supply it as JSON.
   private mutating func structure(
     _ key: String, expected: String, empty: SettingNode.Value, schema: (SettingNode) -> SettingNode.Value
   ) -> SettingNode {

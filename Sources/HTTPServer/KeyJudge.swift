@@ -1,6 +1,7 @@
 /// Tells the server whether a request is authenticated. The application defines what a key is and where it appears.
 ///
-/// The server calls it on the loop, and only for messages large enough to count against a budget. It must not block.
+/// The server calls it on the loop, and only for messages large enough to count against a memory budget.
+/// It must not block.
 public protocol KeyJudge: Sendable {
   /// Whether the header fields of a request carry a valid key. Called before the body arrives.
   func hasValidKey(_ headers: HTTPHeaders) -> Bool

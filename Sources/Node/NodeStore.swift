@@ -77,7 +77,7 @@ enum NodeStore: Sendable {
           .init(
             "hero_store_clock_leap_seconds", "gauge",
             "How far the date is ahead of where the store expected it, until that is confirmed; 0 when it is not.",
-            Double(await store.unconfirmedLeap ?? 0) / 1000)
+            Double(await store.unconfirmedClockJump ?? 0) / 1000)
         ]
     case .postgres(let store, _):
       let counts = await store.statistics
@@ -107,10 +107,10 @@ enum NodeStore: Sendable {
 
   /// Returns a notice for the operator if the store has seen an unconfirmed clock jump.
   func clockNotice() async -> String? {
-    guard case .sqlite(let store) = self, let leap = await store.unconfirmedLeap else { return nil }
+    guard case .sqlite(let store) = self, let jump = await store.unconfirmedClockJump else { return nil }
     return """
-      the date is \(Duration.milliseconds(abs(leap)).components.seconds) s \(leap < 0 ? "behind" : "ahead of") where the \
-      store expected it: finished jobs are kept longer until this is confirmed
+      the date is \(Duration.milliseconds(abs(jump)).components.seconds) s \(jump < 0 ? "behind" : "ahead of") \
+      where the store expected it: finished jobs are kept longer until this is confirmed
       """
   }
 

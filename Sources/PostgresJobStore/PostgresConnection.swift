@@ -61,6 +61,7 @@ final class PostgresConnection: @unchecked Sendable {
   private var flight: Flight?
   /// The SQL of the prepared statements, by name.
   private var prepared: [String: String] = [:]
+  /// Why the connection ended; `nil` while it is open.
   private(set) var end: PostgresError?
   /// The server's identity, once it has been queried.
   var server: DatabaseServer?
@@ -317,12 +318,14 @@ final class PostgresConnection: @unchecked Sendable {
     func field(_ code: Character) -> String {
       PQresultErrorField(result, Int32(code.asciiValue!)).map { String(cString: $0) } ?? ""
     }
+    // "C" is PG_DIAG_SQLSTATE and "M" is PG_DIAG_MESSAGE_PRIMARY.
     return .refused(state: field("C"), message: PostgresError.inOneLine(field("M")))
   }
 
   /// Records a warning. A COMMIT whose wait for the standby is cancelled succeeds with a warning (PostgreSQL
   /// documentation, "Synchronous Replication"), and must not count as a success.
   private func warned(by notice: OpaquePointer) {
+    // SQLSTATE 01000 is a generic warning.
     guard flight != nil, case .refused("01000", let message) = Self.error(notice) else { return }
     flight!.warning = message
   }
@@ -331,6 +334,7 @@ final class PostgresConnection: @unchecked Sendable {
   private func finish() {
     guard var flight else { return }
     if flight.error == nil, let warning = flight.warning {
+      // SQLSTATE 40003 is statement_completion_unknown.
       flight.error = .refused(state: "40003", message: warning)
       self.flight = flight
     }

@@ -9,7 +9,8 @@ final class StoreContext {
   let session: Int64
   let loop: EventLoop
   let logger: Logger
-  /// Starts a task on the actor that owns the parts. It retains the actor, which sets it before it starts any part.
+  /// Starts a task on the actor that owns the parts. The closure retains the actor, which must set this property
+  /// before starting any part.
   var makeTask: ((@escaping () async -> Void) -> Task<Void, Never>)!
   private let background: BackgroundTasks
 

@@ -93,9 +93,9 @@ final class RecordTable {
   func add(_ step: PendingStep, onDisk: JobRecord?) throws(JobStoreError) { try unwritten.add(step, onDisk: onDisk) }
 
   /// Makes a committed record visible, and returns the one that it replaces.
-  func written(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
+  func markCommitted(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
     if let record { cache.insert(record) } else { cache.remove(id) }
-    return unwritten.written(id, record)
+    return unwritten.markCommitted(id, record)
   }
 
   /// Marks a step as committed, and returns the record on disk.

@@ -27,7 +27,7 @@ final class RetentionClock: Sendable {
       logger.warning(
         """
         the clock jumped, or this machine was off: finished jobs are kept that much longer, because retention counts \
-        the time that has certainly passed
+        only verified elapsed time
         """, metadata: ["seconds": "\(jump.milliseconds / 1000)"])
     case .returned: logger.notice("the date is back where it was before its jump")
     case .confirmed: logger.notice("the date has been steady for a day since its jump, and is accepted as correct")

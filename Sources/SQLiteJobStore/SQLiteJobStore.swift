@@ -145,7 +145,7 @@ public actor SQLiteJobStore: JobStore {
   private func sweep() async { await sweeper.run() }
 
   /// The size of an unconfirmed wall-clock jump in milliseconds, negative if backwards; `nil` if there is none.
-  public var unconfirmedLeap: Int64? { clock.read().jump?.milliseconds }
+  public var unconfirmedClockJump: Int64? { clock.read().jump?.milliseconds }
 
   /// Accepts the wall clock as correct after a jump.
   /// - Returns: the size of the jump in milliseconds; 0 if there was none to confirm.
@@ -302,7 +302,7 @@ public actor SQLiteJobStore: JobStore {
   private func publish(_ commit: Commit, except existing: Set<JobID>) {
     for change in commit.changes where !existing.contains(change.id) {
       let id = change.id
-      let before = records.written(id, change.record)
+      let before = records.markCommitted(id, change.record)
       finishedJobs.update { $0.replace(before, by: change.record) }
       waitingJobs.update { $0.replace(before, by: change.record) }
       if change.replaces || change.record == nil { ends.resolve(id, .failure(.notFound(id))) }

@@ -30,7 +30,7 @@ struct UnwrittenJobs {
 
   /// Records a job's newly committed state.
   /// - Returns: the record that was on disk before.
-  mutating func written(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
+  mutating func markCommitted(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
     defer { entries[id]!.onDisk = record }
     return entries[id]!.onDisk
   }

@@ -5,7 +5,7 @@ struct HTTPAnswer: Sendable {
   var body: [UInt8]
   /// Whether the connection can be used again.
   var keepsAlive: Bool
-  /// The value of `Hero-Unreachable`, empty without one.
+  /// The `Hero-Unreachable` header, which lists the nodes whose data is missing; empty if absent.
   var unreachable = ""
 }
 

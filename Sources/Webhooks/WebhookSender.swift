@@ -132,7 +132,7 @@ actor WebhookSender {
     if Task.isCancelled { return }
     guard let problem else {
       delivered += 1
-      if self.problem != nil { logger.info("a webhook answers again") }
+      if self.problem != nil { logger.info("webhook delivery recovered") }
       self.problem = nil
       return await finish(event)
     }
@@ -175,6 +175,7 @@ actor WebhookSender {
           let status = hero_post(
             hook.url, message.headers(signedBy: hook.secrets, at: time).joined(separator: "\n"), message.body,
             message.body.count, hook.authorities, hook.allowsPrivate ? 1 : 0, &error, error.count)
+          // Status 0 means that the request failed without an HTTP status.
           if status == 0 { return Webhooks.text(error) }
           return (200..<300).contains(status) ? nil : "status \(status)"
         }, late: { (_: String?) in })

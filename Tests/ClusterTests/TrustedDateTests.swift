@@ -15,14 +15,14 @@ struct TrustedDateTests {
 
   @Test("is the one that two runs have seen, or that was steady for a day")
   func values() {
-    var ahead = TrustedDate(former: 100 * Self.day, date: 9000 * Self.day, at: .zero)
+    var ahead = TrustedDate(previousRun: 100 * Self.day, date: 9000 * Self.day, at: .zero)
     #expect(ahead.advance(to: 9000 * Self.day, at: .seconds(1)) == 100 * Self.day)
     // A time server sets it right.
     #expect(ahead.advance(to: 101 * Self.day, at: .seconds(60)) == 100 * Self.day)
     #expect(ahead.advance(to: 102 * Self.day - 1, at: .seconds(86_459)) == 100 * Self.day)
     #expect(ahead.advance(to: 102 * Self.day, at: .seconds(86_460)) == 102 * Self.day)
     // The run before was the one whose clock was ahead.
-    var back = TrustedDate(former: 9000 * Self.day, date: 100 * Self.day, at: .zero)
+    var back = TrustedDate(previousRun: 9000 * Self.day, date: 100 * Self.day, at: .zero)
     #expect(back.advance(to: 100 * Self.day, at: .zero) == 100 * Self.day)
   }
 

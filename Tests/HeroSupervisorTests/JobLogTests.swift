@@ -32,16 +32,16 @@ struct JobLogTests {
   @Test("each start of a job is followed once, whether it was found or an event told of it")
   func followed() {
     let jobs = FollowedJobs(maxConcurrent: 2)
-    #expect(jobs.begins("a", attempt: 1, byEvent: false))
+    #expect(jobs.recordStart("a", attempt: 1, byEvent: false))
     #expect(jobs.next(after: "a", attempt: 1) == nil)
     // The event of the start that was found.
-    #expect(!jobs.begins("a", attempt: 1, byEvent: true))
-    #expect(jobs.begins("a", attempt: 2, byEvent: true))
+    #expect(!jobs.recordStart("a", attempt: 1, byEvent: true))
+    #expect(jobs.recordStart("a", attempt: 2, byEvent: true))
     // It starts again while its last lines are printed.
-    #expect(!jobs.begins("a", attempt: 3, byEvent: true))
+    #expect(!jobs.recordStart("a", attempt: 3, byEvent: true))
     #expect(jobs.next(after: "a", attempt: 2) == "a")
-    #expect(jobs.begins("b", attempt: 1, byEvent: true))
-    #expect(!jobs.begins("c", attempt: 1, byEvent: true))
+    #expect(jobs.recordStart("b", attempt: 1, byEvent: true))
+    #expect(!jobs.recordStart("c", attempt: 1, byEvent: true))
     #expect(jobs.next(after: "b", attempt: nil) == "c")
     #expect(jobs.next(after: "c", attempt: 1) == nil && jobs.next(after: "a", attempt: 3) == nil)
   }

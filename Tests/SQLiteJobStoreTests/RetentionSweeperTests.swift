@@ -152,20 +152,20 @@ struct RetentionSweeperTests {
   func unconfirmed() async throws {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open(options(days: 7))
-      #expect(await store.unconfirmedLeap == nil)
+      #expect(await store.unconfirmedClockJump == nil)
       clocks.jump(hours: 240, boot: false)
-      #expect(await store.unconfirmedLeap == 240 * 3_600_000)
+      #expect(await store.unconfirmedClockJump == 240 * 3_600_000)
       await fixture.close(store)
       let again = try await fixture.open(options(days: 7))
-      #expect(await again.unconfirmedLeap == 240 * 3_600_000)
+      #expect(await again.unconfirmedClockJump == 240 * 3_600_000)
       clocks.pass(hours: 23)
-      #expect(await again.unconfirmedLeap == 240 * 3_600_000)
+      #expect(await again.unconfirmedClockJump == 240 * 3_600_000)
       clocks.pass(hours: 2)
-      #expect(await again.unconfirmedLeap == nil)
+      #expect(await again.unconfirmedClockJump == nil)
       clocks.jump(hours: -240, boot: false)
-      #expect(await again.unconfirmedLeap == -240 * 3_600_000)
+      #expect(await again.unconfirmedClockJump == -240 * 3_600_000)
       clocks.jump(hours: 240, boot: false)
-      #expect(await again.unconfirmedLeap == nil)
+      #expect(await again.unconfirmedClockJump == nil)
     }
   }
 

@@ -32,7 +32,7 @@ public enum LogPlace: Hashable, Sendable {
   case after(Int64)
   /// From the first event that was logged at or after this instant.
   case since(Timestamp)
-  /// The last events.
+  /// At the tail of the log, returning its most recent events.
   case end
 }
 

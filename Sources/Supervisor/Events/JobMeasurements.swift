@@ -26,7 +26,7 @@ public final class JobMeasurements: Sendable {
 
   func adopted(_ runners: Int) { adopted.add(UInt64(runners), ordering: .relaxed) }
 
-  /// Jobs that did not complete, though they were started more than once.
+  /// The number of jobs that ended unsuccessfully after at least one retry.
   public var exhausted: UInt64 { exhaustions.load(ordering: .relaxed) }
 
   /// When the latest job counted in `exhausted` ended; `nil` if there was none.

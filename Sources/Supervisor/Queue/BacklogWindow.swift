@@ -31,12 +31,12 @@ struct BacklogWindow: Sendable {
   /// Records a newly enqueued job.
   /// - Returns: whether to keep it in memory; if not, a later page contains it.
   mutating func admit(_ ticket: Backlog.Ticket) -> Bool {
-    if isComplete || reaches(ticket) { return true }
+    if isComplete || belongsInMemory(ticket) { return true }
     reading?.queued[ticket.id] = ticket
     return false
   }
 
-  private func reaches(_ ticket: Backlog.Ticket) -> Bool {
+  private func belongsInMemory(_ ticket: Backlog.Ticket) -> Bool {
     ticket.timing.value != nil || ticket.position <= horizons[ticket.runner] ?? .max
   }
 
@@ -99,7 +99,7 @@ struct BacklogWindow: Sendable {
       horizons[runner] = isTruncated ? end : nil
     }
     setHorizon()
-    return tickets + reading.queued.values.filter(reaches)
+    return tickets + reading.queued.values.filter(belongsInMemory)
   }
 
   private mutating func setHorizon() { horizon = horizons.values.min() ?? .max }

@@ -40,17 +40,17 @@ actor PlacementLoop: NodeActor {
       view.learn(labels, of: node)
       loop.execute { schedule.request() }
     }
-    for name in Set(local.configured.keys).union(context.overrides.names) { learnDemand(of: name) }
+    for name in Set(local.configured.keys).union(context.overrides.names) { refreshConstraints(of: name) }
     context.overrides.observe { [weak self, local, context] name in
       Task(executorPreference: context.loop) {
         await local.adjust(name)
-        await self?.learnDemand(of: name)
+        await self?.refreshConstraints(of: name)
       }
     }
   }
 
   /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
-  private func learnDemand(of name: RunnerName) {
+  private func refreshConstraints(of name: RunnerName) {
     let settings = local.configured[name]
     let overrides = context.overrides[name]
     var demand = settings?.nodes ?? NodeDemand()
@@ -179,7 +179,7 @@ actor PlacementLoop: NodeActor {
       try await hostInBatches(entries) { view.ownership.isOrphan($0.name) }
       let adopted = entries.filter { view.claim(of: $0.name)?.owner == node.member }
       if !adopted.isEmpty { report("runners adopted", adopted, count: adopted.count) }
-    case .vacant(let count):
+    case .vacant(adopted: let count):
       try await hostInBatches(entries) { _ in true }
       report("runners taken over", entries, count: count)
     }

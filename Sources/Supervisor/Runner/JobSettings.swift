@@ -5,7 +5,7 @@ import Logging
 public struct JobSettings: Sendable {
   /// This node's name, which jobs see as `HERO_NODE`.
   public var node: NodeName
-  /// Identity of the data directory; every child carries it (`Orphans`).
+  /// Identity of the data directory; set in each job's environment so that `Orphans` can find its processes.
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
@@ -77,6 +77,7 @@ public final class RunnerContext: Sendable {
   let lifecycle = NodeLifecycle()
   /// Tasks that end when the node shuts down, before it leaves its cluster.
   let tasks: BackgroundTasks
+  /// The jobs that this node's runners are responsible for; unrelated to a queue being on hold.
   let held: HeldJobs
   let dependencies: JobDependencies
   let gate: StartGate

@@ -54,7 +54,7 @@ public actor Subscriptions {
   ///   - event: the method of the notifications.
   ///   - parameters: the positional parameters of `NAME.subscribe`.
   ///   - byName: its additional parameters, accepted by name only.
-  ///   - admit: checks the key of a call, before anything else (`true`), and again before each event (`false`).
+  ///   - admit: checks the call's key on arrival (`isNew` is true) and again before each event (`isNew` is false).
   ///   - open: checks the parameters and the key's permissions, and creates the source.
   public static func methods(
     _ name: String, event: String, parameters: [String] = [], byName: [String] = ["secret"],
