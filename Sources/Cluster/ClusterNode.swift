@@ -26,14 +26,14 @@ public actor ClusterNode {
   public nonisolated let name: MemberName
   let logger: Logger
   private let onEvent: @Sendable (Event) -> Void
-  private let server: @Sendable ([UInt8]) async -> [UInt8]
+  private let executeCall: @Sendable ([UInt8]) async -> [UInt8]
 
   let records: RecordKeeper?
   private let tasks: ClusterTasks
   private let previousRun: PeerSnapshot
   private var keyring: Keyring
-  private var refusalLog = LogThrottle()
-  private var counterLog = LogThrottle()
+  private var refusalLogThrottle = LogThrottle()
+  private var counterLogThrottle = LogThrottle()
 
   // The parts, which `start` creates.
   private(set) var gossip: GossipNode?
@@ -60,7 +60,7 @@ public actor ClusterNode {
     self.records = records
     self.loop = loop
     self.logger = logger
-    self.server = server
+    self.executeCall = server
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
     tasks = ClusterTasks(on: loop)
@@ -69,9 +69,13 @@ public actor ClusterNode {
 
   // MARK: Start
 
+  /// The size limit of an encrypted gossip packet; with IP and UDP headers it fits Ethernet's MTU of 1500 bytes.
+  private static let maximumDatagramBytes = 1400
+
   /// Binds the cluster port and starts serving gossip and peer links.
   /// - Throws: the error of bind(2) or listen(2).
   public func start() async throws(UVError) {
+    // The address is a placeholder until the port is bound.
     var hello = Hello(
       name: name,
       profile: MemberProfile(
@@ -92,7 +96,7 @@ public actor ClusterNode {
     await records?.attach(self)
     var swim = SWIM(
       name: name, profile: hello.profile, incarnation: snapshot.incarnation, settings: configuration.settings,
-      maximumPacketBytes: 1400 - Keyring.overhead, records: records?.rules ?? RecordRules(),
+      maximumPacketBytes: Self.maximumDatagramBytes - Keyring.overhead, records: records?.rules ?? RecordRules(),
       seed: UInt64.random(in: .min ... .max), now: GossipNode.now, date: GossipNode.date)
     swim.restore(await records?.records ?? [])
     let gossip = GossipNode(swim, keyring: keyring, on: loop, onDirective: eventHandler { $0.handle($1) })
@@ -240,7 +244,7 @@ public actor ClusterNode {
 
   private func serve(_ channel: LinkChannel, _ message: [UInt8]) async -> [UInt8] {
     switch channel {
-    case .invocation: await server(message)
+    case .invocation: await executeCall(message)
     case .pushPull: await pushPull?.respond(message) ?? []
     }
   }
@@ -262,20 +266,21 @@ public actor ClusterNode {
         // Wait before redialling: the peer may have closed the link in favour of another node with this name.
         monitor?.assumeIsolated { $0.connect(peer, after: .milliseconds(500)) }
       }
-    case .refused(let refusal, let address): refused(refusal, address)
+    case .refused(let refusal, let address): linkRefused(refusal, at: address)
     }
   }
 
-  private func refused(_ refusal: LinkRefusal, _ address: String) {
+  private func linkRefused(_ refusal: LinkRefusal, at address: String) {
     if case .sameName(let other) = refusal, let reason = identity?.assumeIsolated({ $0.resolveConflict(with: other) }) {
       onEvent(.mustStop(reason))
     }
-    guard let omitted = refusalLog.admit(at: MonotonicClock.now) else { return }
+    guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",
       metadata: ["peer": "\(address)", "reason": "\(refusal)", "others": "\(omitted)"])
   }
 
+  /// Runs `body` on the SWIM state with the current time, and executes the directives that it returns.
   private func perform(_ body: sending (inout SWIM, Duration) -> [SWIM.Directive]) {
     gossip?.assumeIsolated { $0.perform(body) }
   }
@@ -284,11 +289,11 @@ public actor ClusterNode {
     guard !isClosed else { return }
     switch directive {
     case .send: break
-    case .changed(let member): changed(member)
+    case .changed(let member): memberChanged(member)
     case .claimed(let claim): onEvent(.claim(claim))
-    case .forgotten(let peer): forgotten(peer)
+    case .forgotten(let peer): memberForgotten(peer)
     case .counterRejected(let counter):
-      guard let omitted = counterLog.admit(at: MonotonicClock.now) else { return }
+      guard let omitted = counterLogThrottle.admit(at: MonotonicClock.now) else { return }
       logger.warning(
         "an update was rejected: its counter is implausibly high",
         metadata: [
@@ -309,7 +314,7 @@ public actor ClusterNode {
     }
   }
 
-  private func changed(_ member: Member) {
+  private func memberChanged(_ member: Member) {
     guard member.name != name else { return }
     logger.info(
       "member \(member.state)", metadata: ["member": "\(member.name)", "address": "\(member.profile.address)"])
@@ -327,7 +332,7 @@ public actor ClusterNode {
     snapshots?.assumeIsolated { $0.schedule() }
   }
 
-  private func forgotten(_ peer: MemberName) {
+  private func memberForgotten(_ peer: MemberName) {
     logger.notice("member forgotten", metadata: ["member": "\(peer)"])
     tasks.start(on: self) { node in
       // Emit a member event so that observers refresh their member lists.
@@ -336,6 +341,7 @@ public actor ClusterNode {
     snapshots?.assumeIsolated { $0.schedule() }
   }
 
+  /// Pings a peer over its link, and counts a pong as the acknowledgement of the SWIM probe `number`.
   private func probe(_ peer: MemberName, _ number: ProbeNumber) async {
     guard let link = await links?.link(to: peer), await link.ping() else { return }
     perform { $0.acknowledged(number, at: $1) }
@@ -344,11 +350,11 @@ public actor ClusterNode {
   // MARK: Connectivity
 
   /// The polling interval. A fault is an absence of traffic, so no event signals it.
-  private static let interval = Duration.seconds(5)
+  private static let linkCheckInterval = Duration.seconds(5)
 
   /// Checks certificate expiry and connectivity periodically until the node closes.
   private func watchLinks() async {
-    while (try? await loop.sleep(for: Self.interval)) != nil, !isClosed {
+    while (try? await loop.sleep(for: Self.linkCheckInterval)) != nil, !isClosed {
       // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
       await links?.endExpired(at: Int64(GossipNode.date / 1000))
       if let faults = await monitor?.check() { onEvent(.faults(faults)) }

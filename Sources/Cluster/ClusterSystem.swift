@@ -126,6 +126,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   /// Sends a call and returns the response if it holds a value; otherwise throws the remote error.
   private func call(_ id: ActorID, _ target: RemoteCallTarget, _ invocation: InvocationEncoder) async throws -> [UInt8]
   {
+    // 160 bytes is an estimate for the actor ID, the function's name and the origin.
     var writer = WireWriter(capacity: 160 + invocation.arguments.bytes.count)
     writer.add(id)
     writer.add(target.identifier)
@@ -151,6 +152,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     }
   }
 
+  /// The first byte of a response, which says what follows.
   enum Outcome: UInt8 {
     case value = 1
     /// An error of the type that distributed functions throw.
@@ -178,7 +180,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
         try await carryOut(function, on: actor, arguments, handler)
       }
     } catch {
-      handler.failed("\(error)")
+      handler.fail(reason: "\(error)")
     }
     return handler.outcome
   }
@@ -233,6 +235,7 @@ public final class ClusterResultHandler: DistributedTargetInvocationResultHandle
   public typealias SerializationRequirement = WireValue
 
   private let system: ClusterSystem
+  /// The encoded response: a `ClusterSystem.Outcome` byte, then the value or error.
   private(set) var outcome: [UInt8] = []
   init(_ system: ClusterSystem) { self.system = system }
 
@@ -247,8 +250,8 @@ public final class ClusterResultHandler: DistributedTargetInvocationResultHandle
     outcome = writer.bytes
   }
   func fail(_ error: any Error) {
-    guard let bytes = system.encodeError(error) else { return failed("\(error)") }
+    guard let bytes = system.encodeError(error) else { return fail(reason: "\(error)") }
     outcome = [ClusterSystem.Outcome.error.rawValue] + bytes
   }
-  func failed(_ reason: String) { outcome = [ClusterSystem.Outcome.failure.rawValue] + Array(reason.utf8) }
+  func fail(reason: String) { outcome = [ClusterSystem.Outcome.failure.rawValue] + Array(reason.utf8) }
 }

@@ -12,7 +12,7 @@ actor Discovery {
   /// Why this node has found none of its seeds or former peers.
   private var failures = JoinFailures()
   /// Whether background discovery has started.
-  private var isSeeking = false
+  private var isSearchingInBackground = false
   /// The most recently resolved addresses of each seed.
   private var seedAddresses: [String: [MemberAddress]] = [:]
 
@@ -28,16 +28,16 @@ actor Discovery {
     guard !node.isClosed else { return false }
     let (results, result) = AsyncStream<Bool>.makeStream()
     // Run as a background task of this node, so that `close` cancels it.
-    node.tasks.start(on: self) { result.yield(await $0.search()) }
+    node.tasks.start(on: self) { result.yield(await $0.searchUntilJoinTimeout()) }
     for await hasFound in results { return hasFound }
     return false
   }
 
-  private func search() async -> Bool {
+  private func searchUntilJoinTimeout() async -> Bool {
     let deadline = MonotonicClock.now + node.configuration.joinTimeout
     var (isFirst, isAlone) = (true, false)
     while !node.isClosed {
-      let search = await seek(until: deadline)
+      let search = await searchOnce(until: deadline)
       isAlone = search.isAlone
       failures.record(search.reasons, hasFound: search.hasFound)
       if await identity.hasToStop || search.hasFound || isAlone || MonotonicClock.now >= deadline { break }
@@ -54,22 +54,23 @@ actor Discovery {
         "no seed answered, this node goes on alone and keeps trying",
         metadata: ["reasons": "\(failures.reason ?? "timed out")"])
     }
-    if !isSeeking {
-      isSeeking = true
-      node.tasks.start(on: self) { await $0.keepSeeking() }
+    if !isSearchingInBackground {
+      isSearchingInBackground = true
+      node.tasks.start(on: self) { await $0.searchInBackground() }
     }
     return others > 0
   }
 
   /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it. Otherwise
   /// resolves the seeds periodically for gossip: a seed that is not a member may belong to another partition.
-  private func keepSeeking() async {
+  private func searchInBackground() async {
     for round in 1... {
       if await !node.peers().isEmpty { failures = JoinFailures() }
       guard (try? await node.loop.sleep(for: .seconds(5))) != nil, !node.isClosed else { return }
       if await node.peers().isEmpty {
-        logFailures(await seek(until: MonotonicClock.now + node.configuration.joinTimeout))
+        logFailures(await searchOnce(until: MonotonicClock.now + node.configuration.joinTimeout))
       } else if round.isMultiple(of: 12) {
+        // Every twelfth round is once a minute.
         for seed in node.configuration.seeds { _ = try? await lookUp(seed) }
       }
     }
@@ -91,13 +92,14 @@ actor Discovery {
     node.logger.warning("this node still cannot join its cluster", metadata: ["reasons": "\(reason)"])
   }
 
-  // MARK: Seeking
+  // MARK: One round
 
   /// The outcome of one discovery round.
   private struct Search {
     var hasFound = false
     /// Whether the round timed out or was cancelled before all results were in.
     var isCutShort = false
+    /// `loopbackOfSeed` is the seed's index if the failed address is a loopback address of a seed.
     var failures: [(reason: String, loopbackOfSeed: Int?)] = []
     /// The indices of seeds that resolve to this node itself.
     var ownSeeds: Set<Int> = []
@@ -121,7 +123,7 @@ actor Discovery {
 
   /// Runs push-pulls with all seeds and former peers concurrently and returns at the first success, so that an
   /// unresolvable or unresponsive seed does not delay joining.
-  private func seek(until deadline: Duration) async -> Search {
+  private func searchOnce(until deadline: Duration) async -> Search {
     var search = Search()
     guard !node.isClosed else { return search }
     let (events, event) = AsyncStream<SearchEvent>.makeStream()
@@ -129,17 +131,18 @@ actor Discovery {
     defer { timer.close() }
     timer.schedule(after: deadline - MonotonicClock.now) { event.yield(.timeIsUp) }
     let formerPeers = await snapshots.snapshot.peers
-    var waiting = node.configuration.seeds.count + formerPeers.count
-    for (number, seed) in node.configuration.seeds.enumerated() {
-      node.tasks.start(on: self) { await $0.contact(seed: seed, number, event) }
+    var pendingResults = node.configuration.seeds.count + formerPeers.count
+    for (seedIndex, seed) in node.configuration.seeds.enumerated() {
+      node.tasks.start(on: self) { await $0.contact(seed: seed, seedIndex, event) }
     }
     for peer in formerPeers { node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer))) } }
-    guard waiting > 0 else { return search }
+    guard pendingResults > 0 else { return search }
     collecting: for await event in events {
       switch event {
-      case .lookedUp(let count): waiting += count - 1
+      // The seed was counted as one result, but yields one per address.
+      case .lookedUp(let count): pendingResults += count - 1
       case .result(let result, let seed, let isLoopback):
-        waiting -= 1
+        pendingResults -= 1
         switch result {
         case .done: search.hasFound = true
         case .isSelf: if let seed { search.ownSeeds.insert(seed) }
@@ -147,7 +150,7 @@ actor Discovery {
         }
       case .timeIsUp: break collecting
       }
-      if await identity.hasToStop || search.hasFound || waiting == 0 { return search }
+      if await identity.hasToStop || search.hasFound || pendingResults == 0 { return search }
     }
     // The round timed out, or the task was cancelled.
     search.isCutShort = true
@@ -155,7 +158,7 @@ actor Discovery {
   }
 
   private func contact(
-    seed: (host: String, port: UInt16), _ number: Int, _ event: AsyncStream<SearchEvent>.Continuation
+    seed: (host: String, port: UInt16), _ seedIndex: Int, _ event: AsyncStream<SearchEvent>.Continuation
   ) async {
     do throws(UVError) {
       let addresses = try await lookUp(seed)
@@ -164,7 +167,7 @@ actor Discovery {
         let isLoopback = (try? SocketAddress(parsing: address.rawValue))?.isLoopback ?? false
         node.tasks.start(on: self) {
           let result = await $0.pushPull.run(with: address)
-          event.yield(.result(result, seed: number, isLoopback: isLoopback))
+          event.yield(.result(result, seed: seedIndex, isLoopback: isLoopback))
         }
       }
     } catch {

@@ -30,6 +30,7 @@ struct Frame: Sendable {
   enum Refusal: UInt8, Sendable {
     /// The receiver is at its limits and did not execute the request.
     case overloaded = 1
+    /// The receiver's handler threw an error.
     case failed = 2
     /// The answer is larger than a message may be.
     case tooBig = 3
@@ -38,6 +39,7 @@ struct Frame: Sendable {
   /// The longest payload of one frame: small enough that other messages need not wait long behind it, large enough that
   /// the size of its header does not matter.
   static let pieceBytes = 65_536
+  /// The size of the kind and the call number.
   static let headBytes = 9
   /// The size of the total-length field that precedes the first piece of a split message.
   static let lengthBytes = 4
@@ -47,6 +49,7 @@ struct Frame: Sendable {
   static let maximumMessageBytes = 256 << 20
 
   let kind: Kind
+  /// The number that pairs a request with its answer, or a ping with its pong; 0 in `goodbye` and `retire`.
   let call: UInt64
   let payload: [UInt8]
 }
@@ -60,6 +63,7 @@ extension Frame {
     _ kind: Kind, call: UInt64, total: Int? = nil, channel: LinkChannel? = nil, _ payload: UnsafeRawBufferPointer,
     to output: inout [UInt8]
   ) {
+    // Room for the longest header, 18 bytes: frame length, kind, call, total length and channel.
     withUnsafeTemporaryAllocation(byteCount: 24, alignment: 8) { head in
       var count = lengthBytes
       head[count] = kind.rawValue

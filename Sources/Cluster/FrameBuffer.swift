@@ -5,10 +5,10 @@ struct FrameBuffer {
 
   private static let lengthBytes = 4
 
-  /// - Parameter take: called with each complete frame; the buffer is valid only during the call.
-  /// - Throws: the error of `take`, or a `LinkFault` for an invalid length, after which the stream is unreadable.
+  /// - Parameter onFrame: called with each complete frame; the buffer is valid only during the call.
+  /// - Throws: the error of `onFrame`, or a `LinkFault` for an invalid length, after which the stream is unreadable.
   mutating func feed(
-    _ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) throws(LinkFault) -> Void
+    _ bytes: UnsafeRawBufferPointer, _ onFrame: (UnsafeRawBufferPointer) throws(LinkFault) -> Void
   ) throws(LinkFault) {
     var rest = bytes[...]
     while !partial.isEmpty && !rest.isEmpty {
@@ -18,7 +18,7 @@ struct FrameBuffer {
       fill(from: &rest, upTo: end)
       guard partial.count == end else { return }
       try partial.withUnsafeBufferPointer { (bytes) throws(LinkFault) in
-        try take(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: bytes[Self.lengthBytes...])))
+        try onFrame(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: bytes[Self.lengthBytes...])))
       }
       partial.removeAll(keepingCapacity: true)
     }
@@ -26,12 +26,13 @@ struct FrameBuffer {
       let count = try Self.length(UnsafeRawBufferPointer(rebasing: rest).loadUnaligned(as: UInt32.self))
       let start = rest.startIndex + Self.lengthBytes
       guard rest.endIndex - start >= count else { break }
-      try take(UnsafeRawBufferPointer(rebasing: rest[start..<(start + count)]))
+      try onFrame(UnsafeRawBufferPointer(rebasing: rest[start..<(start + count)]))
       rest = rest[(start + count)...]
     }
     partial.append(contentsOf: rest)
   }
 
+  /// Moves bytes from `rest` to `partial` until that holds `count` bytes or `rest` is empty.
   private mutating func fill(from rest: inout Slice<UnsafeRawBufferPointer>, upTo count: Int) {
     let missing = min(max(0, count - partial.count), rest.count)
     partial.append(contentsOf: rest.prefix(missing))

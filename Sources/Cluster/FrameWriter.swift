@@ -15,7 +15,7 @@ struct FrameWriter {
   /// The size of the frames that the socket has not accepted yet.
   var unsentBytes: Int { stream.queuedBytes + buffer.count }
 
-  /// Frames a short message at once if there is no backlog; otherwise queues the message in the outbox.
+  /// Frames a short message at once unless the link is congested; otherwise queues the message in the outbox.
   /// - Returns: whether the message was framed.
   mutating func add(_ key: Outbox.Key, channel: LinkChannel?, _ body: [UInt8]) -> Bool {
     guard outbox.isEmpty && Outbox.isShort(body) && unsentBytes < Self.highWater else {

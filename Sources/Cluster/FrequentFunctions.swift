@@ -14,7 +14,7 @@ public final class FrequentFunctions: Sendable {
   /// A cache of lookups by call target identifier, including misses.
   private let byTarget = Mutex<[ExactText: Function?]>([:])
   /// The cache's capacity, above the number of distributed functions. A peer can send arbitrary identifiers.
-  private static let maximum = 256
+  private static let cacheCapacity = 256
 
   /// Creates a table with a fixed set of functions.
   /// - Parameter functions: keyed by full name, as in `Module.Actor.function(_:)`.
@@ -26,7 +26,7 @@ public final class FrequentFunctions: Sendable {
       let identifier = ExactText(target.identifier)
       if let found = known[identifier] { return found }
       let function = byName[ExactText(target.description)]
-      if known.count < Self.maximum { known[identifier] = .some(function) }
+      if known.count < Self.cacheCapacity { known[identifier] = .some(function) }
       return function
     }
   }

@@ -40,12 +40,12 @@ actor Handshake {
   /// - Returns: the outcome. On success the caller owns the stream, with reading stopped; on failure it is closed.
   func run(within limit: Duration) async -> Result<Outcome, LinkRefusal> {
     if let result = result.current { return result }
-    stream.handshake { error in self.assumeIsolated { $0.secured(error) } }
+    stream.handshake { error in self.assumeIsolated { $0.tlsHandshakeEnded(error) } }
     let start = MonotonicClock.now
     if let result = await result.valueUnlessCancelled(atMost: limit) { return result }
     // If this process was paused meanwhile, do not report a timeout of the peer.
-    let isLate = MonotonicClock.now - start > limit + LinkLimits().pauseTolerance
-    let refusal = isLate ? LinkRefusal.connection("this node was paused during the handshake") : .timedOut
+    let wasPaused = MonotonicClock.now - start > limit + LinkLimits().pauseTolerance
+    let refusal = wasPaused ? LinkRefusal.connection("this node was paused during the handshake") : .timedOut
     end(.failure(refusal))
     return .failure(refusal)
   }
@@ -53,7 +53,7 @@ actor Handshake {
   /// Aborts the handshake, because the node is stopping or too many handshakes are pending.
   func cancel() { end(.failure(.closed)) }
 
-  private func secured(_ error: TLSError?) {
+  private func tlsHandshakeEnded(_ error: TLSError?) {
     if let error { return end(.failure(security.refusal(after: error))) }
     if role == .dialler { stream.write(hello.framed) }
     stream.startReading { event in

@@ -17,6 +17,7 @@ struct InboundRequests {
   }
 
   private let limits: LinkLimits
+  /// The incomplete requests, by call number.
   private(set) var arriving: [UInt64: Arriving] = [:]
   /// The tasks of the requests that are executing and have not been cancelled.
   private var serving: [UInt64: Task<Void, Never>] = [:]
@@ -37,8 +38,10 @@ struct InboundRequests {
     return .serve(message)
   }
 
+  /// Admits or refuses a split request on its first frame.
   mutating func arrived(_ call: UInt64, start: [UInt8], backlog: Int) throws(LinkFault) -> Action {
     try checkIsNew(call)
+    // Refused requests stay in `arriving` until the peer cancels them, so allow more than can be served.
     guard arriving.count < 2 * limits.serving else { throw LinkFault(reason: "too many incomplete requests") }
     var message = try Assembly(start)
     let length = message.bytes.count + message.missing

@@ -1,10 +1,10 @@
 /// Tracks why a node can reach none of its seeds or former peers.
 struct JoinFailures: Sendable {
   /// How often the reason is logged.
-  private static let interval = Duration.seconds(60)
+  private static let logInterval = Duration.seconds(60)
   /// The errors from those addresses; `nil` if there are none to contact or one responded.
   private(set) var reason: String?
-  private var next: Duration?
+  private var nextLogAt: Duration?
 
   mutating func record(_ reasons: [String], hasFound: Bool) {
     if hasFound { reason = nil }
@@ -14,7 +14,7 @@ struct JoinFailures: Sendable {
 
   /// Whether to log the reason now: true once per interval, starting one interval after the first call.
   mutating func isDue(at now: Duration) -> Bool {
-    defer { if next.map({ now >= $0 }) ?? true { next = now + Self.interval } }
-    return next.map { now >= $0 } ?? false
+    defer { if nextLogAt.map({ now >= $0 }) ?? true { nextLogAt = now + Self.logInterval } }
+    return nextLogAt.map { now >= $0 } ?? false
   }
 }

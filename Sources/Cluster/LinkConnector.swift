@@ -32,7 +32,7 @@ actor LinkConnector {
   private var listener: TCPListener?
   /// Inbound handshakes, keyed by arrival order.
   private(set) var pendingHandshakes: [UInt64: Handshake] = [:]
-  private var lastNumber: UInt64 = 0
+  private var lastHandshakeNumber: UInt64 = 0
   private(set) var dialling: [MemberAddress: Dial] = [:]
   private(set) var isClosed = false
 
@@ -75,8 +75,8 @@ actor LinkConnector {
       dialling[address] = Dial(link: Promise(on: loop))
       tasks.start { await self.connect(address) }
     }
-    let time = deadline.map { $0 - MonotonicClock.now }
-    return await dialling[address]!.link.valueUnlessCancelled(atMost: time) ?? .failure(.timedOut)
+    let timeLeft = deadline.map { $0 - MonotonicClock.now }
+    return await dialling[address]!.link.valueUnlessCancelled(atMost: timeLeft) ?? .failure(.timedOut)
   }
 
   private func connect(_ address: MemberAddress) async {
@@ -134,9 +134,9 @@ actor LinkConnector {
     if pendingHandshakes.count >= limits.pendingHandshakes {
       pendingHandshakes.removeValue(forKey: pendingHandshakes.keys.min()!)!.assumeIsolated { $0.cancel() }
     }
-    lastNumber += 1
-    pendingHandshakes[lastNumber] = handshake
-    tasks.start { [lastNumber] in await self.authenticate(handshake, number: lastNumber, from: from) }
+    lastHandshakeNumber += 1
+    pendingHandshakes[lastHandshakeNumber] = handshake
+    tasks.start { [lastHandshakeNumber] in await self.authenticate(handshake, number: lastHandshakeNumber, from: from) }
   }
 
   private func authenticate(_ handshake: Handshake, number: UInt64, from address: String) async {

@@ -24,6 +24,7 @@ struct LinkSecurity: Sendable {
       dialler = certificates.dialler
       return
     }
+    // The labels are inputs to the key derivation, so all nodes must use the same ones.
     let keys = (0..<keyring.count).map { number in
       PreSharedKey(
         identity: keyring.derivedKey(number, label: "hero link 2 identity"),
@@ -35,6 +36,7 @@ struct LinkSecurity: Sendable {
     dialler = .client(key: keys[0], protocols: Self.protocols)
   }
 
+  /// The protocol names offered by ALPN (RFC 7301).
   static let protocols = ["hero-peer/2"]
 
   func listening(_ tcp: TCPStream) -> TLSStream { TLSStream(accepting: tcp, listener) }

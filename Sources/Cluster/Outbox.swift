@@ -14,6 +14,7 @@ struct Outbox: Sendable {
     let key: Key
     /// The request's channel; set only for its first piece.
     let channel: LinkChannel?
+    /// The whole message, of which this piece is `range`.
     let body: [UInt8]
     let range: Range<Int>
 
@@ -24,7 +25,7 @@ struct Outbox: Sendable {
   private struct Message {
     let channel: LinkChannel?
     let body: [UInt8]
-    var sent = 0
+    var sentBytes = 0
 
     var isShort: Bool { Outbox.isShort(body) }
   }
@@ -37,7 +38,8 @@ struct Outbox: Sendable {
   private var short = Deque<Key>()
   private var long = Deque<Key>()
   /// The bytes of short messages sent since the last piece of a long one.
-  private var bytesBeforeLong = 0
+  private var shortBytesSinceLong = 0
+  /// The number of queued requests.
   private(set) var requests = 0
   /// The total size of the queued responses.
   private(set) var answerBytes = 0
@@ -48,32 +50,32 @@ struct Outbox: Sendable {
     let message = Message(channel: channel, body: body)
     messages[key] = message
     if message.isShort { short.append(key) } else { long.append(key) }
-    count(key, body.count, 1)
+    adjustTotals(for: key, bytes: body.count, messages: 1)
   }
 
   /// Drops the unsent remainder of a message.
   /// - Returns: the number of bytes already sent; `nil` if the message was sent completely or never queued.
   mutating func remove(_ key: Key) -> Int? {
     guard let message = messages.removeValue(forKey: key) else { return nil }
-    count(key, -message.body.count, -1)
-    return message.sent
+    adjustTotals(for: key, bytes: -message.body.count, messages: -1)
+    return message.sentBytes
   }
 
   /// The next piece to send.
   mutating func next() -> Piece? {
-    while let key = takeTurn() {
+    while let key = popNextKey() {
       guard let message = messages[key] else { continue }
-      let isFirst = message.sent == 0
+      let isFirst = message.sentBytes == 0
       // Its length and its channel take a few bytes of the first piece.
       let capacity = isFirst && !message.isShort ? Frame.pieceBytes - Frame.lengthBytes - 1 : Frame.pieceBytes
-      let end = min(message.sent + capacity, message.body.count)
+      let end = min(message.sentBytes + capacity, message.body.count)
       let piece = Piece(
-        key: key, channel: isFirst ? message.channel : nil, body: message.body, range: message.sent..<end)
-      if message.isShort { bytesBeforeLong += end } else { bytesBeforeLong = 0 }
+        key: key, channel: isFirst ? message.channel : nil, body: message.body, range: message.sentBytes..<end)
+      if message.isShort { shortBytesSinceLong += end } else { shortBytesSinceLong = 0 }
       if piece.isLast {
         _ = remove(key)
       } else {
-        messages[key]!.sent = end
+        messages[key]!.sentBytes = end
         long.append(key)
       }
       return piece
@@ -81,12 +83,12 @@ struct Outbox: Sendable {
     return nil
   }
 
-  private mutating func takeTurn() -> Key? {
-    if bytesBeforeLong < Frame.pieceBytes || long.isEmpty, let key = short.popFirst() { return key }
+  private mutating func popNextKey() -> Key? {
+    if shortBytesSinceLong < Frame.pieceBytes || long.isEmpty, let key = short.popFirst() { return key }
     return long.popFirst() ?? short.popFirst()
   }
 
-  private mutating func count(_ key: Key, _ bytes: Int, _ messages: Int) {
+  private mutating func adjustTotals(for key: Key, bytes: Int, messages: Int) {
     switch key {
     case .request: requests += messages
     case .answer: answerBytes += bytes

@@ -73,6 +73,7 @@ public struct PathFaults: Sendable {
     var hasLink: Bool
     /// The last dial error.
     var failure = ""
+    /// The direction in which UDP packets are lost, if any.
     var packets: PacketLoss?
   }
 
@@ -93,7 +94,8 @@ public struct PathFaults: Sendable {
   public static let validity = interval * 2.5
 
   private(set) var current: [PathFault] = []
-  private var missing: [MemberName: Duration] = [:]
+  private var unlinkedSince: [MemberName: Duration] = [:]
+  /// When the current reminder interval began; `nil` while there are no faults.
   private var loggedAt: Duration?
   /// Since when this member has had peers but no link to any of them.
   private(set) var isolatedSince: Duration?
@@ -102,15 +104,15 @@ public struct PathFaults: Sendable {
   static let longestGap = Duration.seconds(30)
 
   mutating func update(_ views: [View], at now: Duration) -> Report {
-    missing = Dictionary(
-      uniqueKeysWithValues: views.filter { !$0.hasLink }.map { ($0.peer, missing[$0.peer] ?? now) })
+    unlinkedSince = Dictionary(
+      uniqueKeysWithValues: views.filter { !$0.hasLink }.map { ($0.peer, unlinkedSince[$0.peer] ?? now) })
     let isContinuous = lastUpdate.map { now - $0 <= Self.longestGap } ?? false
     lastUpdate = now
-    let isIsolated = !views.isEmpty && missing.count == views.count
+    let isIsolated = !views.isEmpty && unlinkedSince.count == views.count
     isolatedSince = isIsolated ? (isContinuous ? isolatedSince : nil) ?? now : nil
     var faults: [PathFault] = []
     for view in views.sorted(by: { $0.peer < $1.peer }) {
-      if let since = missing[view.peer], now - since >= Self.linkTimeout {
+      if let since = unlinkedSince[view.peer], now - since >= Self.linkTimeout {
         faults.append(PathFault(peer: view.peer, kind: .noLink, reason: view.failure))
       }
       if let loss = view.packets {

@@ -14,6 +14,7 @@ actor PeerLink {
   /// The highest protocol version that both ends support.
   nonisolated let version: UInt8
 
+  /// Executes a peer's request, whose first byte is still its channel, and returns the answer.
   typealias Server = @Sendable (LinkChannel, [UInt8]) async throws -> [UInt8]
 
   enum End: Sendable {
@@ -27,6 +28,7 @@ actor PeerLink {
   struct Call {
     let result: Promise<Result<[UInt8], ClusterError>>
     let deadline: Duration?
+    /// The pieces received so far, if the answer is split.
     var answer: Assembly?
   }
 
@@ -37,10 +39,10 @@ actor PeerLink {
   private var frames = FrameBuffer()
   private(set) var writer: FrameWriter
   private var isFlushScheduled = false
-  private var isPumping = false
+  private var isEmptyingOutbox = false
 
   private(set) var calls: [UInt64: Call] = [:]
-  private var lastCall: UInt64 = 0
+  private var lastCallNumber: UInt64 = 0
   private var pings: [UInt64: Promise<Bool>] = [:]
   private(set) var inbound: InboundRequests
   private let server: Server
@@ -53,7 +55,7 @@ actor PeerLink {
   private var hasSentRetire = false
   private var peerIsRetiring = false
   /// The timeout for cleanup after the link ends, and the tasks that wait for that cleanup.
-  private var closing: Timer?
+  private var closingTimer: Timer?
   private let closingWaiters: Waiters
 
   /// Serves both call deadlines and the detection of a silent peer.
@@ -97,7 +99,7 @@ actor PeerLink {
       throw .invalidAnswer(name, reason: "a call of \(body.count) bytes is too big for a link")
     }
     if Task.isCancelled { throw .cancelled }
-    let call = takeNumber()
+    let call = nextCallNumber()
     let result = Promise<Result<[UInt8], ClusterError>>(on: loop)
     calls[call] = Call(result: result, deadline: deadline)
     send(.request(call), channel: channel, body)
@@ -112,7 +114,7 @@ actor PeerLink {
   private func abandon(_ call: UInt64, _ error: ClusterError) {
     guard calls[call] != nil else { return }
     // No cancel frame is needed if none of the request was sent.
-    if writer.remove(.request(call)) != 0 { post(.cancel, call: call) }
+    if writer.remove(.request(call)) != 0 { sendControl(.cancel, call: call) }
     finish(call, .failure(error))
   }
 
@@ -125,18 +127,18 @@ actor PeerLink {
   /// Returns whether the peer responds to a ping. The ping queues behind everything already written to the stream.
   func ping(within time: Duration? = nil) async -> Bool {
     guard !hasEnded else { return false }
-    let call = takeNumber()
+    let call = nextCallNumber()
     let pong = Promise<Bool>(on: loop)
     // Register before sending: a failed send ends the link, which must resolve this promise.
     pings[call] = pong
-    post(.ping, call: call)
+    sendControl(.ping, call: call)
     armTimer()
     return await pong.valueUnlessCancelled(atMost: time) ?? false
   }
 
-  private func takeNumber() -> UInt64 {
-    lastCall += 1
-    return lastCall
+  private func nextCallNumber() -> UInt64 {
+    lastCallNumber += 1
+    return lastCallNumber
   }
 
   // MARK: Receiving
@@ -162,24 +164,24 @@ actor PeerLink {
     liveness.received(at: MonotonicClock.now)
     do throws(LinkFault) {
       try frames.feed(bytes) { (bytes) throws(LinkFault) in
-        if !hasEnded { try take(try Frame(bytes)) }
+        if !hasEnded { try handle(try Frame(bytes)) }
       }
     } catch {
       end(.lost(error.reason))
     }
   }
 
-  private func take(_ frame: Frame) throws(LinkFault) {
+  private func handle(_ frame: Frame) throws(LinkFault) {
     switch frame.kind {
-    case .request: try perform(inbound.arrived(frame.call, whole: frame.payload, backlog: backlog), frame.call)
-    case .requestStart: try perform(inbound.arrived(frame.call, start: frame.payload, backlog: backlog), frame.call)
+    case .request: try perform(inbound.arrived(frame.call, whole: frame.payload, backlog: queuedAnswerBytes), frame.call)
+    case .requestStart: try perform(inbound.arrived(frame.call, start: frame.payload, backlog: queuedAnswerBytes), frame.call)
     case .requestPiece: try perform(inbound.arrived(frame.call, piece: frame.payload), frame.call)
     case .answer: finish(frame.call, .success(frame.payload))
     case .answerStart: if calls[frame.call] != nil { calls[frame.call]!.answer = try Assembly(frame.payload) }
-    case .answerPiece: try answered(frame.call, frame.payload)
+    case .answerPiece: try appendAnswerPiece(frame.call, frame.payload)
     case .refusal: refused(frame.call, frame.payload.first.flatMap(Frame.Refusal.init(rawValue:)))
     case .cancel: cancelled(frame.call)
-    case .ping: post(.pong, call: frame.call)
+    case .ping: sendControl(.pong, call: frame.call)
     case .pong: pings.removeValue(forKey: frame.call)?.resolve(true)
     case .retire: peerRetired()
     case .goodbye: end(.closed)
@@ -187,7 +189,7 @@ actor PeerLink {
   }
 
   /// Appends a piece to a response, or ignores it if the call has already ended.
-  private func answered(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
+  private func appendAnswerPiece(_ call: UInt64, _ piece: [UInt8]) throws(LinkFault) {
     guard calls[call] != nil else { return }
     guard calls[call]!.answer != nil else { throw .missingStart }
     try calls[call]!.answer!.add(piece)
@@ -196,7 +198,7 @@ actor PeerLink {
 
   private func refused(_ call: UInt64, _ refusal: Frame.Refusal?) {
     // Do not send the rest of a refused request.
-    if writer.remove(.request(call)) != nil { post(.cancel, call: call) }
+    if writer.remove(.request(call)) != nil { sendControl(.cancel, call: call) }
     switch refusal {
     case .overloaded: finish(call, .failure(.overloaded(name)))
     case .tooBig: finish(call, .failure(.invalidAnswer(name, reason: "its answer is too big for a link")))
@@ -208,12 +210,12 @@ actor PeerLink {
 
   private func send(_ key: Outbox.Key, channel: LinkChannel? = nil, _ body: [UInt8]) {
     guard !hasEnded else { return }
-    if writer.add(key, channel: channel, body) { scheduleFlush() } else { pump() }
+    if writer.add(key, channel: channel, body) { scheduleFlush() } else { startEmptyingOutbox() }
   }
 
-  private func pump() {
-    guard !isPumping else { return }
-    isPumping = true
+  private func startEmptyingOutbox() {
+    guard !isEmptyingOutbox else { return }
+    isEmptyingOutbox = true
     Task(executorPreference: loop) { await self.emptyOutbox() }
   }
 
@@ -227,12 +229,12 @@ actor PeerLink {
       // An error ends the link by itself.
       if !hasEnded { do { try await stream.drained() } catch { break } }
     }
-    isPumping = false
+    isEmptyingOutbox = false
     progressClosing()
   }
 
   /// Sends a control frame ahead of everything in the outbox.
-  private func post(_ kind: Frame.Kind, call: UInt64, _ payload: [UInt8] = []) {
+  private func sendControl(_ kind: Frame.Kind, call: UInt64, _ payload: [UInt8] = []) {
     guard !hasEnded else { return }
     guard writer.unsentBytes < limits.controlBytes else {
       return end(.lost("the peer stopped reading"))
@@ -258,12 +260,12 @@ actor PeerLink {
 
   // MARK: Serving
 
-  private var backlog: Int { writer.outbox.answerBytes }
+  private var queuedAnswerBytes: Int { writer.outbox.answerBytes }
 
   private func perform(_ action: InboundRequests.Action, _ call: UInt64) throws(LinkFault) {
     switch action {
     case .wait: break
-    case .refuse: post(.refusal, call: call, [Frame.Refusal.overloaded.rawValue])
+    case .refuse: sendControl(.refusal, call: call, [Frame.Refusal.overloaded.rawValue])
     case .serve(let message):
       guard let channel = message.first.flatMap(LinkChannel.init(rawValue:)) else {
         throw LinkFault(reason: "a request on an unknown channel")
@@ -278,7 +280,7 @@ actor PeerLink {
     if let answer, answer.count <= Frame.maximumMessageBytes {
       send(.answer(call), answer)
     } else {
-      post(.refusal, call: call, [(answer == nil ? Frame.Refusal.failed : .tooBig).rawValue])
+      sendControl(.refusal, call: call, [(answer == nil ? Frame.Refusal.failed : .tooBig).rawValue])
     }
     progressRetirement()
   }
@@ -305,13 +307,14 @@ actor PeerLink {
   /// Makes the timer fire in time for the next liveness check.
   private func armTimer() { armTimer(liveness.nextDeadline(isAwaited: isAwaited)) }
 
+  /// Whether the peer owes an answer, a pong or its `retire` frame.
   private var isAwaited: Bool { !calls.isEmpty || !pings.isEmpty || awaitsRetirement }
 
   private func timerFired() {
     let now = MonotonicClock.now
-    let late = now - (timerDeadline ?? now)
+    let lateness = now - (timerDeadline ?? now)
     timerDeadline = nil
-    if late > limits.pauseTolerance {
+    if lateness > limits.pauseTolerance {
       // This process was paused. Read the responses that arrived meanwhile before timing out any call.
       liveness.restart(at: now)
       return armTimer(now + .milliseconds(50))
@@ -319,7 +322,7 @@ actor PeerLink {
     liveness.wrote(stream.writtenBytes, waiting: stream.queuedBytes, at: now)
     switch liveness.check(at: now, isAwaited: isAwaited) {
     case .fine: break
-    case .ping: post(.ping, call: takeNumber())
+    case .ping: sendControl(.ping, call: nextCallNumber())
     case .lost(let reason): return end(.lost(reason))
     }
     var next: Duration?
@@ -351,11 +354,12 @@ actor PeerLink {
   /// Whether this end is waiting for the peer's `retire` frame.
   private var awaitsRetirement: Bool { isRetiring && !peerIsRetiring }
 
+  /// On a retiring link, sends `retire` after the last request, and closes once both ends are done.
   private func progressRetirement() {
     guard isRetiring, !hasEnded else { return }
     if !hasSentRetire && writer.outbox.requests == 0 {
       hasSentRetire = true
-      post(.retire, call: 0)
+      sendControl(.retire, call: 0)
     }
     if hasSentRetire && peerIsRetiring && calls.isEmpty && inbound.isEmpty && writer.outbox.isEmpty {
       close(within: limits.stallTimeout)
@@ -366,7 +370,7 @@ actor PeerLink {
   /// - Parameter time: how long to wait for the last bytes to be delivered.
   func close(within time: Duration) {
     if hasEnded { return limitClosing(to: time) }
-    post(.goodbye, call: 0)
+    sendControl(.goodbye, call: 0)
     flush()
     end(.closed, closingWithin: time)
   }
@@ -382,7 +386,7 @@ actor PeerLink {
     for call in calls.values { call.result.resolve(.failure(.nodeLost(name))) }
     for ping in pings.values { ping.resolve(false) }
     for task in tasks { task.cancel() }
-    closing = Timer(on: loop)
+    closingTimer = Timer(on: loop)
     limitClosing(to: time ?? limits.closeTimeout)
     if time == nil { stream.close() } else { halfClose() }
     onEnd(self, end)
@@ -403,21 +407,21 @@ actor PeerLink {
   }
 
   private func limitClosing(to time: Duration) {
-    closing?.schedule(after: time) { self.assumeIsolated { $0.endClosing() } }
+    closingTimer?.schedule(after: time) { self.assumeIsolated { $0.endClosing() } }
   }
 
-  /// Finishes closing once the stream is closed and all cancelled requests have returned. The `closing` timer bounds
+  /// Finishes closing once the stream is closed and all cancelled requests have returned. `closingTimer` bounds
   /// both waits.
   private func progressClosing() {
-    if closing != nil && stream.isClosed && !isPumping && inbound.running == 0 { endClosing() }
+    if closingTimer != nil && stream.isClosed && !isEmptyingOutbox && inbound.running == 0 { endClosing() }
   }
 
   private func endClosing() {
     stream.close()
-    closing.take()?.close()
+    closingTimer.take()?.close()
     closingWaiters.resumeAll()
   }
 
   /// Waits until the link has released its resources on the loop. Call it only after the link has ended.
-  func closed() async { await closingWaiters.wait(while: { closing != nil }) }
+  func closed() async { await closingWaiters.wait(while: { closingTimer != nil }) }
 }

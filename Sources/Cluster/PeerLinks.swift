@@ -102,12 +102,12 @@ actor PeerLinks {
     var result = await connector.connection(to: address, until: deadline)
     // When both ends dial at the same time, the peer may have kept the other connection and retired this one.
     for _ in 0..<3 {
-      guard case .success(let made) = result, await !made.isUsable else { break }
-      if let link = link(to: made.name) {
+      guard case .success(let newLink) = result, await !newLink.isUsable else { break }
+      if let link = link(to: newLink.name) {
         // That link may be to another node of the same name, at another address.
-        let (theirs, mine) = (link.peer, made.peer)
-        let isSame = theirs.instance == mine.instance || theirs.profile.address == mine.profile.address
-        return isSame ? .success(link) : .failure(.nameTaken(by: theirs.profile.address))
+        let (existing, dialled) = (link.peer, newLink.peer)
+        let isSame = existing.instance == dialled.instance || existing.profile.address == dialled.profile.address
+        return isSame ? .success(link) : .failure(.nameTaken(by: existing.profile.address))
       }
       result = await connector.connection(to: address, until: deadline)
     }
@@ -118,13 +118,13 @@ actor PeerLinks {
 
   private func handle(_ event: LinkConnector.Event) {
     switch event {
-    case .established(let link, let rest): adopt(link, rest)
+    case .established(let link, let rest): register(link, rest)
     case .ended(let link, let end): ended(link, end)
     case .refused(let refusal, let address): onEvent(.refused(refusal, from: address))
     }
   }
 
-  private func adopt(_ link: PeerLink, _ rest: [UInt8]) {
+  private func register(_ link: PeerLink, _ rest: [UInt8]) {
     let (name, others) = (link.name, links[link.name] ?? [])
     if let member = self.link(to: name), member.peer.instance != link.peer.instance {
       // Insert it at the front, so that it gets no calls until the existing member is known to be gone.
@@ -141,9 +141,9 @@ actor PeerLinks {
   /// Resolves a name conflict between a linked member and a new process. Whatever the newcomer's hello says, it takes
   /// over only if the member responds on none of its links.
   private func arbitrate(_ newcomer: PeerLink, against member: PeerLink) async {
-    var asked = [member]
+    var pinged = [member]
     while true {
-      let isAlive = await asked.last!.ping(within: limits.nameConflictTimeout)
+      let isAlive = await pinged.last!.ping(within: limits.nameConflictTimeout)
       guard await !connector.isClosed, let all = links[newcomer.name], all.contains(where: { $0 === newcomer }) else {
         return
       }
@@ -154,10 +154,10 @@ actor PeerLinks {
       // That link may just have been replaced, so try the member's other links.
       let next = all.last { link in
         link.peer.instance == member.peer.instance && link.assumeIsolated { $0.isUsable }
-          && !asked.contains { $0 === link }
+          && !pinged.contains { $0 === link }
       }
       if let next {
-        asked.append(next)
+        pinged.append(next)
       } else {
         let others = all.filter { $0 !== newcomer }
         links[newcomer.name] = others + [newcomer]
@@ -166,6 +166,7 @@ actor PeerLinks {
     }
   }
 
+  /// Ends the links to another process of the peer. The node with the smaller name also retires duplicate links.
   private func replace(_ others: [PeerLink], by link: PeerLink) {
     for other in others {
       if other.peer.instance != link.peer.instance {
@@ -181,11 +182,11 @@ actor PeerLinks {
     links[name]?.removeAll { $0 === link }
     if links[name]?.isEmpty == true { links[name] = nil }
     ending[ObjectIdentifier(link)] = link
-    tasks.start { await self.release(link) }
+    tasks.start { await self.awaitCleanup(link) }
     if self.link(to: name) == nil { onEvent(.down(name, end)) }
   }
 
-  private func release(_ link: PeerLink) async {
+  private func awaitCleanup(_ link: PeerLink) async {
     await link.closed()
     ending[ObjectIdentifier(link)] = nil
   }

@@ -48,7 +48,7 @@ actor PushPull {
       if await identity.hello.standing != .member, let refusal = await checkName(link) { return refusal }
       // Repeat once if the merge made this node refute something, so that the peer receives the refutation.
       for _ in 0..<2 {
-        let before = await node.gossip.membership.me.incarnation
+        let incarnationBefore = await node.gossip.membership.me.incarnation
         let message = [Mode.pushPull] + (await node.gossip.membership.state.encoded())
         let answer: [UInt8]
         do throws(ClusterError) {
@@ -60,7 +60,7 @@ actor PushPull {
           return .failed("\(address): invalid push-pull response")
         }
         await node.gossip.perform { $0.merge(theirs, at: $1) }
-        if await node.gossip.membership.me.incarnation == before { break }
+        if await node.gossip.membership.me.incarnation == incarnationBefore { break }
       }
       return .done
     }
@@ -69,8 +69,8 @@ actor PushPull {
   /// Checks whether a member already has this node's name, before this node announces itself.
   /// - Returns: why it must not join, if so.
   private func checkName(_ link: PeerLink) async -> PushPullResult? {
-    let nothing = [Mode.pushPull] + MembershipState().encoded()
-    guard let answer = try? await link.request(.pushPull, nothing, until: MonotonicClock.now + .seconds(10)),
+    let pullOnly = [Mode.pushPull] + MembershipState().encoded()
+    guard let answer = try? await link.request(.pushPull, pullOnly, until: MonotonicClock.now + .seconds(10)),
       let known = try? MembershipState(decoding: answer)
     else { return .failed("\(link.peer.profile.address): it did not send its member list") }
     return await resolveNameConflicts(known.updates)

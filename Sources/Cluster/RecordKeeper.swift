@@ -24,8 +24,8 @@ public actor RecordKeeper {
   private var fallbacks: [Record.Subject: [Record]] = [:]
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
-  private var changes: UInt64 = 0
-  private var written: UInt64 = 0
+  private var changeCount: UInt64 = 0
+  private var writtenCount: UInt64 = 0
   private var isWriting = false
   private var writer: Task<Void, Never>?
   private var isClosed = false
@@ -55,17 +55,18 @@ public actor RecordKeeper {
     trusted = TrustedDate(previousRun: file.date, date: date(), at: MonotonicClock.now)
     map = RecordMap(rules: rules)
     writeWaiters = Waiters(on: loop)
-    for record in try file.read() where map.merge(record, date: Self.never) { onChange(record) }
+    for record in try file.read() where map.merge(record, date: Self.noExpiryDate) { onChange(record) }
   }
 
   /// All records, including tombstones, sorted by kind and name.
   public var records: [Record] { map.all }
 
-  /// A date that disables expiry in `merge`. Only `forget` expires records, because the clock may be wrong.
-  private static let never: UInt64 = 0
+  /// A date that disables expiry in `merge`. Only `dropExpired` expires records, because the clock may be wrong.
+  private static let noExpiryDate: UInt64 = 0
 
   /// What to write for a subject: a new value or a tombstone.
   public enum Change: Sendable {
+    /// A new value.
     case state(body: [UInt8])
     case remove(body: [UInt8])
   }
@@ -90,8 +91,8 @@ public actor RecordKeeper {
     }
     let record: Record
     switch change {
-    case .state(let body): record = next(subject, body, isRemoved: false)
-    case .remove(let body): record = next(subject, body, isRemoved: true)
+    case .state(let body): record = nextVersion(subject, body, isRemoved: false)
+    case .remove(let body): record = nextVersion(subject, body, isRemoved: true)
     }
     do throws(RecordsUnwritable) { try await commit(record) } catch {
       if map[subject] == record { await cluster?.announce([record]) }
@@ -109,7 +110,7 @@ public actor RecordKeeper {
       fallbacks[subject] = nil
       writeWaiters.resumeAll()
     }
-    guard learn(record) else {
+    guard merge(record) else {
       // The limit applies only to new subjects. An existing record can win by the conflict rule of its kind.
       throw RecordsUnwritable(
         reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
@@ -124,12 +125,12 @@ public actor RecordKeeper {
   /// Restores the former record with its own version: a newer one would override what peers have changed meanwhile.
   private func rollBack(_ record: Record) {
     var former = fallbacks[record.subject] ?? []
-    if former.isEmpty { former = [next(record.subject, record.body, isRemoved: true)] }
+    if former.isEmpty { former = [nextVersion(record.subject, record.body, isRemoved: true)] }
     map.remove(record.subject)
-    for candidate in former { learn(candidate) }
+    for candidate in former { merge(candidate) }
   }
 
-  private func next(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
+  private func nextVersion(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
     Record(
       kind: subject.kind, name: subject.name, version: max(date(), (map[subject]?.version ?? 0) + 1),
       author: author, isRemoved: isRemoved, body: body)
@@ -143,13 +144,14 @@ public actor RecordKeeper {
   /// Merges a record from gossip and schedules a write if it wins.
   func learned(_ record: Record) {
     fallbacks[record.subject]?.append(record)
-    if learn(record) { scheduleWrite() }
+    if merge(record) { scheduleWrite() }
   }
 
+  /// Merges a record into memory and, if it wins, calls `onChange` and returns true.
   @discardableResult
-  private func learn(_ record: Record) -> Bool {
-    guard map.merge(record, date: Self.never) else { return false }
-    changes += 1
+  private func merge(_ record: Record) -> Bool {
+    guard map.merge(record, date: Self.noExpiryDate) else { return false }
+    changeCount += 1
     onChange(record)
     return true
   }
@@ -164,7 +166,7 @@ public actor RecordKeeper {
 
   private func writeSoon() async {
     var pause = Duration.milliseconds(100)
-    while written < changes, !isClosed {
+    while writtenCount < changeCount, !isClosed {
       guard (try? await loop.sleep(for: pause)) != nil else { break }
       do throws(RecordsUnwritable) { try await write() } catch {
         logger.error("cannot write the records of the cluster, trying again", metadata: ["reason": "\(error.reason)"])
@@ -185,22 +187,22 @@ public actor RecordKeeper {
   }
 
   /// Drops the records that have expired by the trusted date.
-  private func forget() {
+  private func dropExpired() {
     let date = trusted.advance(to: date(), at: MonotonicClock.now)
     for record in map.reap(date: date, keepingNewest: true) { onForget(record) }
   }
 
   /// Returns when all changes up to now are on the disk.
   private func write() async throws(RecordsUnwritable) {
-    let wanted = changes
-    while written < wanted {
+    let wanted = changeCount
+    while writtenCount < wanted {
       if isWriting {
         await writeWaiters.wait(while: { isWriting })
         continue
       }
       isWriting = true
-      forget()
-      let (records, upTo) = (map.all, changes)
+      dropExpired()
+      let (records, upTo) = (map.all, changeCount)
       defer {
         isWriting = false
         writeWaiters.resumeAll()
@@ -208,7 +210,7 @@ public actor RecordKeeper {
       do { try await loop.blocking { [file] in try file.write(records) } } catch {
         throw RecordsUnwritable(reason: "\(error)")
       }
-      written = upTo
+      writtenCount = upTo
     }
   }
 }

@@ -26,7 +26,8 @@ enum AtomicFile {
 
   /// - Returns: an errno(3), or 0.
   private static func write(_ bytes: [UInt8], to descriptor: Int32, mode: mode_t) -> Int32 {
-    do throws(UVError) { try WholeWrite.write(bytes, to: descriptor, "") } catch { return -error.code }
+    // A libuv error code is a negated errno.
+    do throws(UVError) { try WholeWrite.write(bytes, to: descriptor, "write") } catch { return -error.code }
     return fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0 ? 0 : errno
   }
 

@@ -8,9 +8,9 @@ extension ClientOptions {
   /// - Returns: `nil` if no endpoint uses TLS, or if neither authorities nor a certificate were given.
   func tls(_ environment: [String: String], _ endpoints: [Endpoint]) throws(CommandFailure) -> TLSContext? {
     guard endpoints.contains(where: \.isSecure) else { return nil }
-    let authorities = try NamedFile(caFile, "--ca-file", "HERO_CA_FILE", environment)
-    let certificate = try NamedFile(tlsCertificate, "--tls-certificate", "HERO_TLS_CERTIFICATE", environment)
-    let key = try NamedFile(tlsKey, "--tls-key", "HERO_TLS_KEY", environment)
+    let authorities = try NamedFile(caFile, option: "--ca-file", variable: "HERO_CA_FILE", environment)
+    let certificate = try NamedFile(tlsCertificate, option: "--tls-certificate", variable: "HERO_TLS_CERTIFICATE", environment)
+    let key = try NamedFile(tlsKey, option: "--tls-key", variable: "HERO_TLS_KEY", environment)
     guard (certificate == nil) == (key == nil) else {
       throw .usage("a client's certificate needs its key: give both --tls-certificate and --tls-key")
     }
@@ -39,10 +39,10 @@ extension ClientOptions {
     let errorPrefix: String
 
     init?(
-      _ flag: String?, _ option: String, _ variable: String, _ environment: [String: String]
+      _ optionValue: String?, option: String, variable: String, _ environment: [String: String]
     ) throws(CommandFailure) {
-      guard let path = flag ?? environment[variable], !path.isEmpty else { return nil }
-      errorPrefix = "\(flag == nil ? variable : option): \(path)"
+      guard let path = optionValue ?? environment[variable], !path.isEmpty else { return nil }
+      errorPrefix = "\(optionValue == nil ? variable : option): \(path)"
       do throws(FileBytes.Failure) { bytes = try FileBytes.read(path, limit: 1 << 20).bytes } catch {
         throw .usage("\(errorPrefix): \(error.reason)")
       }

@@ -69,14 +69,14 @@ struct ClusterCertsInit: ParsableCommand {
     // Keep authority names unique, because a certificate's issuer is looked up by name.
     let digits = [UInt8].random(count: 4).hexadecimal
     let authority = try directory.create(named: name ?? "Hero Supervisor authority \(digits)", days: days)
-    let end = CertificateValidity.date(authority.notAfter)
+    let expiry = CertificateValidity.date(authority.notAfter)
     if json {
       return StandardStreams.out(json: [
         "certificate": .string(directory.certificatePath), "revocations": .string(directory.revocationsPath),
-        "expires": .string(end),
+        "expires": .string(expiry),
       ])
     }
-    StandardStreams.out("made an authority in \(out), valid until \(end)\n")
+    StandardStreams.out("made an authority in \(out), valid until \(expiry)\n")
   }
 }
 
@@ -115,6 +115,7 @@ struct ClusterCertsIssue: ParsableCommand {
     completion: .directory)
   var out: String?
 
+  // The default stays below 398 days, the longest validity that some TLS clients accept.
   @Option(help: ArgumentHelp("How long it is valid, at most as long as the authority.")) var days = 397
 
   @Flag(help: "Replace the files of an earlier certificate.") var replace = false
@@ -138,16 +139,16 @@ struct ClusterCertsIssue: ParsableCommand {
       dns.isEmpty && ip.isEmpty ? .client : .node(names: dns, addresses: ip)
     let issue = try AuthorityDirectory(path: authority).issue(
       name, for: purpose, days: days, to: out ?? authority, replaces: replace)
-    let end = CertificateValidity.date(issue.notAfter)
+    let expiry = CertificateValidity.date(issue.notAfter)
     if json {
       return StandardStreams.out(json: [
         "certificate": .string(issue.certificatePath), "key": .string(issue.keyPath), "serial": .string(issue.serial),
-        "expires": .string(end),
+        "expires": .string(expiry),
       ])
     }
     let whose = purpose == .client ? "the client" : "the node"
     StandardStreams.out(
-      "wrote \(issue.certificatePath) and \(issue.keyPath) for \(whose) \(name), valid until \(end)\n")
+      "wrote \(issue.certificatePath) and \(issue.keyPath) for \(whose) \(name), valid until \(expiry)\n")
   }
 }
 

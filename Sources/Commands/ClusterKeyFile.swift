@@ -11,7 +11,7 @@ enum ClusterKeyFile {
     let existing: FileBytes
     do throws(FileBytes.Failure) { existing = try FileBytes.read(path, limit: 1 << 20) } catch {
       guard error.code == ENOENT else { throw .usage("\(path): \(error.reason)") }
-      try write("\(key.written())\n", to: path, flags: O_CREAT | O_EXCL, at: 0)
+      try write("\(key.written())\n", to: path, flags: O_CREAT | O_EXCL, previousSize: 0)
       return 1
     }
     let count: Int
@@ -21,7 +21,7 @@ enum ClusterKeyFile {
       throw .usage("\(path): it is not a key file: \(error.reasons.joined(separator: "; "))")
     }
     let separator = existing.bytes.isEmpty || existing.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
-    try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, at: existing.bytes.count)
+    try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, previousSize: existing.bytes.count)
     if existing.isReadableByOthers {
       StandardStreams.error("warning: \(path) is readable by other users; do `chmod 600 \(path)`\n")
     }
@@ -30,8 +30,8 @@ enum ClusterKeyFile {
 
   /// Appends with a single write(2), so that a concurrent reader sees the whole line or none of it. Rolls back a
   /// partial write.
-  /// - Parameter end: the file's size before the write.
-  private static func write(_ text: String, to path: String, flags: Int32, at end: Int) throws(CommandFailure) {
+  /// - Parameter previousSize: the file's size before the write.
+  private static func write(_ text: String, to path: String, flags: Int32, previousSize: Int) throws(CommandFailure) {
     let descriptor = open(path, O_WRONLY | O_CLOEXEC | flags, 0o600)
     guard descriptor >= 0 else { throw .failed("\(path): \(errorText(errno))") }
     defer { close(descriptor) }
@@ -39,7 +39,7 @@ enum ClusterKeyFile {
     let count = Glibc.write(descriptor, bytes, bytes.count)
     guard count == bytes.count, fsync(descriptor) == 0 else {
       let reason = count >= 0 && count < bytes.count ? "the disk is full" : errorText(errno)
-      ftruncate(descriptor, end)
+      ftruncate(descriptor, previousSize)
       if flags & O_EXCL != 0 { unlink(path) }
       throw .failed("\(path): \(reason)")
     }

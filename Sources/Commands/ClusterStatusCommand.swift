@@ -47,6 +47,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     return rows
   }
 
+  /// Describes a connectivity fault; its `missing` field names the transport that fails.
   private static func link(_ link: JSON) -> String {
     let reason = link["reason"]?.stringValue.flatMap { $0.isEmpty ? nil : ": \($0)" } ?? ""
     let (from, to) = (link[cell: "from"], link[cell: "to"])

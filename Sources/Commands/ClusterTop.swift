@@ -67,9 +67,11 @@ struct NodeLoad: Equatable {
   let node: String
   let state: String
   var runners = 0
+  /// How many jobs the node's runners may execute at once.
   var slots = 0
   var running = 0
   var queued = 0
+  /// The jobs that failed or timed out in the last minute.
   var failures = 0
 
   var load: Double { slots == 0 ? 0 : Double(running) / Double(slots) }

@@ -34,7 +34,7 @@ struct EventsCommand: AsyncParsableCommand {
   func run() async throws {
     let node = try NodeConnection.open(client)
     var cursor: JSON?
-    var missing: [JSON] = []
+    var previousGaps: [JSON] = []
     repeat {
       let page = try await node.call("events.list", query(after: cursor))
       let events = page["events"]?.elements ?? []
@@ -42,10 +42,10 @@ struct EventsCommand: AsyncParsableCommand {
         StandardStreams.out(client.json ? event.text + "\n" : Self.line(event))
       }
       let gaps = page["gaps"]?.elements ?? []
-      if gaps != missing, !gaps.isEmpty {
+      if gaps != previousGaps, !gaps.isEmpty {
         StandardStreams.error("hero-supervisor: events are missing from \(gaps.map(\.cell).joined(separator: ", "))\n")
       }
-      (cursor, missing) = (page["cursor"], gaps)
+      (cursor, previousGaps) = (page["cursor"], gaps)
     } while follow
   }
 

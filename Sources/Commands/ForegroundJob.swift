@@ -22,7 +22,7 @@ struct ForegroundJob {
     progress?.cancel()
     await progress?.value
     switch outcome {
-    case .success(let result): try await end(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
+    case .success(let result): try await report(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
     case .failure(let error):
       if error.code == ErrorCode.responseTooBig {
         return try await printLongOutput(error, isPrinted: copy?.finish() == true)
@@ -35,7 +35,7 @@ struct ForegroundJob {
   /// - Parameters:
   ///   - signal: the signal that made this command stop the job, if any.
   ///   - isPrinted: whether the output has already been streamed.
-  private func end(_ result: JSON, after signal: Int32?, isPrinted: Bool) async throws {
+  private func report(_ result: JSON, after signal: Int32?, isPrinted: Bool) async throws {
     if case .string(let output)? = result["success"] {
       if printsJSON {
         printJSON(status: "completed", key: "success", output)
@@ -54,6 +54,7 @@ struct ForegroundJob {
       let text = status == "timeout" ? "job \(id) ran into its timeout: \(error)" : "job \(id) failed: \(error)"
       StandardStreams.error("hero-supervisor: \(text.printableBelow)\n")
     }
+    // Shells report death by a signal as 128 plus its number.
     if let signal { throw ExitCode(128 + signal) }
     throw ExitCode((status == "timeout" ? ExitStatus.timeout : .failed).rawValue)
   }
@@ -130,12 +131,12 @@ struct ForegroundJob {
 private final class Interrupt: Sendable {
   private let job: ForegroundJob
   /// The first signal received, or 0.
-  private let first = Atomic<Int32>(0)
+  private let firstSignal = Atomic<Int32>(0)
 
   init(_ job: ForegroundJob) { self.job = job }
 
   var signal: Int32? {
-    let signal = first.load(ordering: .relaxed)
+    let signal = firstSignal.load(ordering: .relaxed)
     return signal == 0 ? nil : signal
   }
 
@@ -146,7 +147,7 @@ private final class Interrupt: Sendable {
   }
 
   private func interrupted(_ signal: Int32) {
-    let isFirst = first.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
+    let isFirst = firstSignal.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
     ProgressLine.wipeTerminal()
     guard isFirst, job.stopsOnInterrupt else {
       StandardStreams.error(

@@ -59,7 +59,7 @@ struct JobFields: ParsableArguments {
     }
   }
 
-  /// The job with all ten fields of the contract; the node sets the timestamps itself.
+  /// The job with the ten basic fields of the API and any timing options; the node sets the timestamps itself.
   func job() throws(CommandFailure) -> (id: String, json: JSON) {
     let id = self.id ?? Self.randomID()
     var variables: [(String, JSON)] = []
@@ -73,7 +73,7 @@ struct JobFields: ParsableArguments {
     var job: JSONObject =
       [
         "id": .string(id), "caller_id": .string(callerID ?? "cli:\(Self.userName())"),
-        "context_id": .string(contextID ?? "cli"), "payload": .string(try text()), "runner": .string(runner),
+        "context_id": .string(contextID ?? "cli"), "payload": .string(try payloadText()), "runner": .string(runner),
         "executor": .string(executor), "timeout": Int64(exactly: timeout).map { .int($0) } ?? .double(timeout),
         "env_vars": .object(JSONObject(members: variables)), "created_at": now, "updated_at": now,
       ]
@@ -81,7 +81,7 @@ struct JobFields: ParsableArguments {
     return (id, .object(job))
   }
 
-  private func text() throws(CommandFailure) -> String {
+  private func payloadText() throws(CommandFailure) -> String {
     if let payload, payload != "-" { return payload }
     let name = file ?? "standard input"
     let bytes: [UInt8]

@@ -52,7 +52,7 @@ struct JobLogCopy: Sendable {
     while !stream.isAtEnd {
       let bytes = try await stream.next(from: node, waits: follows && !isCatchingUp)
       if bytes.isEmpty { isCatchingUp = false }
-      if attempts.isNew(stream.attempt) { reportNewAttempt(stream) }
+      if attempts.recordAndDetectRestart(stream.attempt) { reportNewAttempt(stream) }
       if stream.gap > 0 {
         let start = printer.label.map { "\($0)  " } ?? "\n"
         output.notice(
@@ -90,7 +90,7 @@ struct JobLogCopy: Sendable {
     var last: Int64 { seen.withLock(\.self) }
 
     /// Records `attempt`, and returns whether it supersedes one seen earlier.
-    func isNew(_ attempt: Int64) -> Bool {
+    func recordAndDetectRestart(_ attempt: Int64) -> Bool {
       seen.withLock { last in
         defer { last = max(last, attempt) }
         return last > 0 && attempt > last
@@ -102,6 +102,7 @@ struct JobLogCopy: Sendable {
 /// One stream of a job, read piece by piece by `job.logs`.
 struct JobLogStream {
   let job: String
+  /// `stdout` or `stderr`.
   let name: String
   private var offset: Int64 = 0
   private(set) var isAtEnd = false
@@ -128,12 +129,12 @@ struct JobLogStream {
   /// A new attempt is read from its beginning.
   /// - Parameter waits: whether to wait up to 10 s for new output.
   mutating func next(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> [UInt8] {
-    var answer = try await part(from: node, waits: waits)
-    if let now = answer["attempt"]?.intValue, now != attempt {
-      attempt = now
+    var answer = try await fetchChunk(from: node, waits: waits)
+    if let reported = answer["attempt"]?.intValue, reported != attempt {
+      attempt = reported
       if offset > 0 {
         offset = 0
-        answer = try await part(from: node)
+        answer = try await fetchChunk(from: node)
       }
     }
     guard case .string(let data)? = answer["data"] else { throw .unexpected("job.logs", answer) }
@@ -147,7 +148,7 @@ struct JobLogStream {
     return bytes
   }
 
-  private func part(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
+  private func fetchChunk(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
     var request: JSONObject = [
       "job_id": .string(job), "stream": .string(name), "offset": .int(offset), "limit": .int(1 << 18),
     ]

@@ -13,6 +13,7 @@ struct JobQueryResults {
   mutating func fetch(_ query: JSONObject, from node: NodeConnection, limit: Int = .max) async throws(CommandFailure) {
     var query = query
     repeat {
+      // Ask for at most 1000 jobs per page.
       query["limit"] = .int(Int64(min(limit - jobs.count, 1000)))
       let answer = try await node.answer(to: "jobs.query", .object(query))
       missing.add(answer)

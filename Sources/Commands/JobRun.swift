@@ -42,9 +42,9 @@ struct JobRun: AsyncParsableCommand {
   func run() async throws {
     if detach { return try await fields.submit(client) }
     let (id, job) = try fields.job()
-    let wait = ForegroundJob(
+    let foreground = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
-    try await wait.run("job.run", ["job": job])
+    try await foreground.run("job.run", ["job": job])
   }
 }
 
@@ -72,7 +72,7 @@ extension JobFields {
     _ = try await node.call("jobs.create", ["job": job])
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
       // Resubmitting a job that has already ended is not an error.
-      guard let status = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !status.isNull else {
+      guard let endedAt = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !endedAt.isNull else {
         throw error
       }
     }
@@ -96,8 +96,8 @@ struct JobResultCommand: AsyncParsableCommand {
   @Argument(help: "The job.", completion: .jobID) var id: String
 
   func run() async throws {
-    let wait = ForegroundJob(
+    let foreground = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
-    try await wait.run("job.result", ["job_id": .string(id)])
+    try await foreground.run("job.result", ["job_id": .string(id)])
   }
 }

@@ -70,6 +70,7 @@ struct JobTiming: ParsableArguments {
     }
   }
 
+  /// Parses `--limit`: `KEY:2` for a concurrency, or `KEY:10/1m` for a start rate.
   private static func limit(_ text: String) -> JSON? {
     guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")), colon > text.startIndex else { return nil }
     let (key, bound) = (JSON.string(String(text[..<colon])), String(text[text.utf8.index(after: colon)...]))

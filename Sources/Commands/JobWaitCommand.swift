@@ -26,29 +26,29 @@ struct JobWaitCommand: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    var haveCompleted = true
+    var allCompleted = true
     try await withThrowingTaskGroup(of: (id: String, status: String).self) { group in
       var rest = ids[...]
-      func begin() {
+      func startNextWait() {
         guard let id = rest.popFirst() else { return }
         group.addTask {
-          let status = try await Self.end(of: id, node)
+          let status = try await Self.finalStatus(of: id, node)
           return (id, status)
         }
       }
-      for _ in 0..<Self.maxConcurrent { begin() }
+      for _ in 0..<Self.maxConcurrent { startNextWait() }
       while let (id, status) = try await group.next() {
-        begin()
-        if status != "completed" { haveCompleted = false }
+        startNextWait()
+        if status != "completed" { allCompleted = false }
         let line: JSON = ["id": .string(id), "status": .string(status)]
         StandardStreams.out(client.json ? line.text + "\n" : "\(id)  \(status)\n")
       }
     }
-    if !haveCompleted { throw ExitCode(ExitStatus.failed.rawValue) }
+    if !allCompleted { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 
   /// Waits for a job to end and returns its final state.
-  private static func end(of id: String, _ node: NodeConnection) async throws(CommandFailure) -> String {
+  private static func finalStatus(of id: String, _ node: NodeConnection) async throws(CommandFailure) -> String {
     do throws(CommandFailure) {
       if try await node.call("job.result", ["job_id": .string(id)])["success"] != nil { return "completed" }
     } catch {

@@ -78,6 +78,7 @@ struct KeyCreate: AsyncParsableCommand {
     }
     let answer = try await client.call("key.create", .object(params))
     if client.json { return StandardStreams.out(json: answer) }
+    // Pass `.null` in place of the answer, which may hold the key and must not appear in an error message.
     guard let key = answer["key"]?.stringValue else { throw CommandFailure.unexpected("key.create", .null) }
     StandardStreams.error("created the key \(name.printable()); it is shown this once:\n")
     StandardStreams.out("\(key)\n")

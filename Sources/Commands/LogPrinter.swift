@@ -8,6 +8,7 @@ struct LogPrinter {
   let job: String
   /// The destination: `stdout` or `stderr`.
   let stream: String
+  /// The prefix that identifies the job when several are printed.
   let label: String?
   let showsTimes: Bool
   let printsJSON: Bool
@@ -45,17 +46,19 @@ struct LogPrinter {
     output.write(Self.marked(lines, label: label, time: showsTimes ? .some(time) : nil), toError: stream == "stderr")
   }
 
+  /// Joins lines, prefixing each with the time and the label.
   /// - Parameter time: `nil` omits the timestamp; `.some(nil)` prints a dash for an unknown one.
   static func marked(_ lines: [[UInt8]], label: String?, time: Timestamp??) -> [UInt8] {
     // Pad the dash to the width of a timestamp.
     let times = time.map { $0.map { "\($0)" } ?? "-" + String(repeating: " ", count: 23) }
-    let start = Array([times, label?.printable()].compactMap { $0.map { "\($0)  " } }.joined().utf8)
-    return lines.reduce(into: []) { $0 += start + $1 + [UInt8(ascii: "\n")] }
+    let linePrefix = Array([times, label?.printable()].compactMap { $0.map { "\($0)  " } }.joined().utf8)
+    return lines.reduce(into: []) { $0 += linePrefix + $1 + [UInt8(ascii: "\n")] }
   }
 }
 
 /// Reassembles lines from chunks of bytes.
 struct LineAssembly {
+  /// The bytes after the last newline.
   private var rest: [UInt8] = []
   /// The size at which output without line breaks, such as a progress bar, is flushed as a line.
   static let maximumBytes = 65_536

@@ -17,6 +17,7 @@ struct ManualCommand: ParsableCommand {
 
   func run() throws {
     let help = try JSON.parse(HeroSupervisor._dumpHelp())
+    // The first ten characters of a timestamp are its date, YYYY-MM-DD.
     for page in ManualPage.all(of: help, date: String("\(Timestamp.now)".prefix(10))) {
       let path = "\(directory)/\(page.name).1"
       guard let file = fopen(path, "we") else {

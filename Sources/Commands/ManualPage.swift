@@ -4,10 +4,10 @@ import Terminal
 /// A section 1 manual page in man(7) format, generated from a command's `--help`. A group's page covers all of its
 /// subcommands.
 struct ManualPage {
-  /// `hero-supervisor-job`
+  /// The page's name, such as `hero-supervisor-job`.
   let name: String
   private let command: JSON
-  /// `hero-supervisor job`
+  /// The command as it is typed, such as `hero-supervisor job`.
   private let path: String
   private let date: String
 
@@ -33,7 +33,7 @@ struct ManualPage {
     }
   }
 
-  private var isProgram: Bool { !path.contains(" ") }
+  private var isRootCommand: Bool { !path.contains(" ") }
 
   var text: String {
     let abstract = command.abstract.hasSuffix(".") ? String(command.abstract.dropLast()) : command.abstract
@@ -52,10 +52,10 @@ struct ManualPage {
     } else {
       page += ".B \(Self.escaped(path))\n.I command\n[\\fIoption\\fR ...]\n"
       page += Self.description(command) + ".SH COMMANDS\n"
-      page += isProgram ? commands.map(reference).joined() : group(commands)
+      page += isRootCommand ? commands.map(reference).joined() : group(commands)
     }
-    let others = isProgram ? ".BR systemctl (1)" : ".BR hero\\-supervisor (1)"
-    return page + ".SH SEE ALSO\n\(others)\n"
+    let seeAlso = isRootCommand ? ".BR systemctl (1)" : ".BR hero\\-supervisor (1)"
+    return page + ".SH SEE ALSO\n\(seeAlso)\n"
   }
 
   /// Renders a cross-reference to the page of a subcommand.
@@ -65,10 +65,10 @@ struct ManualPage {
 
   /// Renders a subsection for each command of a group, followed by their common options.
   private func group(_ commands: [JSON]) -> String {
-    let sets = commands.map(Self.arguments)
-    let common = sets[0].filter { argument in sets.allSatisfy { $0.contains(argument) } }
+    let argumentLists = commands.map(Self.arguments)
+    let common = argumentLists[0].filter { argument in argumentLists.allSatisfy { $0.contains(argument) } }
     var page = ""
-    for (child, arguments) in zip(commands, sets) {
+    for (child, arguments) in zip(commands, argumentLists) {
       page += ".SS \(Self.escaped(child.commandName))\n\(Self.escaped(child.abstract))\n.PP\n"
       page += Self.synopsis(child, "\(path) \(child.commandName)")
       page += Self.prose(child, heading: nil)
@@ -104,7 +104,7 @@ struct ManualPage {
     let arguments = arguments(of: command)
     var words = ["\\fB\(escaped(path))\\fR"]
     for argument in arguments where argument["kind"] == "option" && argument["isOptional"] == .bool(false) {
-      words.append(title(argument, isShort: true))
+      words.append(title(argument, firstNameOnly: true))
     }
     if arguments.contains(where: { $0["kind"] != "positional" && $0["isOptional"] != .bool(false) }) {
       words.append("[\\fIoption\\fR ...]")
@@ -117,9 +117,9 @@ struct ManualPage {
   }
 
   /// `--runner, -r runner`
-  /// - Parameter isShort: whether to show only the first name.
-  private static func title(_ argument: JSON, isShort: Bool = false) -> String {
-    let names = (argument["names"]?.elements ?? []).prefix(isShort ? 1 : .max).map { name in
+  /// - Parameter firstNameOnly: whether to show only the first name.
+  private static func title(_ argument: JSON, firstNameOnly: Bool = false) -> String {
+    let names = (argument["names"]?.elements ?? []).prefix(firstNameOnly ? 1 : .max).map { name in
       "\\fB\(escaped((name["kind"] == "short" ? "-" : "--") + (name["name"]?.stringValue ?? "")))\\fR"
     }
     let value = "\\fI\(escaped(argument["valueName"]?.stringValue ?? ""))\\fR"
@@ -134,8 +134,8 @@ struct ManualPage {
     guard !arguments.isEmpty else { return "" }
     var text = heading.map { "\($0)\n" } ?? ""
     for argument in arguments {
-      let standard = argument["defaultValue"]?.stringValue.map { " (default: \($0))" } ?? ""
-      text += ".TP\n\(title(argument))\n\(escaped(argument.abstract + standard))\n"
+      let defaultNote = argument["defaultValue"]?.stringValue.map { " (default: \($0))" } ?? ""
+      text += ".TP\n\(title(argument))\n\(escaped(argument.abstract + defaultNote))\n"
     }
     return text
   }
@@ -159,10 +159,10 @@ struct ManualPage {
         isCode = true
         text += "\(escaped(String(line.dropFirst(2))))\n"
       } else if line == line.uppercased(), line.contains(where: \.isLetter) {
-        let isFirst = text.hasSuffix(".PP\n")
+        let startsParagraph = text.hasSuffix(".PP\n")
         text +=
           heading.map { "\($0) \(escaped(String(line)))\n" }
-          ?? "\(isFirst ? "" : ".PP\n").B \(escaped(String(line.capitalized)))\n"
+          ?? "\(startsParagraph ? "" : ".PP\n").B \(escaped(String(line.capitalized)))\n"
       } else {
         if followsBlankLine, !text.isEmpty { text += ".PP\n" }
         text += "\(escaped(String(line)))\n"

@@ -26,6 +26,7 @@ extension CompletionKind {
     }
   }
 
+  /// Completes with the words that `read` extracts from the result of `method`.
   private static func words(
     of method: String, _ params: JSON = [], _ read: @escaping @Sendable (JSON) -> [String]
   ) -> CompletionKind {

@@ -84,7 +84,7 @@ struct NodeConnection: Sendable {
   func onSignal(_ signal: Int32, _ handler: @escaping @Sendable () -> Void) async {
     var action = sigaction()
     sigaction(signal, nil, &action)
-    guard unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) != Self.ignored else { return }
+    guard unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) != Self.ignoreHandler else { return }
     await withCheckedContinuation { continuation in
       loop.execute { [loop] in
         // The loop retains the source until exit. If creating it fails, the signal keeps its default action.
@@ -95,7 +95,7 @@ struct NodeConnection: Sendable {
   }
 
   /// SIG_IGN (signal(7)), which is a number in place of a function.
-  private static let ignored = 1
+  private static let ignoreHandler = 1
 }
 
 extension ClientOptions {
@@ -110,7 +110,7 @@ extension ClientOptions {
     StandardStreams.out(json ? result.pretty() : "\(confirmation)\n")
   }
 
-  /// Calls a method whose only parameter is `name`, and prints a confirmation.
+  /// Calls a method whose only parameter is `name`, and prints `done` (such as "revoked") and the name.
   func change(_ name: String, by method: String, _ done: String) async throws {
     try await perform(method, ["name": .string(name)], confirmation: "\(done) \(name)")
   }

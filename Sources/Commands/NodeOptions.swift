@@ -46,7 +46,7 @@ struct NodeOptions: ParsableArguments {
     help: ArgumentHelp("text or json. (log.format)", valueName: "format"), completion: .list(["text", "json"]))
   var logFormat: String?
 
-  /// Reads all layers.
+  /// Loads the configuration: flags override environment variables, which override the file.
   /// - Throws: `CommandFailure` with all problems found.
   func load(missingSecrets: ConfigurationLoader.MissingSecrets = .areProblems) throws -> ConfigurationLoader.Loaded {
     func setting(_ flag: String, _ path: String, _ value: String?) -> FlagSetting {

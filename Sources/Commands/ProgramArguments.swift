@@ -15,7 +15,7 @@ package enum ProgramArguments {
       let argument = bytes(pointer)
       if String(validating: argument, as: UTF8.self) != nil { continue }
       throw .usage(
-        "argument \(index) is not UTF-8: \(shown(argument))",
+        "argument \(index) is not UTF-8: \(shellQuoted(argument))",
         hints: ["encode it, for instance by base64(1), or set a UTF-8 locale where it was typed"])
     }
     for name in unreadableVariables().sorted() where name.hasPrefix("HERO_") || name == "HOME" || name == "PATH" {
@@ -41,7 +41,7 @@ package enum ProgramArguments {
   }
 
   /// Quotes the first 60 bytes in the shell's `$'…'` syntax.
-  private static func shown(_ bytes: [UInt8]) -> String {
+  private static func shellQuoted(_ bytes: [UInt8]) -> String {
     let text = bytes.prefix(60).map { byte -> String in
       switch byte {
       case UInt8(ascii: "'"), UInt8(ascii: "\\"): "\\" + String(UnicodeScalar(byte))
@@ -56,8 +56,9 @@ package enum ProgramArguments {
 /// An argument in subcommand position that names no subcommand.
 package struct UnknownCommand {
   private let word: String
+  /// The commands before `word`, starting with the program's name.
   private let group: [String]
-  private let known: [String]
+  private let validCommands: [String]
 
   /// Finds the first unknown subcommand; returns `nil` if the arguments name a valid command or omit it.
   package init?(_ arguments: [String], of root: any ParsableCommand.Type) {
@@ -70,7 +71,7 @@ package struct UnknownCommand {
       guard let next = commands.first(where: { $0._commandName == argument }) else {
         word = argument
         self.group = group
-        known = commands.filter { $0.configuration.shouldDisplay }.map { $0._commandName }
+        validCommands = commands.filter { $0.configuration.shouldDisplay }.map { $0._commandName }
         return
       }
       command = next
@@ -81,9 +82,9 @@ package struct UnknownCommand {
 
   /// The usage error, which lists the valid commands and suggests a close match.
   package var failure: CommandFailure {
-    let near = didYouMean(word, among: known).map { "\($0) " } ?? ""
+    let suggestion = didYouMean(word, among: validCommands).map { "\($0) " } ?? ""
     return CommandFailure.usage(
       "\(group.joined(separator: " ")) has no command \(quoted(word))",
-      hints: ["\(near)there are: \(known.joined(separator: ", "))"])
+      hints: ["\(suggestion)there are: \(validCommands.joined(separator: ", "))"])
   }
 }

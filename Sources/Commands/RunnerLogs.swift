@@ -11,6 +11,7 @@ struct RunnerLogs {
   let copy: JobLogCopy
   /// The number of trailing lines to print of jobs that have already started.
   let tail: Int?
+  /// If set, jobs created within this time are printed too, even if they have ended.
   let since: Duration?
 
   /// The maximum number of jobs followed at once, each with two long polls. The others' output is printed later.
@@ -35,7 +36,7 @@ struct RunnerLogs {
     _ = try await copy.node.call("get_runner_status", ["actor_id": .string(runner)])
     let followed = FollowedJobs(maxConcurrent: Self.maxConcurrent)
     try await withThrowingDiscardingTaskGroup { group in
-      func begin(_ job: String, attempt: Int64, byEvent: Bool) {
+      func startFollowing(_ job: String, attempt: Int64, byEvent: Bool) {
         guard followed.recordStart(job, attempt: attempt, byEvent: byEvent) else { return }
         group.addTask {
           var next: String? = job
@@ -50,12 +51,12 @@ struct RunnerLogs {
         do throws(CommandFailure) {
           // Take the event cursor before listing the running jobs, so that no start is missed.
           var cursor = try await events(after: nil)["cursor"]
-          for job in try await startedJobs() { begin(job.id, attempt: job.attempt, byEvent: false) }
+          for job in try await startedJobs() { startFollowing(job.id, attempt: job.attempt, byEvent: false) }
           while true {
             let page = try await events(after: cursor)
             cursor = page["cursor"]
             for event in page["events"]?.elements ?? [] {
-              begin(event["job"]?.cell ?? "", attempt: event["attempt"]?.intValue ?? 1, byEvent: true)
+              startFollowing(event["job"]?.cell ?? "", attempt: event["attempt"]?.intValue ?? 1, byEvent: true)
             }
           }
         } catch {
@@ -115,8 +116,10 @@ final class FollowedJobs: Sendable {
   }
 
   private struct State {
+    /// The jobs that are followed or are in `waiting`, by id.
     var active: [String: Job] = [:]
     var waiting: [String] = []
+    /// The id of the job that uses each line prefix.
     var labels: [String: String] = [:]
     /// Attempts that were printed before their event came.
     var printed: [String: Int64] = [:]
@@ -140,10 +143,10 @@ final class FollowedJobs: Sendable {
         state.active[job] = Job(attempt: max(known.attempt, attempt), reported: byEvent ? attempt : known.reported)
         return false
       }
-      let isFree = state.active.count - state.waiting.count < maxConcurrent
+      let hasFreeSlot = state.active.count - state.waiting.count < maxConcurrent
       state.active[job] = Job(attempt: attempt, reported: byEvent ? attempt : 0)
-      if !isFree { state.waiting.append(job) }
-      return isFree
+      if !hasFreeSlot { state.waiting.append(job) }
+      return hasFreeSlot
     }
   }
 
