@@ -11,7 +11,7 @@ enum ClusterKeyFile {
     let existing: FileBytes
     do throws(FileBytes.Failure) { existing = try FileBytes.read(path, limit: 1 << 20) } catch {
       guard error.code == ENOENT else { throw .usage("\(path): \(error.reason)") }
-      try write("\(key.written())\n", to: path, flags: O_CREAT | O_EXCL, previousSize: 0)
+      try write("\(key.revealHexadecimal())\n", to: path, flags: O_CREAT | O_EXCL, previousSize: 0)
       return 1
     }
     let count: Int
@@ -21,7 +21,7 @@ enum ClusterKeyFile {
       throw .usage("\(path): it is not a key file: \(error.reasons.joined(separator: "; "))")
     }
     let separator = existing.bytes.isEmpty || existing.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
-    try write("\(separator)\(key.written())\n", to: path, flags: O_APPEND, previousSize: existing.bytes.count)
+    try write("\(separator)\(key.revealHexadecimal())\n", to: path, flags: O_APPEND, previousSize: existing.bytes.count)
     if existing.isReadableByOthers {
       StandardStreams.error("warning: \(path) is readable by other users; do `chmod 600 \(path)`\n")
     }

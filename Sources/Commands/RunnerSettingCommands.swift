@@ -62,6 +62,7 @@ struct RunnerSet: AsyncParsableCommand {
     if reset { params["reset"] = true }
     changes.add(to: &params)
     let node = try NodeConnection.open(client)
+    // With no parameter besides the name there is nothing to change.
     let settings =
       params.members.count > 1
       ? try await node.call("runner.update", .object(params))

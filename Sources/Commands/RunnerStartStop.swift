@@ -48,12 +48,14 @@ struct WhichRunners: ParsableArguments {
   }
 
   /// Calls the method for one runner or for all, and prints each outcome.
+  /// - Parameter done: the verb printed for each success, such as "started".
   func act(_ client: ClientOptions, one: String, all: String, options: JSONObject = [:], done: String) async throws {
     let node = try NodeConnection.open(client)
     let params = JSONObject(members: (name.map { [("actor_id", .string($0))] } ?? []) + options.members)
     let answer = try await node.answer(to: name == nil ? all : one, .object(params))
     let result = answer.result
     MissingMembers(answer).warn(one: "its runners stay as they are", several: "their runners stay as they are")
+    // The method for all runners returns `[name, outcome]` pairs; the one for a single runner throws on failure.
     let outcomes: [(name: String, outcome: String)] =
       if let name { [(name, "success")] } else {
         result.elements.filter { $0.elements.count == 2 }.map { ($0.elements[0].cell, $0.elements[1].cell) }

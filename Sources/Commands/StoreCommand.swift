@@ -35,10 +35,11 @@ struct StoreOptions: ParsableArguments {
     completion: .directory)
   var dataDir: String?
 
-  /// Reads the layers that a node reads; secrets that only a node needs may be missing.
+  /// Loads the configuration as a node does; secrets that only a node needs may be missing.
   func load() throws(CommandFailure) -> NodeConfiguration {
     let loaded = try ConfigurationLoader.load(
       file: file, unreadableVariables: [], dataDirectory: dataDir, missingSecrets: .areWarnings)
+    // An empty URL means that its secret is missing, and these commands do need that one.
     if case .postgres(let postgres) = loaded.configuration.store, postgres.url.reveal().isEmpty {
       let problems = loaded.warnings.filter { $0.path.hasPrefix("store.") }
       throw CommandFailure(ConfigurationError(problems: problems))

@@ -40,15 +40,15 @@ struct StoreExport: AsyncParsableCommand {
 
   func run() async throws {
     try await store.withStore(MovableStore.openForExport) { store in
-      var (file, beginning): (ExportFile, ExportFile.Beginning?) = (.standardOutput, nil)
+      var (file, alreadyExported): (ExportFile, ExportFile.Beginning?) = (.standardOutput, nil)
       if let output {
-        (file, beginning) = try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
+        (file, alreadyExported) = try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
       }
-      var run = ExportRun(store, into: file, after: beginning)
+      var run = ExportRun(store, into: file, after: alreadyExported)
       do { try await run.run() } catch let error as JobStoreError {
         throw CommandFailure(message: "cannot read the store after \(run.jobCount) jobs", error)
       }
-      report(run, wasComplete: beginning?.isComplete ?? false)
+      report(run, wasComplete: alreadyExported?.isComplete ?? false)
     }
   }
 
@@ -65,5 +65,5 @@ struct StoreExport: AsyncParsableCommand {
   }
 }
 
-/// `1 job`, `2 jobs`.
+/// Formats a number with its noun in singular or plural: `1 job`, `2 jobs`.
 func counted(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }

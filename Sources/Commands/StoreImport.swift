@@ -45,6 +45,7 @@ struct StoreImport: AsyncParsableCommand {
     if let failure = summary.failure(of: name) { throw failure }
   }
 
+  /// The input as messages name it.
   private var name: String { file == "-" ? "standard input" : file }
 }
 
@@ -58,6 +59,7 @@ extension ImportSummary {
   }
 
   fileprivate var json: JSON {
+    // `ok` only tests for a failure, so the file name for its message is left empty.
     var object: JSONObject = [
       "jobs": .int(Int64(jobs)), "runners": .int(Int64(runners)), "present_jobs": .int(Int64(presentJobs)),
       "present_runners": .int(Int64(presentRunners)), "conflicts": .int(Int64(conflicts)),

@@ -6,8 +6,8 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
   /// Describes the accepted syntax in error messages.
   static let expectation = "a number of seconds, or numbers with d, h, m, s or ms, such as 5m or 1h30m"
 
-  /// In seconds: beyond any date, and small enough for milliseconds in an integer.
-  private static let longest = 1e12
+  /// Beyond any date, and small enough for milliseconds in an integer.
+  private static let maximumSeconds = 1e12
 
   let seconds: Double
 
@@ -15,7 +15,7 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
   var milliseconds: Int64? { seconds <= 36_525 * 86_400 ? Int64((seconds * 1000).rounded()) : nil }
 
   init?(argument: String) {
-    guard let seconds = Self.number(argument[...]) ?? Self.sum(argument[...]), seconds <= Self.longest else {
+    guard let seconds = Self.number(argument[...]) ?? Self.sum(argument[...]), seconds <= Self.maximumSeconds else {
       return nil
     }
     self.seconds = seconds
@@ -26,6 +26,7 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
     ("d", 86_400), ("h", 3600), ("m", 60), ("s", 1), ("ms", 0.001),
   ]
 
+  /// Parses numbers with units, such as `1h30m`, and returns their total in seconds.
   private static func sum(_ text: Substring) -> Double? {
     var (rest, sum, units) = (text, 0.0, units[...])
     repeat {

@@ -21,7 +21,7 @@ struct Watch {
   var runner: String?
 
   /// The minimum interval between redraws, which batches the events of a busy cluster.
-  private static let pause = Duration.milliseconds(500)
+  private static let redrawInterval = Duration.milliseconds(500)
 
   /// - Parameter render: renders a frame from the events since the last one (initially, the most recent events). If a
   ///   redraw throws, the error is shown above the previous frame, and the call is retried.
@@ -39,14 +39,16 @@ struct Watch {
     for signal in [SIGINT, SIGTERM, SIGHUP] {
       await node.onSignal(signal) {
         screen.close()
+        // The status that shells report for a process ended by a signal.
         exit(128 + signal)
       }
     }
     var lastError: String?
     while true {
+      // The HH:MM:SS of an RFC 3339 timestamp.
       let time = "\(Timestamp.now)".dropFirst(11).prefix(8)
       screen.draw("\(time) UTC, Ctrl-C ends\(lastError.map { "; \($0)" } ?? "")\n\(text)")
-      try await Task.sleep(for: Self.pause)
+      try await Task.sleep(for: Self.redrawInterval)
       let events = await events(silent, after: &cursor)
       do throws(CommandFailure) { (text, lastError) = (try await render(events), nil) } catch {
         lastError = error.message

@@ -20,6 +20,7 @@ actor WorkLoop {
   private let executors: [ExecutorName]
   private let logger: Logger
   private var leases: [WorkLease: Lease] = [:]
+  /// How often `stop` was called: 1 lets running jobs finish, 2 kills them.
   private var stopRequests = 0
   /// Whether a job could not start for lack of resources, which pauses fetching briefly.
   private var lacksResources = false
@@ -29,19 +30,19 @@ actor WorkLoop {
   private struct Lease {
     let length: Duration
     /// When the last successful fetch or renewal request was sent.
-    var since: ContinuousClock.Instant
+    var requestedAt: ContinuousClock.Instant
     var isLost = false
 
     /// The deadline after which the job must not run.
-    var end: ContinuousClock.Instant { since + length * 0.9 }
+    var end: ContinuousClock.Instant { requestedAt + length * 0.9 }
     /// When the guard process kills the job, if this process has not.
-    var guardDeadline: ContinuousClock.Instant { since + length * 0.97 }
+    var guardDeadline: ContinuousClock.Instant { requestedAt + length * 0.97 }
   }
 
   /// The long-poll timeout of `work.fetch`, in seconds. A stopping worker awaits the response, which may contain jobs.
   private static let pollSeconds = 5
   /// The delay before retrying a failed request.
-  private static var pause: Duration { .seconds(1) }
+  private static var retryDelay: Duration { .seconds(1) }
 
   init(
     _ node: NodeConnection, _ execution: WorkExecution, runner: RunnerName, worker: WorkerName, concurrency: Int,
@@ -85,16 +86,16 @@ actor WorkLoop {
     var hasWarned = false
     while stopRequests == 0, refusal == nil {
       if lacksResources {
-        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.pause)
+        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.retryDelay)
         lacksResources = false
       }
       await changes.wait(while: { leases.count >= concurrency && stopRequests == 0 })
       if stopRequests > 0 { break }
-      let since = ContinuousClock.now
+      let requestedAt = ContinuousClock.now
       do throws(ClientError) {
-        let answer = try await node.client.call("work.fetch", request)
+        let answer = try await node.client.call("work.fetch", fetchParameters)
         hasWarned = false
-        for item in answer.arrayValue ?? [] { begin(item, since: since) }
+        for item in answer.arrayValue ?? [] { begin(item, requestedAt: requestedAt) }
       } catch {
         guard error.isTransient else {
           refusal = node.failure(error, calling: "work.fetch")
@@ -102,7 +103,7 @@ actor WorkLoop {
         }
         if !hasWarned { logger.warning("cannot fetch jobs, trying again", metadata: ["reason": "\(error)"]) }
         hasWarned = true
-        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.pause)
+        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.retryDelay)
       }
     }
     await changes.wait(while: { !leases.isEmpty })
@@ -110,7 +111,8 @@ actor WorkLoop {
     return refusal.map { .failure($0) } ?? .success(())
   }
 
-  private var request: JSON {
+  /// Asks for one job per free slot, up to the 100 that `work.fetch` allows.
+  private var fetchParameters: JSON {
     [
       "runner": .string(runner.rawValue), "worker": .string(worker.rawValue),
       "executors": .array(executors.map { .string($0.rawValue) }),
@@ -120,11 +122,12 @@ actor WorkLoop {
 
   // MARK: One job
 
-  private func begin(_ item: JSON, since: ContinuousClock.Instant) {
+  /// Starts one job of a `work.fetch` response, and the task that renews its lease.
+  private func begin(_ item: JSON, requestedAt: ContinuousClock.Instant) {
     guard let lease = item["lease"]?.stringValue.flatMap(WorkLease.init(text:)),
       let seconds = item["lease_seconds"]?.doubleValue, let job = item["job"].flatMap({ Job(leased: $0) })
     else { return logger.error("a node gave a job that this worker does not understand: are their versions the same?") }
-    leases[lease] = Lease(length: .seconds(seconds), since: since)
+    leases[lease] = Lease(length: .seconds(seconds), requestedAt: requestedAt)
     Task(executorPreference: loop) {
       let renewer = Task(executorPreference: self.loop) { await self.keepRenewing(lease) }
       await self.execute(job, lease)
@@ -167,7 +170,7 @@ actor WorkLoop {
   /// Renews a lease at a third of its time, until it is lost or its job has ended.
   private func keepRenewing(_ lease: WorkLease) async {
     while !Task.isCancelled, let held = leases[lease], !held.isLost {
-      let rest = ContinuousClock.now.duration(to: held.since + held.length / 3)
+      let rest = ContinuousClock.now.duration(to: held.requestedAt + held.length / 3)
       if rest > .zero {
         guard (try? await loop.sleep(for: rest)) != nil else { return }
       } else {
@@ -188,7 +191,7 @@ actor WorkLoop {
       let rest = ContinuousClock.now.duration(to: end)
       if rest > .zero {
         logger.warning("cannot renew a lease, trying again", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-        try? await loop.sleep(for: min(rest, Self.pause))
+        try? await loop.sleep(for: min(rest, Self.retryDelay))
         return
       }
     }
@@ -199,7 +202,7 @@ actor WorkLoop {
       logger.warning("lost the lease on a job", metadata: ["job": "\(lease.job)"])
       await execution.kill(lease, "its lease is over")
     case .active, .stop:
-      leases[lease]!.since = sentAt
+      leases[lease]!.requestedAt = sentAt
       await execution.extend(lease, until: leases[lease]!.guardDeadline)
       if state == .stop { await execution.stop(lease, "stopped") }
     }
@@ -239,7 +242,7 @@ actor WorkLoop {
           params = ["lease": .string(lease.text), "error": .string("its result was refused: \(error)")]
         }
       }
-      try? await loop.sleep(for: Self.pause)
+      try? await loop.sleep(for: Self.retryDelay)
     }
   }
 }

@@ -69,6 +69,7 @@ struct WorkerCommand: AsyncParsableCommand {
     let configuration = loaded.configuration
     try await Task(executorPreference: node.loop) {
       let executors = try configuration.makeExecutors(logger)
+      // Marks the processes of this worker's jobs, so that the guard can find them.
       let instance = [UInt8].random(count: 16).hexadecimal
       let processes = ProcessGuard(
         loop: node.loop, command: ["/proc/self/exe", GuardProcess.argument, instance], logger: logger)

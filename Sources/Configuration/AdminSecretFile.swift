@@ -51,11 +51,11 @@ package enum SecretFile {
     let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw FileBytes.Failure(path: temporaryPath, code: errno) }
     let line = Array("\(secret)\n".utf8)
-    let written = write(descriptor, line, line.count) == line.count && fsync(descriptor) == 0
+    let isWritten = write(descriptor, line, line.count) == line.count && fsync(descriptor) == 0
     let code = errno
     close(descriptor)
-    guard written, rename(temporaryPath, path) == 0 else {
-      let reason = written ? errno : code
+    guard isWritten, rename(temporaryPath, path) == 0 else {
+      let reason = isWritten ? errno : code
       unlink(temporaryPath)
       throw FileBytes.Failure(path: path, code: reason)
     }

@@ -22,7 +22,7 @@ package struct ClusterKey: Hashable, Sendable, CustomStringConvertible, CustomDe
   package func reveal() -> [UInt8] { bytes }
 
   /// Returns the key in lowercase hexadecimal, as a key file stores it.
-  package func written() -> String { bytes.hexadecimal }
+  package func revealHexadecimal() -> String { bytes.hexadecimal }
 
   package var description: String { "***" }
   package var debugDescription: String { "***" }

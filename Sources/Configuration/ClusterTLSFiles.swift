@@ -71,20 +71,20 @@ package struct ClusterTLSFiles: Hashable, Sendable {
       revocations = nil
     }
     // Pick the newest consistent combination. New revocations take priority, then authorities, then the identity.
-    // Each bit of `kept` selects the previous contents of one part.
+    // Each bit of `keptMask` selects the previous contents of one part: 1 identity, 2 authorities, 4 revocations.
     var mismatch: String?
-    for kept in 0..<8 {
+    for keptMask in 0..<8 {
       var parts = previous.parts
-      if kept & 1 == 0, let identity { parts.identity = identity }
-      if kept & 2 == 0, let authorities { parts.authorities = authorities }
-      if kept & 4 == 0, let revocations { parts.revocations = revocations }
+      if keptMask & 1 == 0, let identity { parts.identity = identity }
+      if keptMask & 2 == 0, let authorities { parts.authorities = authorities }
+      if keptMask & 4 == 0, let revocations { parts.revocations = revocations }
       if let reason = parts.refusal {
         mismatch = mismatch ?? Self.mismatch(parts.identity, reason)
         continue
       }
       if let mismatch {
         let blamed: [(Int, InvalidPEM.Part)] = [(1, .certificate), (2, .authorities), (4, .revocations)]
-        for (bit, part) in blamed where kept & bit != 0 { files.reject(part, mismatch) }
+        for (bit, part) in blamed where keptMask & bit != 0 { files.reject(part, mismatch) }
       }
       guard let certificates = files.certificates(of: parts) else { break }
       return (Loaded(parts: parts, certificates: certificates, warnings: files.warnings), files.problems)

@@ -5,7 +5,7 @@ import Terminal
 /// Validation beyond single values: settings that contradict each other, or that this machine cannot satisfy.
 enum ConfigurationChecks {
   static func run(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
-    checkKeys(reading, findings)
+    checkExposedAPIHasKeys(reading, findings)
     checkOpenMethods(reading, findings)
     checkBuffers(reading.api, findings)
     checkClusterKeys(reading, findings)
@@ -15,7 +15,7 @@ enum ConfigurationChecks {
     for executor in reading.executors { checkMachine(executor.configuration, findings) }
   }
 
-  private static func checkKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
+  private static func checkExposedAPIHasKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     guard !reading.api.listen.isLoopback else { return }
     let hasKeys = !(reading.auth.admin + reading.auth.user + reading.auth.register).isEmpty
     if !hasKeys, !findings.problems.contains(where: { $0.path.hasPrefix("auth") }) {

@@ -79,6 +79,7 @@ package struct ConfigurationLoader {
     let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
     ConfigurationChecks.run(reading, findings)
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }
+    // The path is empty because the node's name is not a key of the configuration.
     if let nameProblem { findings.problem("", nameProblem.message, nameProblem.source) }
 
     let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
@@ -153,6 +154,7 @@ package struct ConfigurationLoader {
     }
     let names = known.map(\.name) + Self.otherVariables
     for name in environment.keys.sorted() where name.hasPrefix("HERO_") && !names.contains(name) {
+      // Compare without the `HERO_` prefix, which would make all names look alike.
       guard let near = suggestion(for: String(name.dropFirst(5)), among: known.map { String($0.name.dropFirst(5)) })
       else { continue }
       findings.warning("", "sets nothing; did you mean HERO_\(near)?", .environment(name))

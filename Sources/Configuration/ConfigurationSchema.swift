@@ -52,9 +52,12 @@ struct ConfigurationSchema {
     var register: [SecretReference] = []
   }
 
+  private static let secondsPerYear = 31_536_000
+
   /// The settings that exist.
   static var known: [KnownSetting] {
     let findings = ConfigurationFindings(describesSchema: true)
+    // Only the keys that get read matter here, so the node and the directory are placeholders.
     _ = read(.empty, node: .placeholder, directory: "", findings: findings)
     return findings.known
   }
@@ -174,7 +177,7 @@ struct ConfigurationSchema {
     entry.fill(&settings.maxAttempts, "max_attempts", .int(1...1000))
     settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "job outcomes")).map(Set.init)
     settings.backoff = entry.section("backoff", readBackoff)
-    entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .number(0...31_536_000))
+    entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .number(0...secondsPerYear))
     entry.fill(&settings.workers, "workers", .word)
     entry.fill(&settings.leaseSeconds, "lease_seconds", .int(JobLease.lengths))
     settings.rate = entry.section("rate", readRate)
@@ -195,14 +198,15 @@ struct ConfigurationSchema {
   private static func readBackoff(_ section: inout SettingReader) -> Backoff {
     var backoff = Backoff()
     section.fill(&backoff.kind, "kind", .word)
-    section.fill(&backoff.seconds, "seconds", .number(0...31_536_000))
+    section.fill(&backoff.seconds, "seconds", .number(0...secondsPerYear))
     section.fill(&backoff.factor, "factor", .number(1...100))
-    section.fill(&backoff.maxSeconds, "max_seconds", .number(0...31_536_000))
+    section.fill(&backoff.maxSeconds, "max_seconds", .number(0...secondsPerYear))
     section.fill(&backoff.jitter, "jitter", .number(0...1))
     return backoff
   }
 
   private static func readJobs(_ section: inout SettingReader, node: NodeName) -> JobsConfiguration {
+    // The node or worker fills in `instance` when it starts.
     var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
     section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
@@ -311,6 +315,7 @@ extension SettingKind<String> {
 }
 
 extension SettingKind<[SecretReference]> {
+  /// A list of secret references; `what` is their plural noun in error messages.
   static func secrets(_ what: String) -> SettingKind {
     .list(of: .secret, what: "\(what) (the literal, \"env:NAME\" or \"file:PATH\")")
   }

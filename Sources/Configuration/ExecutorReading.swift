@@ -2,7 +2,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// One member of the section `executors`.
+/// One entry of the section `executors` as parsed, before its `pass_env` variables are looked up.
 struct ExecutorReading {
   /// Names that the node itself provides; a configured executor of such a name replaces it.
   static let builtIn = ["shell", "python", "echo"]

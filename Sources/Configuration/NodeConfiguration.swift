@@ -170,7 +170,8 @@ package struct WebhookConfiguration: Sendable {
 }
 
 extension NodeConfiguration {
-  /// The settings that indicate access by others. The listen address and the jobs' users are only known at startup.
+  /// The settings that suggest that other people can reach the API, for deciding `auth.open_methods: "auto"`.
+  /// The listen address and the jobs' users are only known at startup.
   package var openings: OpenMethods.Openings {
     var openings = OpenMethods.Openings()
     openings.keySettings = [

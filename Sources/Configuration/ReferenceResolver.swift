@@ -139,6 +139,7 @@ struct ReferenceResolver {
     absolutePath(path, relativeTo: directory(of: findings.source(of: setting)))
   }
 
+  /// Returns the base directory for relative paths that `source` supplied.
   private func directory(of source: SettingSource) -> String {
     guard case .file(let path) = source else { return DataDirectory.workingDirectory }
     let absolute = DataDirectory.absolute(path)

@@ -28,9 +28,9 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
 
   init(_ text: String) {
     if text.hasPrefix("env:") {
-      self = .environment(String(text.dropFirst(4)))
+      self = .environment(String(text.dropFirst("env:".count)))
     } else if text.hasPrefix("file:") {
-      self = .file(String(text.dropFirst(5)))
+      self = .file(String(text.dropFirst("file:".count)))
     } else {
       self = .literal(Secret(text))
     }

@@ -99,6 +99,7 @@ extension SettingKind<Bool> {
 }
 
 extension SettingKind<Double> {
+  /// A number, whole or not, between whole bounds.
   static func number(_ range: ClosedRange<Int>) -> SettingKind {
     let bounds = Double(range.lowerBound)...Double(range.upperBound)
     return simple(
@@ -107,6 +108,7 @@ extension SettingKind<Double> {
       parse: { node in node.asDouble.flatMap { bounds.contains($0) ? $0 : nil } })
   }
 
+  /// Like `number`, for a range whose lower bound is not whole. Values may exceed 1.
   static func fraction(_ range: ClosedRange<Double>) -> SettingKind {
     simple(
       "a number from \(range.lowerBound) to \(Int(range.upperBound))", show: { .double($0) },
@@ -165,6 +167,7 @@ extension SettingKind {
   }
 
   /// A list. In the environment and in flags its elements are separated by commas, or it is written as JSON.
+  /// - Parameter what: completes "a list of …" in error messages.
   static func list<Element>(of kind: SettingKind<Element>, atLeast minimum: Int = 0, what: String) -> SettingKind
   where Value == [Element] {
     let expected = minimum > 0 ? "a non-empty list of \(what)" : "a list of \(what)"

@@ -7,7 +7,8 @@ struct SettingReader {
   /// The path with `[]` for list indexes and `*` for user-defined names.
   let pattern: String
   let findings: ConfigurationFindings
-  private var keys: [String] = []
+  /// The keys asked for so far; `finish` reports all others.
+  private var knownKeys: [String] = []
 
   init(_ node: SettingNode, path: SettingPath = .root, pattern: String = "", findings: ConfigurationFindings) {
     self.node = node
@@ -64,7 +65,7 @@ struct SettingReader {
 
   /// Reads a nested object, which is empty when absent, and reports the keys that `body` did not read.
   mutating func section<T>(_ key: String, _ body: (inout SettingReader) -> T) -> T {
-    keys.append(key)
+    knownKeys.append(key)
     var reader = SettingReader(node[key] ?? .empty, path: path + key, pattern: join(pattern, key), findings: findings)
     defer { reader.finish() }
     return body(&reader)
@@ -98,23 +99,24 @@ struct SettingReader {
   /// Reports every key that was not read as unknown.
   func finish() {
     guard case .object(let members) = node.value else { return }
-    for (key, member) in members where !keys.contains(key) {
-      let hint = didYouMean(key, among: keys) ?? "known here: \(keys.joined(separator: ", "))"
+    for (key, member) in members where !knownKeys.contains(key) {
+      let hint = didYouMean(key, among: knownKeys) ?? "known here: \(knownKeys.joined(separator: ", "))"
       findings.problem("\(path + key)", "unknown key; \(hint)", member.source)
     }
   }
 
   private mutating func read<T>(_ key: String, _ kind: SettingKind<T>) -> T? {
-    keys.append(key)
+    knownKeys.append(key)
     findings.recordKnown(join(pattern, key), expected: kind.expected)
     return node[key].flatMap { kind.read($0, "\(path + key)", findings) }
   }
 
   /// Returns a user-defined list or object, empty if absent. Text-only sources supply it as JSON.
+  /// - Parameter schema: wraps one sample element, for a pass that only collects the schema.
   private mutating func structure(
     _ key: String, expected: String, empty: SettingNode.Value, schema: (SettingNode) -> SettingNode.Value
   ) -> SettingNode {
-    keys.append(key)
+    knownKeys.append(key)
     findings.recordKnown(join(pattern, key), expected: expected)
     if findings.describesSchema { return SettingNode(schema(.empty), source: .builtIn) }
     let node = self.node[key] ?? SettingNode(empty, source: .builtIn)

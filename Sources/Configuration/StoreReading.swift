@@ -16,6 +16,7 @@ struct StoreReading {
   init(in root: inout SettingReader, node: NodeName) {
     var path = "jobs.db"
     var url: SecretReference?
+    // The node fills in `url` and `instance` when it opens the store.
     var options = PostgresJobStore.Options(url: "", node: node, instance: "")
     let section = root.section("store") { store in
       store.section("sqlite") { $0.fill(&path, "path", .string("a path")) }

@@ -16,6 +16,7 @@ package struct TLSFiles: Hashable, Sendable {
   /// The parsed and validated contents of the files.
   package struct Loaded: Sendable {
     fileprivate let identity: TLSIdentity
+    /// The authorities trusted to sign client certificates; `nil` without `client_ca`.
     fileprivate let clients: TrustedAuthorities?
     /// The revocation lists in effect; `nil` without `client_crl`.
     package let revocations: RevocationLists?
@@ -78,6 +79,7 @@ package struct TLSFiles: Hashable, Sendable {
 }
 
 extension TLSFileReader {
+  /// Builds the server's TLS context, or records the problem and returns `nil`.
   fileprivate mutating func loaded(
     _ identity: TLSIdentity, _ clients: TrustedAuthorities?, _ revocations: RevocationLists?
   ) -> TLSFiles.Loaded? {

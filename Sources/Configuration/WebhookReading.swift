@@ -19,6 +19,7 @@ struct WebhookReading {
       "events", .list(of: .word(Self.finalEvents) { "job.\($0.rawValue)" }, atLeast: 1, what: "final job events"),
       default: Self.finalEvents)
     let runner: RunnerName? = entry.optional("runner", .name)
+    // Empty placeholders let the remaining keys be validated; the entry is dropped below.
     options = Webhook(name: name ?? "", url: url ?? "")
     options.filter.kinds = Set(events)
     options.filter.runners = runner.map { [$0] }
@@ -35,6 +36,7 @@ extension SettingKind<String> {
   /// The HTTP or HTTPS URL of a server to call.
   static let webAddress = string("an address such as \"https://example.com/hook\"") { text in
     let isWeb = ["http://", "https://"].contains { text.hasPrefix($0) && text.utf8.count > $0.utf8.count }
+    // Only printable ASCII without spaces.
     return isWeb && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }
   }
 }

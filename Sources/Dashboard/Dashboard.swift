@@ -19,8 +19,8 @@ public enum Dashboard {
   /// The files that the page loads, by their names.
   public static let files: [String: File] = embedded.filter { $0.key != "index.html" }.reduce(into: [:]) {
     files, file in
-    let ending = String(file.key.split(separator: ".").last ?? "")
-    guard let type = contentTypes[ending] else { preconditionFailure("no media type for \(file.key)") }
+    let fileExtension = String(file.key.split(separator: ".").last ?? "")
+    guard let type = contentTypes[fileExtension] else { preconditionFailure("no media type for \(file.key)") }
     files[file.key] = File(contentType: type, bytes: file.value)
   }
 

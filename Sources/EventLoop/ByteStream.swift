@@ -47,11 +47,12 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
       { handle, count, buffer in
         guard count != 0 else { return }
         let stream = ByteStream.of(handle!)
-        stream.loop.inside { _ in stream.received(count, buffer!.pointee.base) }
+        stream.loop.runCallback { _ in stream.received(count, buffer!.pointee.base) }
       })
     if code < 0 { fail(UVError(code: code, operation: "read")) }
   }
 
+  /// Handles a read callback. `count` is the number of bytes at `base`, or libuv's negative error code.
   private func received(_ count: Int, _ base: UnsafeMutablePointer<CChar>?) {
     if count > 0 {
       handler?(.bytes(UnsafeRawBufferPointer(start: base, count: count)))
@@ -85,7 +86,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   /// the kernel's buffers (poll(2), `POLLRDHUP`).
   public var peerHasEnded: Bool {
     guard let descriptor = fileDescriptor else { return true }
-    // glibc hides the constant without _GNU_SOURCE.
+    // 0x2000 is POLLRDHUP, which glibc hides without _GNU_SOURCE.
     var state = pollfd(fd: descriptor, events: 0x2000, revents: 0)
     return poll(&state, 1, 0) > 0
   }
@@ -120,7 +121,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     let error = uv_write(request, stream, &buffer, 1) { request, status in
       let stream = ByteStream.of(request!.pointee.handle)
       ByteStream.release(request!)
-      stream.loop.inside { _ in stream.wrote(status) }
+      stream.loop.runCallback { _ in stream.writeCompleted(status) }
     }
     if error < 0 {
       Self.release(request)
@@ -133,7 +134,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     request.deallocate()
   }
 
-  private func wrote(_ status: Int32) {
+  private func writeCompleted(_ status: Int32) {
     if status < 0 && !isClosed { return fail(UVError(code: status, operation: "write")) }
     writers.resumeAll()
   }
@@ -186,7 +187,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
       let code = uv_shutdown(request, stream) { request, status in
         let stream = ByteStream.of(request!.pointee.handle)
         request!.deallocate()
-        stream.loop.inside { _ in stream.endShutdown(status) }
+        stream.loop.runCallback { _ in stream.endShutdown(status) }
       }
       if code < 0 {
         request.deallocate()

@@ -85,16 +85,17 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   public private(set) var stdout: PipeStream?
   /// The pipe from the child's standard error, if requested. The caller must close it.
   public private(set) var stderr: PipeStream?
+  /// The pidfd, which becomes readable when the process exits.
   private let descriptor: Int32
   private let leadsGroup: Bool
-  private let end: Promise<ExitStatus>
-  private var status: ExitStatus? { end.current }
+  private let exitStatus: Promise<ExitStatus>
+  private var status: ExitStatus? { exitStatus.current }
 
   private init(pid: Int32, descriptor: Int32, leadsGroup: Bool, on loop: EventLoop) {
     self.pid = pid
     self.descriptor = descriptor
     self.leadsGroup = leadsGroup
-    end = Promise(on: loop)
+    exitStatus = Promise(on: loop)
     super.init(uv_poll_t.self, kind: "process", on: loop)
   }
 
@@ -118,6 +119,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     defer { for descriptor in theirs where descriptor > 2 { Glibc.close(descriptor) } }
     do throws(UVError) {
       for (number, stream) in [options.stdin, options.stdout, options.stderr].enumerated() {
+        // The parent writes (end 1) to the child's standard input, and reads (end 0) the other two.
         let pipe = stream == .pipe ? try PipeStream.make(ourEnd: number == 0 ? 1 : 0, on: loop) : nil
         ours.append(pipe?.ours)
         // -1 stands for /dev/null.
@@ -157,24 +159,24 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     loop.children.insert(pid)
     uv_poll_start(handle, Int32(UV_READABLE.rawValue)) { handle, _, _ in
       let child = ChildProcess.of(handle!)
-      child.loop.inside { _ in child.reap() }
+      child.loop.runCallback { _ in child.reap() }
     }
     return child
   }
 
   private func reap() {
-    var information: Int32 = 0
-    let reaped = waitpid(pid, &information, WNOHANG)
+    var waitStatus: Int32 = 0
+    let reaped = waitpid(pid, &waitStatus, WNOHANG)
     guard reaped != 0 else { return }
     precondition(reaped == pid, "somebody else reaped process \(pid)")
     loop.children.remove(pid)
     uv_poll_stop(pointer())
-    end.resolve(ExitStatus(waitStatus: information))
+    exitStatus.resolve(ExitStatus(waitStatus: waitStatus))
     if isClosed { closeHandle() }
   }
 
   /// Waits for the process to exit. Any number of tasks may wait, even after `close`.
-  public func exit() async -> ExitStatus { await end.value() }
+  public func exit() async -> ExitStatus { await exitStatus.value() }
 
   /// Sends a signal to the process, unless it has ended.
   public func kill(_ signal: Int32) {

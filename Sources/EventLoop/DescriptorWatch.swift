@@ -36,7 +36,7 @@ public final class DescriptorWatch: LoopHandle, @unchecked Sendable {
     let code = uv_poll_start(pointer(), events.rawValue) { handle, status, events in
       let watch = DescriptorWatch.of(handle!)
       let found: Events = status < 0 ? [.readable, .writable] : Events(rawValue: events)
-      watch.loop.inside { _ in watch.handler?(found) }
+      watch.loop.runCallback { _ in watch.handler?(found) }
     }
     try UVError.check(code, "watch a descriptor")
   }

@@ -5,6 +5,8 @@ import Synchronization
 
 /// Runs libuv's callbacks and Swift's jobs on one thread.
 ///
+/// A job here is a piece of a Swift task (`ExecutorJob`), not a job of the supervisor.
+///
 /// It wraps one `uv_loop_t` as an executor. An actor that returns it from `unownedExecutor` runs on the same thread as
 /// the sockets, so a call between two actors of a node never switches threads.
 ///
@@ -24,16 +26,18 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     case body(@Sendable () -> Void)
   }
 
+  /// The state shared with other threads, including the work that they enqueue.
   private struct Remote {
     var work: [Work] = []
     var isStopped = false
-    var stopped: [CheckedContinuation<Void, Never>] = []
+    var stopWaiters: [CheckedContinuation<Void, Never>] = []
     /// The thread that `start` made, until someone joins it.
     var ownThread: pthread_t?
   }
 
   let uv: UnsafeMutablePointer<uv_loop_t>
   private let name: String
+  /// The handle through which other threads wake the loop.
   private let wake: UnsafeMutablePointer<uv_async_t>
   private let idle: UnsafeMutablePointer<uv_idle_t>
 
@@ -46,14 +50,14 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private var ready = Deque<Work>()
   /// Work that becomes ready in libuv's next turn.
   private var deferred: [Work] = []
-  /// The address of the running job. `isSwitching` records whether that job has re-enqueued itself.
-  private var running: UInt?
-  private var isSwitching = false
+  /// The address of the running job. `hasReenqueuedItself` records whether that job has re-enqueued itself.
+  private var runningJobAddress: UInt?
+  private var hasReenqueuedItself = false
   /// Processes that `ChildProcess` started and has not reaped yet.
   var children: Set<Int32> = []
   /// True during a libuv callback or a job; work enqueued then needs no wake-up.
-  private var isInside = false
-  private var isIdling = false
+  private var isInCallback = false
+  private var isIdleHandleActive = false
   private var isStopping = false
   /// The host name resolver.
   private(set) var lookups: NameLookups!
@@ -67,7 +71,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   public let workBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 16_384, alignment: 16)
 
   /// The maximum number of jobs to run before libuv polls for events again.
-  private static let jobsInARow = 4096
+  private static let maximumJobsPerPoll = 4096
 
   /// Creates a loop without starting it, and makes the process ignore `SIGPIPE`.
   /// - Parameter name: the thread's name, at most 15 bytes (prctl(2), PR_SET_NAME).
@@ -85,7 +89,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
       throw UVError(code: error, operation: "create an event loop")
     }
     uv.pointee.data = Unmanaged.passUnretained(self).toOpaque()
-    let wakeError = uv_async_init(uv, wake) { EventLoop.of($0!.pointee.loop).inside { $0.takeRemote() } }
+    let wakeError = uv_async_init(uv, wake) { EventLoop.of($0!.pointee.loop).runCallback { $0.takeRemote() } }
     guard wakeError == 0 else {
       isStopping = true
       uv_loop_close(uv)
@@ -128,12 +132,12 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     let isFirst = thread.compareExchange(expected: 0, desired: UInt(pthread_self()), ordering: .relaxed).exchanged
     precondition(isFirst && !isStopping, "an event loop runs once")
     repeat {
-      inside { $0.takeRemote() }
+      runCallback { $0.takeRemote() }
       uv_run(uv, UV_RUN_DEFAULT)
     } while !isDone
     closeLoop()
     thread.store(0, ordering: .relaxed)
-    for waiter in remote.withLock({ exchange(&$0.stopped, with: []) }) { waiter.resume() }
+    for waiter in remote.withLock({ exchange(&$0.stopWaiters, with: []) }) { waiter.resume() }
   }
 
   /// Whether nothing is left to run. If so, it marks the loop as stopped, and later work is dropped.
@@ -151,7 +155,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     uv_close(UnsafeMutableRawPointer(wake).assumingMemoryBound(to: uv_handle_t.self), nil)
     uv_close(UnsafeMutableRawPointer(idle).assumingMemoryBound(to: uv_handle_t.self), nil)
     uv_run(uv, UV_RUN_DEFAULT)
-    precondition(uv_loop_close(uv) == 0, "an event loop ended with open handles: \(kinds { _ in true })")
+    precondition(uv_loop_close(uv) == 0, "an event loop ended with open handles: \(handleKinds { _ in true })")
   }
 
   /// Stops the loop once enqueued work and thread pool work have finished, and joins the thread that `start` created.
@@ -162,7 +166,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     precondition(!isCurrent, "an event loop cannot wait for its own end")
     await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
       let isStopped = remote.withLock {
-        if !$0.isStopped { $0.stopped.append(continuation) }
+        if !$0.isStopped { $0.stopWaiters.append(continuation) }
         return $0.isStopped
       }
       if isStopped { continuation.resume() } else { execute { self.beginStop() } }
@@ -172,7 +176,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   private func beginStop() {
     guard !isStopping else { return }
-    let open = kinds { !$0.isClosed }
+    let open = handleKinds { !$0.isClosed }
     precondition(open.isEmpty, "handles are open at the end of an event loop: \(open)")
     isStopping = true
     // This lets uv_run return once no request is pending; until then the loop can still be woken.
@@ -192,10 +196,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// The sorted kinds of all handles still registered with libuv, excluding the loop's own.
   public var liveHandles: [String] {
     preconditionCurrent()
-    return kinds { _ in true }
+    return handleKinds { _ in true }
   }
 
-  private func kinds(where isIncluded: (LoopHandle) -> Bool) -> [String] {
+  private func handleKinds(where isIncluded: (LoopHandle) -> Bool) -> [String] {
     var handles: [LoopHandle] = []
     withUnsafeMutablePointer(to: &handles) {
       uv_walk(
@@ -212,7 +216,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   public func enqueue(_ job: consuming ExecutorJob) {
     let job = UnownedJob(job)
-    if isCurrent && running == Self.address(job) { isSwitching = true } else { enqueue(.job(job)) }
+    if isCurrent && runningJobAddress == Self.address(job) { hasReenqueuedItself = true } else { enqueue(.job(job)) }
   }
 
   /// Schedules `body` on the loop; it never runs synchronously. Safe to call from any thread.
@@ -232,9 +236,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   public func isIsolatingCurrentContext() -> Bool? { isCurrent }
 
   private func enqueue(_ work: Work) {
-    if isCurrent && isInside { ready.append(work) } else { send(work) }
+    if isCurrent && isInCallback { ready.append(work) } else { send(work) }
   }
 
+  /// Adds work to the locked queue, and wakes the loop if that queue was empty.
   private func send(_ work: Work) {
     let mustWake = remote.withLock {
       guard !$0.isStopped else { return false }
@@ -250,24 +255,24 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
 
   /// Runs `body`, then the work it enqueued. Every libuv callback must go through this.
   @inline(__always)
-  func inside(_ body: (EventLoop) -> Void) {
-    isInside = true
+  func runCallback(_ body: (EventLoop) -> Void) {
+    isInCallback = true
     body(self)
-    if !ready.isEmpty || isIdling { runReady() }
-    isInside = false
+    if !ready.isEmpty || isIdleHandleActive { runReady() }
+    isInCallback = false
   }
 
   private func takeRemote() {
     remote.withLock {
       ready.append(contentsOf: $0.work)
       // Release the capacity after a large burst.
-      $0.work.removeAll(keepingCapacity: $0.work.capacity <= Self.jobsInARow)
+      $0.work.removeAll(keepingCapacity: $0.work.capacity <= Self.maximumJobsPerPoll)
     }
   }
 
   private func runReady() {
     var count = 0
-    while count < Self.jobsInARow, let work = ready.popFirst() {
+    while count < Self.maximumJobsPerPoll, let work = ready.popFirst() {
       count += 1
       switch work {
       case .job(let job): run(job)
@@ -297,29 +302,29 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// immediately with the other variant. That costs one switch per resumption instead of two per call. It also ensures
   /// that no other job runs between two calls, or between a check and the suspension that follows it.
   private func run(_ job: UnownedJob) {
-    running = Self.address(job)
+    runningJobAddress = Self.address(job)
     var hasPreference = true
     repeat {
-      isSwitching = false
+      hasReenqueuedItself = false
       if hasPreference {
         job.runSynchronously(isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor())
       } else {
         job.runSynchronously(on: asUnownedSerialExecutor())
       }
       hasPreference.toggle()
-    } while isSwitching
-    running = nil
+    } while hasReenqueuedItself
+    runningJobAddress = nil
   }
 
   /// Identifies a job by its pointer, since `UnownedJob` exposes no identity.
   private static func address(_ job: UnownedJob) -> UInt { unsafeBitCast(job, to: UInt.self) }
 
   /// Starts or stops the idle handle. While it is active, libuv does not block and runs remaining jobs each iteration.
-  private func setIdling(_ isIdling: Bool) {
-    guard isIdling != self.isIdling else { return }
-    self.isIdling = isIdling
-    if isIdling {
-      uv_idle_start(idle) { EventLoop.of($0!.pointee.loop).inside { $0.takeDeferred() } }
+  private func setIdling(_ isIdleHandleActive: Bool) {
+    guard isIdleHandleActive != self.isIdleHandleActive else { return }
+    self.isIdleHandleActive = isIdleHandleActive
+    if isIdleHandleActive {
+      uv_idle_start(idle) { EventLoop.of($0!.pointee.loop).runCallback { $0.takeDeferred() } }
     } else {
       uv_idle_stop(idle)
     }

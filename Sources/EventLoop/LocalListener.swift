@@ -9,7 +9,9 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
   private let address: LocalAddress
+  /// A descriptor of the socket file's directory.
   private let directory: Int32
+  /// The socket file as this listener created it.
   private let file: FileIdentity?
 
   /// Creates the socket file with mode 0600 and starts accepting.
@@ -24,7 +26,7 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
     let address = LocalAddress(path)
     let directory = try address.openDirectory()
     let descriptor: Int32
-    do throws(UVError) { descriptor = try bound(address, directory, backlog) } catch {
+    do throws(UVError) { descriptor = try bindAndListen(address, directory, backlog) } catch {
       Glibc.close(directory)
       throw error
     }
@@ -56,7 +58,7 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
   }
 
   /// Creates the socket file and returns the listening descriptor.
-  private static func bound(
+  private static func bindAndListen(
     _ address: LocalAddress, _ directory: Int32, _ backlog: Int32
   ) throws(UVError) -> Int32 {
     let operation = "listen at \(address)"

@@ -8,11 +8,13 @@ public class LoopHandle: @unchecked Sendable {
 
   /// The loop whose thread this handle is confined to.
   public let loop: EventLoop
+  /// The libuv structure, such as a `uv_tcp_t`.
   let memory: UnsafeMutableRawPointer
   /// The label shown in `EventLoop.liveHandles`.
   let kind: String
   /// Whether `close` was called.
   public private(set) var isClosed = false
+  /// Whether libuv uses `memory`: from `opened` until the close callback, which runs after `isClosed` is set.
   private var isOpen = false
 
   init<Handle>(_ type: Handle.Type, kind: String, on loop: EventLoop) {
@@ -66,7 +68,7 @@ public class LoopHandle: @unchecked Sendable {
   func closeHandle() {
     uv_close(pointer()) { handle in
       let object = Unmanaged<LoopHandle>.fromOpaque(handle!.pointee.data).takeRetainedValue()
-      object.loop.inside { _ in object.isOpen = false }
+      object.loop.runCallback { _ in object.isOpen = false }
     }
   }
 }

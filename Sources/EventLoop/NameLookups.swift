@@ -1,7 +1,7 @@
 import CLibUV
 import Glibc
 
-/// Resolves host names for one loop. Concurrent lookups of a name are merged, and those beyond `maximum` are queued.
+/// Resolves host names for one loop. Concurrent lookups of a name are merged, and excess lookups are queued.
 ///
 /// getaddrinfo(3) cannot be interrupted and, with a name server down, blocks for the timeouts of resolv.conf(5): half a
 /// minute or more. Each lookup therefore runs on a dedicated thread (`OwnThread`).
@@ -9,15 +9,15 @@ actor NameLookups {
   typealias Answer = Result<[SocketAddress], UVError>
 
   /// The thread limit. It is generous because a thread costs only memory and stalled lookups should not delay others.
-  static let maximum = 16
+  static let maximumThreads = 16
 
   private unowned let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let lookUp: @Sendable (String) -> Answer
   /// The running and queued lookups, keyed by the name's UTF-8 bytes.
   private var pending: [[UInt8]: Promise<Answer>] = [:]
-  private var backlog: [String] = []
-  private var threads = 0
+  private var queuedNames: [String] = []
+  private var runningThreads = 0
 
   /// - Parameters:
   ///   - loop: the owner of this resolver.
@@ -33,7 +33,7 @@ actor NameLookups {
     let key = Array(name.utf8)
     let answer = pending[key] ?? Promise(on: loop)
     if pending.updateValue(answer, forKey: key) == nil {
-      backlog.append(name)
+      queuedNames.append(name)
       startNext()
     }
     guard let answer = await answer.valueUnlessCancelled() else {
@@ -44,9 +44,9 @@ actor NameLookups {
 
   /// Starts the next queued lookup if the thread limit allows it.
   private func startNext() {
-    guard threads < Self.maximum, !backlog.isEmpty else { return }
-    threads += 1
-    let name = backlog.removeFirst()
+    guard runningThreads < Self.maximumThreads, !queuedNames.isEmpty else { return }
+    runningThreads += 1
+    let name = queuedNames.removeFirst()
     let error = OwnThread.start("hero-dns") { [loop, lookUp] in
       let answer = lookUp(name)
       // Dropped when the loop has ended meanwhile.
@@ -56,7 +56,7 @@ actor NameLookups {
   }
 
   private func finished(_ name: String, _ answer: Answer) {
-    threads -= 1
+    runningThreads -= 1
     pending.removeValue(forKey: Array(name.utf8))?.resolve(answer)
     startNext()
   }

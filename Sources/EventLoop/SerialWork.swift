@@ -45,9 +45,9 @@ public final class SerialWork: @unchecked Sendable {
     let batch = Array(waiting.prefix(Self.maxBatchSize))
     waiting.removeFirst(batch.count)
     loop.submit {
-      let ends = batch.map { $0() }
+      let completions = batch.map { $0() }
       return {
-        for end in ends { end() }
+        for complete in completions { complete() }
         self.submitBatch()
       }
     }

@@ -17,7 +17,7 @@ public final class SignalSource: LoopHandle, @unchecked Sendable {
       pointer(),
       { handle, _ in
         let source = SignalSource.of(handle!)
-        source.loop.inside { _ in source.handler?() }
+        source.loop.runCallback { _ in source.handler?() }
       }, signal)
     if code < 0 {
       close()

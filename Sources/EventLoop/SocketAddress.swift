@@ -6,6 +6,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   private enum Storage: Hashable, Sendable {
     /// Address and port in network byte order.
     case v4(UInt32, UInt16)
+    /// The high and low halves of the address and the port, in network byte order.
     case v6(UInt64, UInt64, UInt16, scope: UInt32)
   }
   private let storage: Storage

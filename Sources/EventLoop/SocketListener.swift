@@ -13,12 +13,12 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
   private var onAccept: ((Int32) -> Void)?
   private var isPaused = false
   /// The backoff timer, set after an accept fails for lack of descriptors or memory.
-  private var recovery: Timer?
+  private var retryTimer: Timer?
 
   /// The maximum number of connections to accept before yielding to the loop.
   private static let acceptsInARow = 64
   /// How long it waits for descriptors or memory to become free.
-  private static let recoveryTime = Duration.milliseconds(100)
+  private static let retryDelay = Duration.milliseconds(100)
 
   /// - Parameter descriptor: a listening socket, which the listener owns from now on.
   init(_ descriptor: Int32, on loop: EventLoop, _ onAccept: @escaping (Int32) -> Void) {
@@ -40,10 +40,10 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
   }
 
   private func watch() {
-    guard !isClosed, !isPaused, recovery == nil else { return }
+    guard !isClosed, !isPaused, retryTimer == nil else { return }
     uv_poll_start(pointer(), Int32(UV_READABLE.rawValue)) { handle, _, _ in
       let listener = SocketListener.of(handle!)
-      listener.loop.inside { _ in listener.accept() }
+      listener.loop.runCallback { _ in listener.accept() }
     }
   }
 
@@ -56,20 +56,20 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
       }
       switch errno {
       case EAGAIN: return
-      case EMFILE, ENFILE, ENOBUFS, ENOMEM: return recover()
+      case EMFILE, ENFILE, ENOBUFS, ENOMEM: return retryAcceptLater()
       // The connection was gone before it was accepted (accept(2), "Error handling"); the next one may not be.
       default: continue
       }
     }
   }
 
-  private func recover() {
+  private func retryAcceptLater() {
     uv_poll_stop(pointer())
-    let recovery = Timer(on: loop)
-    self.recovery = recovery
-    recovery.schedule(after: Self.recoveryTime) { [unowned self] in
-      recovery.close()
-      self.recovery = nil
+    let retryTimer = Timer(on: loop)
+    self.retryTimer = retryTimer
+    retryTimer.schedule(after: Self.retryDelay) { [unowned self] in
+      retryTimer.close()
+      self.retryTimer = nil
       watch()
     }
   }
@@ -92,7 +92,7 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
 
   override func willClose() {
     onAccept = nil
-    recovery.take()?.close()
+    retryTimer.take()?.close()
   }
 
   override func closeHandle() {

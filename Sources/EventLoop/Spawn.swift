@@ -57,7 +57,7 @@ enum Spawn {
   /// - Returns: `nil` when no directory of the `PATH` has such a program.
   static func locate(_ executable: String, environment: [String]) -> String? {
     if executable.utf8.contains(UInt8(ascii: "/")) { return executable }
-    let path = environment.last { $0.hasPrefix("PATH=") }?.dropFirst(5) ?? "/usr/bin:/bin"
+    let path = environment.last { $0.hasPrefix("PATH=") }?.dropFirst("PATH=".count) ?? "/usr/bin:/bin"
     for directory in path.split(separator: ":", omittingEmptySubsequences: false) {
       let candidate = directory.isEmpty ? executable : "\(directory)/\(executable)"
       // A searchable directory passes the `X_OK` check too.

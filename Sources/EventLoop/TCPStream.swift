@@ -2,7 +2,7 @@ import CLibUV
 import Glibc
 
 /// A TCP connection. It sends small writes immediately (`TCP_NODELAY`) and detects a dead peer within a minute
-/// (`TCPStream.silence`), whether or not data is in flight.
+/// (`TCPStream.acknowledgementTimeout`), whether or not data is in flight.
 public final class TCPStream: ByteStream, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 
@@ -40,7 +40,7 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
   /// How long data may go unacknowledged before the connection fails with `ETIMEDOUT` (tcp(7), `TCP_USER_TIMEOUT`). It
   /// also applies to a live peer that stops reading (RFC 9293, section 3.8.6.1), so a server's write timeout should not
   /// exceed it.
-  public static let silence = Duration.seconds(60)
+  public static let acknowledgementTimeout = Duration.seconds(60)
   /// The idle time before the first keep-alive probe and the interval between probes, in seconds.
   private static let keepAliveSeconds: Int32 = 15
 
@@ -51,31 +51,32 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
     setSocketOption(descriptor, SO_KEEPALIVE, 1, level: SOL_SOCKET)
     setSocketOption(descriptor, TCP_KEEPIDLE, Self.keepAliveSeconds)
     setSocketOption(descriptor, TCP_KEEPINTVL, Self.keepAliveSeconds)
-    setSocketOption(descriptor, TCP_USER_TIMEOUT, Int32(Self.silence.milliseconds))
+    setSocketOption(descriptor, TCP_USER_TIMEOUT, Int32(Self.acknowledgementTimeout.milliseconds))
   }
 
   /// - Returns: libuv's status. When the task is cancelled, the caller has to close the stream.
   private func connect(to address: SocketAddress) async -> Int32 {
     if Task.isCancelled { return UVError.cancelled }
-    let end = Promise<Int32>(on: loop)
+    let connectStatus = Promise<Int32>(on: loop)
     let request = UnsafeMutablePointer<uv_connect_t>.allocate(capacity: 1)
     request.initialize(to: uv_connect_t())
-    request.pointee.data = Unmanaged.passRetained(end).toOpaque()
+    request.pointee.data = Unmanaged.passRetained(connectStatus).toOpaque()
     let code = address.withSockaddr {
       uv_tcp_connect(request, pointer(), $0) { request, status in
         let loop = EventLoop.of(request!.pointee.handle.pointee.loop)
-        let end = TCPStream.end(of: request!)
-        loop.inside { _ in end.resolve(status) }
+        let connectStatus = TCPStream.takePromise(of: request!)
+        loop.runCallback { _ in connectStatus.resolve(status) }
       }
     }
     if code < 0 {
-      _ = Self.end(of: request)
+      _ = Self.takePromise(of: request)
       return code
     }
-    return await end.valueUnlessCancelled() ?? UVError.cancelled
+    return await connectStatus.valueUnlessCancelled() ?? UVError.cancelled
   }
 
-  private static func end(of request: UnsafeMutablePointer<uv_connect_t>) -> Promise<Int32> {
+  /// Frees a connect request and returns the promise that it retained.
+  private static func takePromise(of request: UnsafeMutablePointer<uv_connect_t>) -> Promise<Int32> {
     defer { request.deallocate() }
     return Unmanaged<Promise<Int32>>.fromOpaque(request.pointee.data).takeRetainedValue()
   }

@@ -37,7 +37,7 @@ extension EventLoop {
           let loop = EventLoop.of(request!.pointee.loop)
           let work = Unmanaged<Work>.fromOpaque(request!.pointee.data).takeRetainedValue()
           request!.deallocate()
-          loop.inside { _ in work.completion?() }
+          loop.runCallback { _ in work.completion?() }
         })
     }
   }

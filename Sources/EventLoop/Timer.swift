@@ -23,7 +23,7 @@ public final class Timer: LoopHandle, @unchecked Sendable {
       pointer(),
       { handle in
         let timer = Timer.of(handle!)
-        timer.loop.inside { _ in timer.fire() }
+        timer.loop.runCallback { _ in timer.fire() }
       }, time.loopMilliseconds, repeating?.milliseconds ?? 0)
   }
 

@@ -40,7 +40,7 @@ public final class UDPSocket: LoopHandle, @unchecked Sendable {
             }
             let socket = UDPSocket.of(handle!)
             let bytes = UnsafeRawBufferPointer(start: buffer!.pointee.base, count: count)
-            socket.loop.inside { _ in socket.handler?(Datagram(bytes: bytes, sender: sender)) }
+            socket.loop.runCallback { _ in socket.handler?(Datagram(bytes: bytes, sender: sender)) }
           }), operation)
     } catch {
       socket.close()

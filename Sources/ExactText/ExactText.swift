@@ -51,6 +51,7 @@ extension String {
   public func shortened(toBytes maximum: Int) -> String {
     guard utf8.count > maximum else { return self }
     var end = utf8.index(utf8.startIndex, offsetBy: maximum)
+    // Step back over UTF-8 continuation bytes (10xxxxxx).
     while end > utf8.startIndex, utf8[end] & 0xC0 == 0x80 { end = utf8.index(before: end) }
     return String(unicodeScalars[..<end]) + "…"
   }

@@ -5,34 +5,35 @@ import HeapModule
 struct BroadcastQueue<Item: GossipItem>: Sendable {
   private struct Entry {
     let item: Item
-    var sent: Int
-    let number: Int
+    var transmissions: Int
+    /// The order of insertion; higher is newer.
+    let sequence: Int
   }
 
   /// A heap element. It is stale if its entry has since been replaced or sent.
   private struct Rank: Comparable {
-    let sent: Int
-    let number: Int
+    let transmissions: Int
+    let sequence: Int
     let subject: Item.Subject
-    static func < (a: Rank, b: Rank) -> Bool { (a.sent, b.number) < (b.sent, a.number) }
-    static func == (a: Rank, b: Rank) -> Bool { (a.sent, a.number) == (b.sent, b.number) }
+    static func < (a: Rank, b: Rank) -> Bool { (a.transmissions, b.sequence) < (b.transmissions, a.sequence) }
+    static func == (a: Rank, b: Rank) -> Bool { (a.transmissions, a.sequence) == (b.transmissions, b.sequence) }
   }
 
   private var entries: [Item.Subject: Entry] = [:]
   private var order = Heap<Rank>()
-  private var nextNumber = 0
+  private var nextSequence = 0
 
   var isEmpty: Bool { entries.isEmpty }
   var count: Int { entries.count }
 
   /// Enqueues an item, replacing any pending item about the same subject.
   mutating func add(_ item: Item) {
-    entries[item.subject] = Entry(item: item, sent: 0, number: nextNumber)
-    order.insert(Rank(sent: 0, number: nextNumber, subject: item.subject))
-    nextNumber += 1
+    entries[item.subject] = Entry(item: item, transmissions: 0, sequence: nextSequence)
+    order.insert(Rank(transmissions: 0, sequence: nextSequence, subject: item.subject))
+    nextSequence += 1
     // Stale elements are dropped only when popped, which may never happen, so rebuild a heap that has too many.
     if order.count > 2 * entries.count + 64 {
-      order = Heap(entries.values.map { Rank(sent: $0.sent, number: $0.number, subject: $0.item.subject) })
+      order = Heap(entries.values.map { Rank(transmissions: $0.transmissions, sequence: $0.sequence, subject: $0.item.subject) })
     }
   }
 
@@ -49,7 +50,7 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
     var tooLarge: [Rank] = []
     // Try only a few items for the space left in the last packet; the queue may hold thousands.
     while packet < capacities.count, tooLarge.count < 4, let rank = order.popMin() {
-      guard let entry = entries[rank.subject], entry.number == rank.number, entry.sent == rank.sent else { continue }
+      guard let entry = entries[rank.subject], entry.sequence == rank.sequence, entry.transmissions == rank.transmissions else { continue }
       let size = entry.item.encodedSize
       while packet < capacities.count - 1 && size > capacities[packet] { packet += 1 }
       guard size <= capacities[packet] else {
@@ -63,12 +64,12 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
     }
     for rank in tooLarge { order.insert(rank) }
     for rank in taken {
-      let sent = rank.sent + copies
-      if sent >= limit {
+      let transmissions = rank.transmissions + copies
+      if transmissions >= limit {
         entries[rank.subject] = nil
       } else {
-        entries[rank.subject]!.sent = sent
-        order.insert(Rank(sent: sent, number: rank.number, subject: rank.subject))
+        entries[rank.subject]!.transmissions = transmissions
+        order.insert(Rank(transmissions: transmissions, sequence: rank.sequence, subject: rank.subject))
       }
     }
     return packets

@@ -10,22 +10,22 @@ struct CrashProbes: Sendable {
     /// The time between two pings.
     let interval: Duration
     /// When the target is pinged again.
-    var pings: [Duration]
+    var pingTimes: [Duration]
     /// Proxies that have not yet reported the target unreachable.
     var silentProxies: Set<MemberAddress>
     /// The deadline for a direct response.
-    var directUntil: Duration
+    var directDeadline: Duration
     /// The deadline for the proxies' responses.
-    var until: Duration
+    var proxyDeadline: Duration
 
-    var end: Duration { silentProxies.isEmpty ? directUntil : until }
-    var nextDeadline: Duration { pings.first ?? end }
+    var verdictDeadline: Duration { silentProxies.isEmpty ? directDeadline : proxyDeadline }
+    var nextDeadline: Duration { pingTimes.first ?? verdictDeadline }
 
     /// Coalesces overdue pings into one and gives the target a full interval to respond.
     mutating func pinged(at now: Duration) {
-      pings.removeAll { now >= $0 }
-      directUntil = max(directUntil, now + interval)
-      until = max(until, directUntil)
+      pingTimes.removeAll { now >= $0 }
+      directDeadline = max(directDeadline, now + interval)
+      proxyDeadline = max(proxyDeadline, directDeadline)
     }
   }
 
@@ -42,9 +42,10 @@ struct CrashProbes: Sendable {
     let proxies = context.chooseProxies(for: target)
     let interval = context.health.scaled(context.settings.crashPingInterval)
     let now = context.now
+    // Three direct pings get one interval each; the proxies get twice that time to respond.
     inFlight[number] = Probe(
-      target: target, incarnation: member.incarnation, interval: interval, pings: [now + interval, now + interval * 2],
-      silentProxies: Set(proxies.map(\.profile.address)), directUntil: now + interval * 3, until: now + interval * 6)
+      target: target, incarnation: member.incarnation, interval: interval, pingTimes: [now + interval, now + interval * 2],
+      silentProxies: Set(proxies.map(\.profile.address)), directDeadline: now + interval * 3, proxyDeadline: now + interval * 6)
     context.send(Packet(.ping(number, target: target)), to: member.profile.address)
     let request = Packet(.crashPingRequest(number, target: target, address: member.profile.address))
     for proxy in proxies { context.send(request, to: proxy.profile.address) }
@@ -60,10 +61,10 @@ struct CrashProbes: Sendable {
         inFlight[number] = nil
         continue
       }
-      if let time = probe.pings.first, context.now >= time {
+      if let time = probe.pingTimes.first, context.now >= time {
         inFlight[number]!.pinged(at: context.now)
         context.send(Packet(.ping(number, target: probe.target)), to: member.profile.address)
-      } else if context.now >= probe.end {
+      } else if context.now >= probe.verdictDeadline {
         inFlight[number] = nil
         // Declare failure only if every proxy reported the target unreachable; otherwise just suspect it.
         return context.accusation(probe.silentProxies.isEmpty ? .failed : .suspect, of: probe.target)
@@ -83,9 +84,9 @@ struct CrashProbes: Sendable {
   /// Extends all deadlines by the time for which this process was paused.
   mutating func postpone(by pause: Duration) {
     for number in inFlight.keys {
-      for index in inFlight[number]!.pings.indices { inFlight[number]!.pings[index] += pause }
-      inFlight[number]!.directUntil += pause
-      inFlight[number]!.until += pause
+      for index in inFlight[number]!.pingTimes.indices { inFlight[number]!.pingTimes[index] += pause }
+      inFlight[number]!.directDeadline += pause
+      inFlight[number]!.proxyDeadline += pause
     }
   }
 }

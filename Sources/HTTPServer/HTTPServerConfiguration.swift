@@ -65,7 +65,7 @@ public struct HTTPServerConfiguration: Sendable {
   /// How long a WebSocket client may be silent before it is pinged. After twice this time it is disconnected.
   public var pingInterval: Duration = .seconds(30)
   /// How long a WebSocket client may stop reading before it is disconnected. Keep it below the TCP timeout
-  /// (`TCPStream.silence`), so that the client can still receive the close reason.
+  /// (`TCPStream.acknowledgementTimeout`), so that the client can still receive the close reason.
   public var unreadTimeout: Duration = .seconds(20)
   /// Builds the body of the server's own error responses. If it is unset or returns `nil`, they are plain text.
   public var errorBody: (@Sendable (_ status: Int, _ reason: String) -> (contentType: String, bytes: [UInt8])?)?

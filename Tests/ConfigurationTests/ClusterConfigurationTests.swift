@@ -45,7 +45,7 @@ struct ClusterConfigurationTests {
     let found = problems(#"{"cluster": \#(section)}"#)
     #expect(found.count == 1 && found[0].hasPrefix("cluster.keys: there is none"), "\(found)")
     #expect(found.first?.contains("`hero-supervisor cluster keygen`") == true)
-    let key = ClusterKey.random().written()
+    let key = ClusterKey.random().revealHexadecimal()
     #expect(problems(#"{"cluster": \#(section)}"#, environment: ["HERO_CLUSTER_KEYS": key]).isEmpty)
     #expect(
       problems(#"{"cluster": \#(section)}"#, environment: ["HERO_CLUSTER_LISTEN": "127.0.0.1:0"]).isEmpty)

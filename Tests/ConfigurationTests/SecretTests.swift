@@ -120,7 +120,7 @@ struct SecretTests {
     for mode: mode_t in [0o620, 0o602, 0o666] {
       let directory = TemporaryDirectory()
       directory.write(Self.word, to: "key", mode: mode)
-      directory.write(ClusterKey.random().written(), to: "gossip.keys", mode: mode)
+      directory.write(ClusterKey.random().revealHexadecimal(), to: "gossip.keys", mode: mode)
       let found = findings(
         #"{"auth": {"admin_secrets": ["file:key"]}, "cluster": {"keys": ["file:gossip.keys"]}}"#, in: directory,
         missing: .areWarnings)

@@ -17,13 +17,13 @@ struct NameLookupTests {
       let tasks = (0..<60).map { number in
         Task(executorPreference: loop) { try await lookups.addresses(of: "name-\(number % 20)") }
       }
-      #expect(await eventually { server.asked.count == NameLookups.maximum })
+      #expect(await eventually { server.asked.count == NameLookups.maximumThreads })
       // Each thread of libuv's pool, several times.
       for number in 0..<20 {
         let done = try await loop.blocking { number }
         #expect(done == number)
       }
-      #expect(server.asked.count == NameLookups.maximum)
+      #expect(server.asked.count == NameLookups.maximumThreads)
       server.release()
       for (number, task) in tasks.enumerated() { #expect(try await task.value == [NameServer.address(number % 20)]) }
       #expect(server.asked.sorted() == (0..<20).map { "name-\($0)" }.sorted(), "each once")
@@ -40,7 +40,7 @@ struct NameLookupTests {
       let tasks = (0..<30).map { number in
         Task(executorPreference: loop) { try await lookups.addresses(of: "name-\(number)") }
       }
-      #expect(await eventually { server.asked.count == NameLookups.maximum })
+      #expect(await eventually { server.asked.count == NameLookups.maximumThreads })
       for task in tasks {
         task.cancel()
         let error = await #expect(throws: UVError.self) { try await task.value }
@@ -51,7 +51,7 @@ struct NameLookupTests {
     // The loop is no more, and its threads still wait.
     #expect(server.ended == 0)
     server.release()
-    #expect(await eventually { server.ended == NameLookups.maximum })
+    #expect(await eventually { server.ended == NameLookups.maximumThreads })
   }
 
   @Test("an answer that is an error reaches everybody who asked")
