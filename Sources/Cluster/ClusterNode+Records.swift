@@ -25,7 +25,7 @@ extension ClusterNode {
   /// - Throws: `ForgetRefusal`.
   public func forget(_ peer: MemberName) async throws(ForgetRefusal) {
     guard let swim = await gossip?.membership, swim[peer] != nil else { throw .unknown }
-    guard let (subject, body) = swim.forgetting(peer) else { throw .present }
+    guard let (subject, body) = swim.makeForgetRecord(peer) else { throw .present }
     do { try await publish(subject, body: body) } catch { throw .unwritable(error.reason) }
   }
 
@@ -54,7 +54,7 @@ extension ClusterNode {
   func publishIsolation() async {
     let isIsolated = isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     guard await isolatedMembers.contains(name) != isIsolated else { return }
-    do { try await publish(SWIM.isolation(of: name), body: [], isRemoved: !isIsolated) } catch {
+    do { try await publish(SWIM.isolationSubject(of: name), body: [], isRemoved: !isIsolated) } catch {
       logger.debug("cannot publish this node's isolation state, trying again", metadata: ["reason": "\(error.reason)"])
     }
   }

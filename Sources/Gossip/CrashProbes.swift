@@ -38,7 +38,7 @@ struct CrashProbes: Sendable {
     guard let member = context.members[target], member.isPresent, target != context.name,
       !inFlight.values.contains(where: { $0.target == target })
     else { return }
-    let number = context.takeNumber()
+    let number = context.takeProbeNumber()
     let proxies = context.chooseProxies(for: target)
     let interval = context.health.scaled(context.settings.crashPingInterval)
     let now = context.now

@@ -1,5 +1,5 @@
 extension SWIM {
-  /// An action or event that the state machine passes to its I/O shell.
+  /// An action or event that the state machine passes to `GossipNode`, which does its I/O.
   public enum Directive: Hashable, Sendable {
     case send(Packet, to: MemberAddress)
     /// A member is new, or its state or profile changed.
@@ -9,7 +9,7 @@ extension SWIM {
     case probeByPeerLink(ProbeNumber, MemberName)
     /// Run a push-pull with this address and pass the response to `merge`.
     case pushPull(with: MemberAddress)
-    /// Another live process has this member's name. The two shells decide which process must stop.
+    /// Another live process has this member's name. The two nodes decide which of them must stop.
     case nameConflict(Member)
     /// The member shares no protocol version with this one and was not added.
     case incompatible(Member)

@@ -3,6 +3,7 @@
 struct FailureDetector: Sendable {
   private var probes = Probes()
   private var relays = Relays()
+  /// Fast probes of members whose peer link broke.
   private var crashProbes = CrashProbes()
   private var suspicions = Suspicions()
 
@@ -33,7 +34,7 @@ struct FailureDetector: Sendable {
       switch event {
       case .ping(let name, let number?): context.ping(name, number)
       case .ping(let name, nil):
-        let number = context.takeNumber()
+        let number = context.takeProbeNumber()
         suspicions.expect(number, from: name)
         context.ping(name, number)
         context.emit(.probeByPeerLink(number, name))
@@ -66,9 +67,9 @@ struct FailureDetector: Sendable {
   }
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
-  mutating func deny(_ number: ProbeNumber, by proxy: MemberAddress) {
+  mutating func noteNegativeAck(_ number: ProbeNumber, by proxy: MemberAddress) {
     crashProbes.deny(number, by: proxy)
-    probes.deny(number)
+    probes.noteNegativeAck(number)
   }
 
   // MARK: Member state changes
@@ -94,6 +95,7 @@ struct FailureDetector: Sendable {
     let (settings, present) = (context.settings, context.members.presentCount)
     let minimum = settings.suspicionMinimum(members: present)
     // Expect no confirmations if the cluster is too small to provide enough of them.
+    // The suspect and its accuser cannot confirm, hence the 2.
     let expected = present - 2 < settings.suspicionConfirmations ? 0 : settings.suspicionConfirmations
     return Suspicion(
       by: accuser, at: context.now, minimum: minimum, maximum: minimum * settings.suspicionMaximumMultiplier,

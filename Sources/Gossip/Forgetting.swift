@@ -11,7 +11,7 @@ extension RecordKind {
 
 extension RecordRule {
   /// Expires a record about a member after 96 hours: `reapAfter` (72 hours) plus a margin.
-  static let aboutMember = RecordRule(forgottenFrom: { $0.version + 96 * 3_600_000 })
+  static let aboutMember = RecordRule(droppedAt: { $0.version + 96 * 3_600_000 })
 }
 
 extension Record {
@@ -34,7 +34,7 @@ extension RecordMap {
 extension SWIM {
   /// The record that makes all members forget another.
   /// - Returns: its subject and its body; `nil` when the member is not known, or is present.
-  public func forgetting(_ name: MemberName) -> (subject: Record.Subject, body: [UInt8])? {
+  public func makeForgetRecord(_ name: MemberName) -> (subject: Record.Subject, body: [UInt8])? {
     guard let member = self[name], !member.isPresent else { return nil }
     var writer = ByteWriter()
     writer.add(member.incarnation.rawValue)

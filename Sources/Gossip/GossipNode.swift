@@ -48,7 +48,7 @@ public actor GossipNode {
   private var socket: UDPSocket?
   private let timer: Timer
   /// Members by advertised address. A packet from any other address may be an attacker's replay.
-  private var names: [MemberAddress: MemberName] = [:]
+  private var namesByAddress: [MemberAddress: MemberName] = [:]
   /// When a packet last arrived from each member's advertised address.
   private var lastReceived: [MemberName: Duration] = [:]
   /// A cache of parsed peer addresses, mapped to this socket's address family.
@@ -106,7 +106,7 @@ public actor GossipNode {
 
   /// Calls `body` with the state machine and the current time, then executes the directives that it returns.
   public func perform(_ body: (inout SWIM, Duration) -> [SWIM.Directive]) {
-    follow(body(&swim, Self.now))
+    execute(body(&swim, Self.now))
     armTimer()
   }
 
@@ -153,7 +153,7 @@ public actor GossipNode {
   }
 
   private func receive(_ packet: Packet, from sender: MemberAddress) {
-    if let name = names[sender], let member = swim[name], member.profile.address == sender {
+    if let name = namesByAddress[sender], let member = swim[name], member.profile.address == sender {
       if member.isPresent { lastReceived[name] = Self.now }
       return perform { $0.receive(packet, from: sender, at: $1) }
     }
@@ -168,16 +168,16 @@ public actor GossipNode {
     for case (let index, .send(let answer, to: sender)) in directives.enumerated() {
       directives[index] = .send(Packet(answer.message), to: sender)
     }
-    follow(directives)
+    execute(directives)
     armTimer()
   }
 
   // MARK: Directives
 
-  private func follow(_ directives: [SWIM.Directive]) {
+  private func execute(_ directives: [SWIM.Directive]) {
     for directive in directives {
       if case .changed(let member) = directive {
-        names[member.profile.address] = member.name
+        namesByAddress[member.profile.address] = member.name
         if !member.isPresent { lastReceived[member.name] = nil }
       }
       if case .send(let packet, let address) = directive { send(packet, to: address) } else { onDirective(directive) }

@@ -11,12 +11,12 @@ extension RecordKind {
 
 extension SWIM {
   /// Returns the subject of a member's isolation record.
-  public static func isolation(of name: MemberName) -> Record.Subject {
+  public static func isolationSubject(of name: MemberName) -> Record.Subject {
     Record.Subject(kind: .isolatedMember, name: ExactText(name.rawValue))
   }
 
   /// The members, possibly including this one, that report that no peer can call them.
   public var isolated: Set<MemberName> {
-    Set(members.map(\.name).filter { records[Self.isolation(of: $0)]?.isRemoved == false })
+    Set(members.map(\.name).filter { records[Self.isolationSubject(of: $0)]?.isRemoved == false })
   }
 }

@@ -17,11 +17,12 @@ extension Keyring {
   }
 
   static func derive(from key: [UInt8], _ label: String, _ cluster: [UInt8]) -> [UInt8] {
+    // 0 ends the label; the final 1 is the block counter of RFC 5869, section 2.3.
     let information = Array(label.utf8) + [0, UInt8(cluster.count)] + cluster + [1]
     var derived = [UInt8](repeating: 0, count: keyBytes)
     var count: UInt32 = 0
-    let isDone = HMAC(EVP_sha256(), key, Int32(key.count), information, information.count, &derived, &count)
-    precondition(isDone != nil && Int(count) == keyBytes, "HMAC-SHA-256 failed")
+    let result = HMAC(EVP_sha256(), key, Int32(key.count), information, information.count, &derived, &count)
+    precondition(result != nil && Int(count) == keyBytes, "HMAC-SHA-256 failed")
     return derived
   }
 }

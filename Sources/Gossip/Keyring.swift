@@ -21,6 +21,7 @@ public struct Keyring: Sendable {
   private static let tagBytes = 16
 
   let keys: [[UInt8]]
+  /// The cluster's name in UTF-8.
   let cluster: [UInt8]
   /// The encryption keys for packets, derived from `keys` and in the same order.
   private let packetKeys: [[UInt8]]
@@ -40,7 +41,8 @@ public struct Keyring: Sendable {
     let name = Array(cluster.utf8)
     self.keys = keys
     self.cluster = name
-    packetKeys = keys.map { Self.derive(from: $0, "hero gossip 2", name) }
+    let packetKeyLabel = "hero gossip 2"
+    packetKeys = keys.map { Self.derive(from: $0, packetKeyLabel, name) }
   }
 
   /// Why keys cannot be used.

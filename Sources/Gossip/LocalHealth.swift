@@ -7,6 +7,7 @@ struct LocalHealth: Hashable, Sendable {
 
   init(maximum: Int) { self.maximum = maximum }
 
+  /// Changes the score: a positive `delta` means less healthy.
   mutating func add(_ delta: Int) { score = min(maximum, max(0, score + delta)) }
 
   /// Lengthens an interval or timeout according to the score.

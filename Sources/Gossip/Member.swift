@@ -86,12 +86,14 @@ public struct MemberProfile: Hashable, Sendable {
   func add(to hash: inout StableHash) {
     for text in [address.rawValue, api, zone, version] {
       hash.add(text.utf8)
+      // 0xFF never occurs in UTF-8, so it separates the strings.
       hash.add([0xFF])
     }
     hash.add([isDraining ? 1 : 0, protocols.lowerBound, protocols.upperBound])
     withUnsafeBytes(of: startedAt.bigEndian) { hash.add($0) }
   }
 
+  /// Whether all strings are within their length limits.
   var isValid: Bool {
     (1...MemberAddress.maximumBytes).contains(address.rawValue.utf8.count) && api.utf8.count <= Self.maximumAPIBytes
       && zone.utf8.count <= Self.maximumTextBytes && version.utf8.count <= Self.maximumTextBytes

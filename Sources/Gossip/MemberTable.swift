@@ -2,6 +2,7 @@ import HashTreeCollections
 
 /// The local view of all known members, including this one.
 struct MemberTable: Sendable {
+  /// The local member's name.
   private let name: MemberName
   /// A persistent tree, whose copies share storage, so that the tables of ten thousand simulated members fit in memory.
   private var entries: TreeDictionary<MemberName, Member> = [:]
@@ -114,6 +115,7 @@ struct MemberTable: Sendable {
   private static func hash(_ member: Member) -> UInt64 {
     var hash = StableHash()
     hash.add(member.name.rawValue.utf8)
+    // 0xFF never occurs in UTF-8, so it ends the name.
     hash.add([0xFF, member.isPresent ? 0 : member.state.rawValue])
     withUnsafeBytes(of: member.incarnation.rawValue.bigEndian) { hash.add($0) }
     member.profile.add(to: &hash)

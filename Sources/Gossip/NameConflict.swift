@@ -10,7 +10,7 @@ struct NameConflict: Sendable {
     guard update.state == .alive, update.profile.address != me.profile.address, update.incarnation >= me.incarnation,
       probe.map({ context.now >= $0.until }) ?? true
     else { return }
-    let number = context.takeNumber()
+    let number = context.takeProbeNumber()
     probe = (number, update.aliveMember(since: context.now), context.now + context.settings.probeInterval)
     context.send(Packet(.ping(number, target: me.name)), to: update.profile.address)
   }

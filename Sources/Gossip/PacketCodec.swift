@@ -53,6 +53,7 @@ public struct MalformedPacket: Error, Hashable, Sendable {
 }
 
 extension Message {
+  /// The tag on the wire. 0 stands for a packet without a message.
   fileprivate var kind: UInt8 {
     switch self {
     case .ping: 1
@@ -63,7 +64,7 @@ extension Message {
     }
   }
 
-  /// The encoded size in bytes, excluding the kind byte.
+  /// The encoded size in bytes, excluding the kind byte: 4 for the probe number, and each string with its length byte.
   var encodedSize: Int {
     switch self {
     case .ping(_, let target): 5 + target.rawValue.utf8.count

@@ -3,20 +3,20 @@
 struct ProbeOrder: Sendable {
   /// All targets, in the order of this round.
   private(set) var names: [MemberName] = []
-  private var next = 0
+  private var nextIndex = 0
 
   /// Inserts a member at a random position in the remainder of this round.
   mutating func insert(_ name: MemberName, using generator: inout some RandomNumberGenerator) {
     names.append(name)
-    names.swapAt(names.count - 1, Int.random(in: next..<names.count, using: &generator))
+    names.swapAt(names.count - 1, Int.random(in: nextIndex..<names.count, using: &generator))
   }
 
   mutating func remove(_ name: MemberName) {
     guard var index = names.firstIndex(of: name) else { return }
-    if index < next {
-      next -= 1
-      names.swapAt(index, next)
-      index = next
+    if index < nextIndex {
+      nextIndex -= 1
+      names.swapAt(index, nextIndex)
+      index = nextIndex
     }
     names.swapAt(index, names.count - 1)
     names.removeLast()
@@ -25,14 +25,14 @@ struct ProbeOrder: Sendable {
   /// Returns the next target, or `nil` if there are none.
   mutating func take(using generator: inout some RandomNumberGenerator) -> MemberName? {
     guard !names.isEmpty else { return nil }
-    if next >= names.count { shuffle(using: &generator) }
-    defer { next += 1 }
-    return names[next]
+    if nextIndex >= names.count { shuffle(using: &generator) }
+    defer { nextIndex += 1 }
+    return names[nextIndex]
   }
 
   /// Begins another round.
   mutating func shuffle(using generator: inout some RandomNumberGenerator) {
     names.shuffle(using: &generator)
-    next = 0
+    nextIndex = 0
   }
 }

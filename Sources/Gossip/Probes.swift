@@ -8,6 +8,7 @@ struct Probes: Sendable {
     var directUntil: Duration?
     /// When the target is suspected.
     var until: Duration
+    /// The number of proxies that were asked.
     var proxies = 0
     /// The number of proxies that have not responded yet.
     var silentProxies = 0
@@ -29,7 +30,7 @@ struct Probes: Sendable {
   /// Probes the next member.
   mutating func start(_ context: inout ProtocolContext) {
     guard let target = context.takeProbeTarget(), !inFlight.contains(where: { $0.target == target }) else { return }
-    let number = context.takeNumber()
+    let number = context.takeProbeNumber()
     inFlight.append(
       Probe(
         number: number, target: target, directUntil: context.now + context.health.scaled(context.settings.probeTimeout),
@@ -79,11 +80,12 @@ struct Probes: Sendable {
     // Before proxies were asked only the target can have answered, from whatever address.
     let isDirect = sender != nil && (probe.directUntil != nil || sender == member?.profile.address)
     unanswered.note(probe.target, member, isDirect: isDirect, at: context.now)
+    // An answered probe improves the score; lower is healthier.
     context.health.add(-1)
   }
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
-  mutating func deny(_ number: ProbeNumber) {
+  mutating func noteNegativeAck(_ number: ProbeNumber) {
     guard let index = inFlight.firstIndex(where: { $0.number == number }) else { return }
     inFlight[index].silentProxies = max(0, inFlight[index].silentProxies - 1)
   }

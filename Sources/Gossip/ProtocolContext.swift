@@ -3,6 +3,7 @@
 struct ProtocolContext: Sendable {
   let name: MemberName
   let settings: GossipSettings
+  /// The monotonic time of the current call.
   private(set) var now: Duration
   /// The wall-clock time at the origin of `now`.
   private var dateAtZero: Duration
@@ -16,8 +17,9 @@ struct ProtocolContext: Sendable {
   private(set) var lastChange: Duration
   /// How many updates, claims and records were rejected for an implausibly high counter.
   private(set) var rejectedCounters = 0
+  /// Counts of suspicions, failures and refutations, for metrics.
   var verdicts = Verdicts()
-  private var lastNumber: UInt32
+  private var lastProbeNumber: UInt32
   private var directives: [SWIM.Directive] = []
 
   init(me: Member, settings: GossipSettings, maximumPacketBytes: Int, seed: UInt64, now: Duration, date: UInt64) {
@@ -30,7 +32,7 @@ struct ProtocolContext: Sendable {
     members = MemberTable(me: me)
     dissemination = Dissemination(maximumPacketBytes: maximumPacketBytes)
     lastChange = now
-    lastNumber = UInt32.random(in: 0...UInt32.max, using: &generator)
+    lastProbeNumber = UInt32.random(in: 0...UInt32.max, using: &generator)
   }
 
   // MARK: Time
@@ -47,6 +49,7 @@ struct ProtocolContext: Sendable {
     dateAtZero = .milliseconds(Int64(clamping: date)) - time
   }
 
+  /// Advances `now`, which never goes back.
   mutating func proceed(to time: Duration) { now = max(now, time) }
 
   // MARK: Members
@@ -119,7 +122,7 @@ struct ProtocolContext: Sendable {
 
   /// Returns whether a counter is implausibly high, and reports it if so. Both received and locally published items
   /// pass through this check.
-  mutating func refuses(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName) -> Bool {
+  mutating func rejectsCounters(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName) -> Bool {
     guard let value = counters.first(where: { $0 > SWIM.highestCounter(at: date) }) else { return false }
     rejectedCounters += 1
     emit(.counterRejected(SWIM.RejectedCounter(subject: subject(), value: value, source: source)))
@@ -128,9 +131,9 @@ struct ProtocolContext: Sendable {
 
   // MARK: Packets
 
-  mutating func takeNumber() -> ProbeNumber {
-    lastNumber &+= 1
-    return ProbeNumber(lastNumber)
+  mutating func takeProbeNumber() -> ProbeNumber {
+    lastProbeNumber &+= 1
+    return ProbeNumber(lastProbeNumber)
   }
 
   mutating func send(_ packet: Packet, to address: MemberAddress) { emit(.send(packet, to: address)) }

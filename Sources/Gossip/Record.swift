@@ -82,25 +82,25 @@ public struct RecordRule: Sendable {
   /// Whether the first of two different records about one subject wins. Of any two exactly one must win, at all nodes.
   let overrides: @Sendable (Record, Record) -> Bool
   /// When the record expires, in milliseconds since 1970; `nil` for never. Must be the same at all nodes.
-  let forgottenFrom: @Sendable (Record) -> UInt64?
+  let droppedAt: @Sendable (Record) -> UInt64?
 
   /// Creates a rule. Both closures must give the same results at all nodes.
   /// - Parameters:
   ///   - overrides: whether the first record wins over the second; must be a total order.
-  ///   - forgottenFrom: when a record expires, in milliseconds since 1970; `nil` for never.
+  ///   - droppedAt: when a record expires, in milliseconds since 1970; `nil` for never.
   public init(
     overrides: @escaping @Sendable (Record, Record) -> Bool = { $0.isNewer(than: $1) },
-    forgottenFrom: @escaping @Sendable (Record) -> UInt64? = { _ in nil }
+    droppedAt: @escaping @Sendable (Record) -> UInt64? = { _ in nil }
   ) {
     self.overrides = overrides
-    self.forgottenFrom = forgottenFrom
+    self.droppedAt = droppedAt
   }
 }
 
 /// The rules of all kinds that this program knows.
 public struct RecordRules: Sendable {
   private var rules: [RecordKind: RecordRule]
-  private let standard = RecordRule()
+  private let defaultRule = RecordRule()
 
   /// Combines the given rules with those of gossip's built-in kinds.
   /// - Parameter rules: the rules of the kinds that other modules define.
@@ -109,7 +109,7 @@ public struct RecordRules: Sendable {
     for kind in [RecordKind.forgottenMember, .isolatedMember] { self.rules[kind] = .aboutMember }
   }
 
-  subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? standard }
+  subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? defaultRule }
 
   /// Whether a rule is registered for the kind.
   func knows(_ kind: RecordKind) -> Bool { rules[kind] != nil }

@@ -8,6 +8,7 @@ extension Record: GossipItem {
   /// The encoded size with one-byte names and an empty body.
   static let smallestSize = 16
 
+  // `smallestSize` already includes one byte of each of the two names.
   var encodedSize: Int { Self.smallestSize - 2 + name.rawValue.utf8.count + author.rawValue.utf8.count + body.count }
 
   func encode(into writer: inout ByteWriter) {

@@ -8,7 +8,7 @@ public struct RecordMap: Sendable {
 
   private var entries: FactMap<Record>
   private var counts: [RecordKind: Int] = [:]
-  private var unknown = 0
+  private var countOfUnknownKinds = 0
   private let rules: RecordRules
   /// An order-independent hash of the records; 0 if there are none.
   var digest: UInt64 { entries.digest }
@@ -35,7 +35,7 @@ public struct RecordMap: Sendable {
     guard !hasExpired(record, at: date) else { return false }
     if entries[record.subject] == nil {
       guard hasCapacity(for: record.kind) else { return false }
-      count(record.kind, 1)
+      adjustCount(of: record.kind, by: 1)
     }
     return entries.merge(record)
   }
@@ -59,20 +59,20 @@ public struct RecordMap: Sendable {
 
   /// Drops the record of a subject without leaving a tombstone, so that any record of it can be merged again.
   public mutating func remove(_ subject: Record.Subject) {
-    if entries[subject] != nil { count(subject.kind, -1) }
+    if entries[subject] != nil { adjustCount(of: subject.kind, by: -1) }
     entries.remove(subject)
   }
 
   private func hasExpired(_ record: Record, at date: UInt64) -> Bool {
-    rules[record.kind].forgottenFrom(record).map { $0 <= date } ?? false
+    rules[record.kind].droppedAt(record).map { $0 <= date } ?? false
   }
 
   private func hasCapacity(for kind: RecordKind) -> Bool {
-    rules.knows(kind) ? counts[kind, default: 0] < Self.maximumOfKind : unknown < Self.maximumOfUnknownKinds
+    rules.knows(kind) ? counts[kind, default: 0] < Self.maximumOfKind : countOfUnknownKinds < Self.maximumOfUnknownKinds
   }
 
-  private mutating func count(_ kind: RecordKind, _ change: Int) {
+  private mutating func adjustCount(of kind: RecordKind, by change: Int) {
     counts[kind, default: 0] += change
-    if !rules.knows(kind) { unknown += change }
+    if !rules.knows(kind) { countOfUnknownKinds += change }
   }
 }

@@ -2,6 +2,7 @@
 struct Relays: Sendable {
   private struct Relay {
     let requester: MemberAddress
+    /// The requester's probe number, which the response to it must carry.
     let number: ProbeNumber
     let target: MemberName
     let address: MemberAddress
@@ -9,6 +10,7 @@ struct Relays: Sendable {
     let isSuspected: Bool
     /// When to send the negative acknowledgement; `nil` once it is sent.
     var negativeAt: Duration?
+    /// When the relay is dropped; a later acknowledgement is not forwarded.
     var until: Duration
     /// When to ping again; empty unless the request is urgent.
     var pings: [Duration]
@@ -16,6 +18,7 @@ struct Relays: Sendable {
     var nextDeadline: Duration { min(negativeAt ?? until, pings.first ?? until) }
   }
 
+  /// The relays, by the number of this member's own ping.
   private var inFlight: [ProbeNumber: Relay] = [:]
 
   var nextDeadline: Duration? { inFlight.values.lazy.map(\.nextDeadline).min() }
@@ -31,9 +34,10 @@ struct Relays: Sendable {
     // Cap the relays at what all members could legitimately request at once.
     guard inFlight.count < 4 * max(8, context.members.count) else { return }
     let (now, interval) = (context.now, context.settings.crashPingInterval)
+    // 80 % of the timeout leaves time for the negative acknowledgement to reach the requester.
     let timeout: Duration = isUrgent ? interval * 3 : context.settings.probeTimeout * 0.8
     let pings: [Duration] = isUrgent ? [now + interval, now + interval * 2] : []
-    let ownNumber = context.takeNumber()
+    let ownNumber = context.takeProbeNumber()
     inFlight[ownNumber] = Relay(
       requester: requester, number: number, target: target, address: address, isSuspected: isSuspected,
       negativeAt: now + timeout, until: now + context.settings.probeInterval, pings: pings)

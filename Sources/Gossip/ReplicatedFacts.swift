@@ -21,7 +21,7 @@ struct ReplicatedFacts: Sendable {
   }
 
   mutating func apply(_ claim: RunnerClaim, _ context: inout ProtocolContext) {
-    if context.refuses(claim.epoch, claim.revision, of: "runner \(claim.runner)", by: claim.owner) { return }
+    if context.rejectsCounters(claim.epoch, claim.revision, of: "runner \(claim.runner)", by: claim.owner) { return }
     // The age differs between members, so it must stay out of the digest.
     var stored = claim
     stored.age = 0
@@ -34,11 +34,11 @@ struct ReplicatedFacts: Sendable {
 
   /// - Returns: whether the record is new, or wins over the one that was known.
   mutating func apply(_ record: Record, _ context: inout ProtocolContext) -> Bool {
-    if context.refuses(record.version, of: "record \(record.name)", by: record.author) { return false }
+    if context.rejectsCounters(record.version, of: "record \(record.name)", by: record.author) { return false }
     if record.kind == .forgottenMember, !record.isRemoved {
       // The incarnation in its body is a counter as well.
       guard let incarnation = record.forgottenIncarnation,
-        !context.refuses(
+        !context.rejectsCounters(
           incarnation.rawValue, of: "member \(record.name) to be forgotten", by: record.author)
       else { return false }
     }

@@ -53,8 +53,8 @@ public struct RunnerClaim: Hashable, Sendable {
     if epoch != other.epoch { return epoch > other.epoch }
     // Check the queue too: with different queues, ordering by owner and revision alone could form a cycle.
     if owner != other.owner || !queue.isExactly(other.queue) {
-      let (mine, its) = (Rendezvous.weight(queue, owner), Rendezvous.weight(other.queue, other.owner))
-      if mine != its { return mine > its }
+      let (ownWeight, otherWeight) = (Rendezvous.weight(queue, owner), Rendezvous.weight(other.queue, other.owner))
+      if ownWeight != otherWeight { return ownWeight > otherWeight }
       if owner != other.owner { return other.owner < owner }
     }
     if revision != other.revision { return revision > other.revision }

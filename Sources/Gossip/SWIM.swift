@@ -154,11 +154,11 @@ public struct SWIM: Sendable {
   /// Advances the clock at the start of every call. If the call is very late, the process was stopped, suspended or
   /// starved, so the failure detector's deadlines are extended.
   private mutating func proceed(to time: Duration) {
-    let late = time - nextGossip
+    let lateness = time - nextGossip
     context.proceed(to: time)
-    guard late > settings.pauseTolerance else { return }
+    guard lateness > settings.pauseTolerance else { return }
     context.health.add(1)
-    detector.postpone(by: late, context)
+    detector.postpone(by: lateness, context)
     nextGossip = context.now
   }
 
@@ -187,7 +187,7 @@ public struct SWIM: Sendable {
         antiEntropy.compare(theirs, with: mine, of: peer, &context)
       }
       acknowledge(number, by: sender)
-    case .negative(let number): detector.deny(number, by: sender)
+    case .negative(let number): detector.noteNegativeAck(number, by: sender)
     case nil: break
     }
     return context.takeDirectives()
@@ -283,7 +283,7 @@ public struct SWIM: Sendable {
   // MARK: Updates
 
   private mutating func apply(_ update: MemberUpdate) {
-    if context.refuses(update.incarnation.rawValue, of: "member \(update.name)", by: update.source) { return }
+    if context.rejectsCounters(update.incarnation.rawValue, of: "member \(update.name)", by: update.source) { return }
     if update.name == name { return refuteIfWrong(update) }
     if incompatible.refuse(update, &context) { return }
     let known = self[update.name]
@@ -294,8 +294,8 @@ public struct SWIM: Sendable {
       }
       guard update.overrides(known) else { return }
     } else {
-      let isOld = update.isGone && .seconds(Int64(update.age)) >= settings.reapAfter
-      guard !isOld && !isForgotten(update.name, update.incarnation) else { return }
+      let isDueForReaping = update.isGone && .seconds(Int64(update.age)) >= settings.reapAfter
+      guard !isDueForReaping && !isForgotten(update.name, update.incarnation) else { return }
     }
     let member = context.learn(update)
     context.verdicts.count(member, from: known)

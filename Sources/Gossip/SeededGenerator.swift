@@ -20,6 +20,7 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
 
   /// Up to `count` different elements, at random.
   mutating func choose<Element: Equatable>(_ count: Int, of elements: [Element]) -> [Element] {
+    // Shuffle a short list. In a long one, random draws rarely repeat and are cheaper.
     guard elements.count > 4 * count else { return Array(elements.shuffled(using: &self).prefix(count)) }
     var chosen: [Element] = []
     while chosen.count < count {

@@ -9,10 +9,12 @@ import ExactText
 //          count of records (4)  records … (`RecordCodec.swift`)
 
 extension MembershipState {
+  /// The version of the encoding, sent as its first byte.
   static let format: UInt8 = 2
 
   /// The size of `encoded()` in bytes, computed without encoding.
   package var encodedSize: Int {
+    // 13 bytes: the format and three counts of four bytes.
     updates.reduce(13) { $0 + $1.encodedSize } + claims.reduce(0) { $0 + $1.encodedSize }
       + records.reduce(0) { $0 + $1.encodedSize }
   }
@@ -49,6 +51,7 @@ extension MemberUpdate: GossipItem {
   var subject: MemberName { name }
 
   var encodedSize: Int {
+    // `smallestSize` already includes one byte each of name, address and source. The age takes 4.
     Self.smallestSize - 3 + (isGone ? 4 : 0) + name.rawValue.utf8.count + profile.address.rawValue.utf8.count
       + profile.api.utf8.count + profile.zone.utf8.count + profile.version.utf8.count + source.rawValue.utf8.count
   }
@@ -93,6 +96,7 @@ extension RunnerClaim: GossipItem {
   var subject: ExactText { ExactText(runner) }
 
   var encodedSize: Int {
+    // `smallestSize` already includes one byte of each of the three names. The age takes 4.
     Self.smallestSize - 3 + (state == .removed ? 4 : 0) + runner.utf8.count + queue.utf8.count
       + owner.rawValue.utf8.count
   }

@@ -4,15 +4,18 @@ import Glibc
 /// timeout"). Shortly before it expires the suspect is pinged again, in case its refutation was lost.
 struct Suspicion: Hashable, Sendable {
   private let start: Duration
+  /// The timeout with all expected confirmations.
   private let minimum: Duration
+  /// The timeout without any confirmation.
   private let maximum: Duration
   /// The number of confirmations that reduce the timeout to its minimum.
   private let expected: Int
   private var accusers: Set<MemberName>
   /// How long before the deadline the final pings begin.
   private let lead: Duration
+  /// How often the suspect is pinged before the deadline.
   private let finalPings: Int
-  private var pinged = 0
+  private var pingsSent = 0
   /// The time added to the deadline for local pauses and for the final pings.
   private var postponed = Duration.zero
 
@@ -35,16 +38,17 @@ struct Suspicion: Hashable, Sendable {
   /// When the suspect counts as failed.
   var deadline: Duration {
     guard expected > 0 else { return start + minimum + postponed }
-    let share = log(Double(accusers.count)) / log(Double(expected + 1))
-    return start + max(minimum, maximum - (maximum - minimum) * share) + postponed
+    let confirmedFraction = log(Double(accusers.count)) / log(Double(expected + 1))
+    return start + max(minimum, maximum - (maximum - minimum) * confirmedFraction) + postponed
   }
 
   /// When to ping the suspect next, or else to declare it failed.
-  var nextEvent: Duration { hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pinged + 1) : deadline }
+  var nextEvent: Duration { hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pingsSent + 1) : deadline }
 
-  var hasPendingPing: Bool { pinged < finalPings }
+  var hasPendingPing: Bool { pingsSent < finalPings }
 
-  mutating func ping() { pinged += 1 }
+  /// Counts one of the final pings, which the caller sends.
+  mutating func ping() { pingsSent += 1 }
 
   /// Records another member's confirmation.
   /// - Returns: whether the confirmation counted and should be gossiped.
@@ -57,7 +61,7 @@ struct Suspicion: Hashable, Sendable {
   /// Extends the deadline and restarts the final pings, for a suspect that responded but whose refutation has not
   /// arrived.
   mutating func reprieve(at now: Duration) {
-    pinged = 0
+    pingsSent = 0
     postpone(by: .zero, atLeastUntil: now + lead * 2)
   }
 

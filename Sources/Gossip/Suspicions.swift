@@ -17,43 +17,43 @@ struct Suspicions: Sendable {
   }
 
   private var byName: [MemberName: Suspicion] = [:]
-  private var order = Heap<Due>()
+  private var dueEvents = Heap<Due>()
   /// The probe number of each suspect's final pings.
   private var numbers: [MemberName: ProbeNumber] = [:]
-  private var pinged: [ProbeNumber: MemberName] = [:]
+  private var suspectsByProbe: [ProbeNumber: MemberName] = [:]
 
   /// A lower bound on the time of the next event.
-  var nextEvent: Duration? { order.min?.time }
+  var nextEvent: Duration? { dueEvents.min?.time }
 
   mutating func begin(_ suspicion: Suspicion, of name: MemberName) {
     byName[name] = suspicion
-    order.insert(Due(time: suspicion.nextEvent, name: name))
+    dueEvents.insert(Due(time: suspicion.nextEvent, name: name))
   }
 
   mutating func end(of name: MemberName) {
     byName[name] = nil
-    if let number = numbers.removeValue(forKey: name) { pinged[number] = nil }
-    if byName.isEmpty { order = Heap() }
+    if let number = numbers.removeValue(forKey: name) { suspectsByProbe[number] = nil }
+    if byName.isEmpty { dueEvents = Heap() }
   }
 
   /// - Returns: whether the confirmation counted and should be gossiped.
   mutating func confirm(_ name: MemberName, by accuser: MemberName, at now: Duration) -> Bool {
     guard byName[name]?.confirm(by: accuser, at: now) == true else { return false }
-    order.insert(Due(time: byName[name]!.nextEvent, name: name))
+    dueEvents.insert(Due(time: byName[name]!.nextEvent, name: name))
     return true
   }
 
   /// Removes and returns the next event that is due.
   mutating func next(at now: Duration) -> Event? {
-    while let due = order.min, due.time <= now {
-      order.removeMin()
+    while let due = dueEvents.min, due.time <= now {
+      dueEvents.removeMin()
       guard byName[due.name]?.nextEvent == due.time else { continue }
       guard byName[due.name]!.hasPendingPing else {
         end(of: due.name)
         return .fail(due.name)
       }
       byName[due.name]!.ping()
-      order.insert(Due(time: byName[due.name]!.nextEvent, name: due.name))
+      dueEvents.insert(Due(time: byName[due.name]!.nextEvent, name: due.name))
       return .ping(due.name, numbers[due.name])
     }
     return nil
@@ -62,21 +62,21 @@ struct Suspicions: Sendable {
   /// Registers the probe number with which the suspect is pinged.
   mutating func expect(_ number: ProbeNumber, from name: MemberName) {
     numbers[name] = number
-    pinged[number] = name
+    suspectsByProbe[number] = name
   }
 
   /// - Returns: whether the number belongs to a suspect's ping, in which case its deadline is extended.
   mutating func answered(_ number: ProbeNumber, at now: Duration) -> Bool {
-    guard let name = pinged.removeValue(forKey: number) else { return false }
+    guard let name = suspectsByProbe.removeValue(forKey: number) else { return false }
     numbers[name] = nil
     byName[name]?.reprieve(at: now)
-    if let time = byName[name]?.nextEvent { order.insert(Due(time: time, name: name)) }
+    if let time = byName[name]?.nextEvent { dueEvents.insert(Due(time: time, name: name)) }
     return true
   }
 
   /// Extends all deadlines by a local pause, during which no refutation could be read, and at least until `time`.
   mutating func postpone(by pause: Duration, atLeastUntil time: Duration) {
     for name in byName.keys { byName[name]!.postpone(by: pause, atLeastUntil: time) }
-    order = Heap(byName.map { Due(time: $1.nextEvent, name: $0) })
+    dueEvents = Heap(byName.map { Due(time: $1.nextEvent, name: $0) })
   }
 }

@@ -1,7 +1,7 @@
 /// Tracks members that miss direct probes. If such a member is alive, UDP packets to or from it are being lost.
 struct UnansweredProbes: Sendable {
   /// Probes in a row that the member itself did not answer.
-  private struct Run {
+  private struct Streak {
     var count = 0
     let since: Duration
     /// The start time of the probed process; a restart resets the count.
@@ -10,14 +10,14 @@ struct UnansweredProbes: Sendable {
 
   /// The number of consecutive misses that indicates a fault rather than random loss.
   private static let threshold = 3
-  private var runs: [MemberName: Run] = [:]
+  private var streaks: [MemberName: Streak] = [:]
 
   /// Returns since when a member has missed direct probes; `nil` below the threshold or if the member is gone.
   func since(_ member: Member) -> Duration? {
-    guard let run = runs[member.name], run.count >= Self.threshold, member.isPresent,
-      member.profile.startedAt == run.startedAt
+    guard let streak = streaks[member.name], streak.count >= Self.threshold, member.isPresent,
+      member.profile.startedAt == streak.startedAt
     else { return nil }
-    return run.since
+    return streak.since
   }
 
   /// Records the outcome of a probe.
@@ -26,11 +26,11 @@ struct UnansweredProbes: Sendable {
   ///   - isDirect: whether the target responded directly over UDP.
   mutating func note(_ name: MemberName, _ member: Member?, isDirect: Bool, at now: Duration) {
     guard !isDirect, let member else { return forget(name) }
-    if runs[name]?.startedAt != member.profile.startedAt {
-      runs[name] = Run(since: now, startedAt: member.profile.startedAt)
+    if streaks[name]?.startedAt != member.profile.startedAt {
+      streaks[name] = Streak(since: now, startedAt: member.profile.startedAt)
     }
-    runs[name]!.count += 1
+    streaks[name]!.count += 1
   }
 
-  mutating func forget(_ name: MemberName) { runs[name] = nil }
+  mutating func forget(_ name: MemberName) { streaks[name] = nil }
 }

@@ -26,6 +26,7 @@ struct Admission: Sendable {
     return nil
   }
 
+  /// Checks that the host is served, and returns whether it is a loopback name.
   private mutating func checkHost(_ host: ArraySlice<UInt8>) throws(Refusal) -> Bool {
     if let knownHost, host == knownHost.bytes { return knownHost.isLoopback }
     let isLoopback = try hosts.check(String(decoding: host, as: UTF8.self))

@@ -11,7 +11,7 @@ final class SharedBudget: Sendable {
     budget = Mutex(ByteBudget(limit: limit, unauthenticatedLimit: unauthenticatedLimit))
   }
 
-  var now: ByteBudget { budget.withLock { $0 } }
+  var current: ByteBudget { budget.withLock { $0 } }
 
   func replace(_ old: ByteBudget.Holding, by new: ByteBudget.Holding) -> Bool {
     budget.withLock { $0.replace(old, by: new) }

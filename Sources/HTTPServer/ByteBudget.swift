@@ -26,15 +26,15 @@ public struct ByteBudget: Sendable {
   /// The maximum number of bytes for all unauthenticated holders combined; at most `limit`.
   public let unauthenticatedLimit: Int
   /// Bytes reserved by authenticated holders.
-  public private(set) var known = 0
+  public private(set) var authenticated = 0
   /// Bytes reserved by unauthenticated holders.
   public private(set) var unauthenticated = 0
   /// The number of reservations denied to authenticated holders.
-  public private(set) var refusedKnown: UInt64 = 0
+  public private(set) var refusedAuthenticated: UInt64 = 0
   /// The number of reservations denied to unauthenticated holders.
   public private(set) var refusedUnauthenticated: UInt64 = 0
   /// The total number of denied reservations.
-  public var refusals: UInt64 { refusedKnown + refusedUnauthenticated }
+  public var refusals: UInt64 { refusedAuthenticated + refusedUnauthenticated }
 
   /// Creates an empty budget. Both limits are in bytes, and `unauthenticatedLimit` is capped at `limit`.
   public init(limit: Int, unauthenticatedLimit: Int) {
@@ -47,20 +47,20 @@ public struct ByteBudget: Sendable {
   /// - Returns: whether `new` fits; if not, the holder keeps `old`.
   mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(
-      new.bytes >= 0 && old.bytes <= (old.hasValidKey ? known : unauthenticated), "bytes that were never reserved")
-    add(old, -1)
+      new.bytes >= 0 && old.bytes <= (old.hasValidKey ? authenticated : unauthenticated), "bytes that were never reserved")
+    add(old, sign: -1)
     let capacity = min(
-      limit - known - unauthenticated, new.hasValidKey ? limit : unauthenticatedLimit - unauthenticated)
+      limit - authenticated - unauthenticated, new.hasValidKey ? limit : unauthenticatedLimit - unauthenticated)
     guard new.bytes <= capacity else {
-      add(old, 1)
-      if new.hasValidKey { refusedKnown += 1 } else { refusedUnauthenticated += 1 }
+      add(old, sign: 1)
+      if new.hasValidKey { refusedAuthenticated += 1 } else { refusedUnauthenticated += 1 }
       return false
     }
-    add(new, 1)
+    add(new, sign: 1)
     return true
   }
 
-  private mutating func add(_ holding: Holding, _ sign: Int) {
-    if holding.hasValidKey { known += sign * holding.bytes } else { unauthenticated += sign * holding.bytes }
+  private mutating func add(_ holding: Holding, sign: Int) {
+    if holding.hasValidKey { authenticated += sign * holding.bytes } else { unauthenticated += sign * holding.bytes }
   }
 }

@@ -41,6 +41,7 @@ extension UInt8 {
   /// Space or horizontal tab.
   @inline(__always) var isBlank: Bool { self == 32 || self == 9 }
 
+  // 65 is "A", 97 "a" and 48 "0"; bit 0x20 makes a letter lowercase. Wrapping subtraction checks both ends of a range.
   @inline(__always) var asciiLowercased: UInt8 { self &- 65 < 26 ? self | 0x20 : self }
 
   @inline(__always) var isASCIILetter: Bool { (self | 0x20) &- 97 < 26 }

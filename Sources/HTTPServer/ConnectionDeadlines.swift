@@ -6,7 +6,9 @@ struct TimeoutsInMilliseconds: Sendable {
   let halfCloseGrace: UInt64
   let linger: UInt64
   let ping: UInt64
+  /// How long a WebSocket client may leave output unread.
   let unread: UInt64
+  /// The minimum rate at which a client must send a body or read a response.
   let bytesPerSecond: UInt64
   let unauthenticatedBytesPerSecond: UInt64
 
@@ -48,8 +50,10 @@ struct ConnectionDeadlines: Sendable {
   private var halfCloseDeadline = UInt64.max
   private var lingerDeadline = UInt64.max
   private var writeDeadline = UInt64.max
-  private var lastWriteDeadline = UInt64.max
+  /// The time beyond which progress no longer extends `writeDeadline`.
+  private var writeDeadlineCap = UInt64.max
   private var writeTimeout: UInt64 = 0
+  /// The bytes that were queued when `writeDeadline` was last set.
   private var unwritten = 0
 
   mutating func idle(until deadline: UInt64) {
@@ -77,6 +81,7 @@ struct ConnectionDeadlines: Sendable {
   /// Sets when to abandon work for a half-closed peer; `.max` means never.
   mutating func halfClosed(until deadline: UInt64) { halfCloseDeadline = deadline }
 
+  /// Sets how long to wait, after the last response, for the peer to close.
   mutating func lingering(until deadline: UInt64) {
     halfCloseDeadline = .max
     lingerDeadline = deadline
@@ -88,17 +93,18 @@ struct ConnectionDeadlines: Sendable {
     self.unwritten = unwritten
     writeTimeout = timeout
     writeDeadline = now + timeout
-    lastWriteDeadline = now + timeout + UInt64(unwritten) * 1000 / rate
+    writeDeadlineCap = now + timeout + UInt64(unwritten) * 1000 / rate
   }
 
+  /// Clears the write deadline.
   mutating func written() { writeDeadline = .max }
 
   /// Returns the timeout that has expired, if any. Extends the write deadline if the peer has made progress.
   mutating func expired(now: UInt64, unwritten left: Int) -> Event? {
     if now >= writeDeadline {
-      guard left < unwritten, now < lastWriteDeadline else { return .stalledWrite }
+      guard left < unwritten, now < writeDeadlineCap else { return .stalledWrite }
       unwritten = left
-      writeDeadline = min(now + writeTimeout, lastWriteDeadline)
+      writeDeadline = min(now + writeTimeout, writeDeadlineCap)
     }
     if now >= halfCloseDeadline { return .halfClosed }
     if now >= lingerDeadline { return .lingering }

@@ -56,7 +56,7 @@ actor HTTPConnection: ServedConnection {
   /// Starts reading and serving requests.
   /// - Parameter refusal: if set, the only response the client gets, for example when there are too many connections.
   func start(refusing refusal: Refusal? = nil) {
-    if let refusal { reader.refuse(refusal) } else { awaitNextRequest() }
+    if let refusal { reader.refuse(refusal) } else { armIdleTimeoutIfBetweenRequests() }
     startReading()
     // Without the preference Swift 6.3 resumes every continuation on the global executor first, and only then here.
     task = Task(executorPreference: setup.loop) { [self] in await serve() }
@@ -78,7 +78,7 @@ actor HTTPConnection: ServedConnection {
   /// Handles expired timeouts.
   func sweep(now: UInt64) {
     // While reading is paused, no read event reports a disconnect.
-    if writer.isHandling, !peerEnded, !reader.isReading, transport.stream.peerHasEnded { peerHasEnded() }
+    if writer.isHandling, !peerEnded, !reader.isReading, transport.stream.peerHasEnded { notePeerEnded() }
     // An incomplete TLS record causes no read event either, but it holds memory.
     if transport.stream.undeliveredBytes > 0, !reader.isStopped, !reader.reserveOrRefuse() { return }
     switch transport.expiredTimeout(now: now) {
@@ -114,14 +114,14 @@ actor HTTPConnection: ServedConnection {
     case .end:
       if state == .lingering { return close() }
       reader.endOfStream()
-      peerHasEnded()
+      notePeerEnded()
       requestWaiters.resumeAll()
     case .failed:
       close()
     }
   }
 
-  private func peerHasEnded() {
+  private func notePeerEnded() {
     peerEnded = true
     if writer.isHandling { transport.armHalfCloseTimeout() }
   }
@@ -145,7 +145,7 @@ actor HTTPConnection: ServedConnection {
       if transport.stream.queuedBytes > 0 { await awaitDrain() }
       _ = writer.share.hold(0)
       if reader.resume() { startReading() }
-      if !reader.hasWork { awaitNextRequest() }
+      if !reader.hasWork { armIdleTimeoutIfBetweenRequests() }
     }
     if state != .closed { await finish() }
   }
@@ -161,6 +161,7 @@ actor HTTPConnection: ServedConnection {
       return (Refusal.budgetExhausted.response(setup.configuration), ResponseFraming(closes: true))
     case .upgrade(let handshake):
       upgrade(with: handshake)
+      // A placeholder that is never sent: `upgrade` has left this connection in the state `closed`.
       return (.empty(101), ResponseFraming(closes: true))
     case .request(let request, let framing, let hasValidKey):
       transport.counters.requests &+= 1
@@ -190,7 +191,7 @@ actor HTTPConnection: ServedConnection {
     return reader.takeWork()
   }
 
-  private func awaitNextRequest() {
+  private func armIdleTimeoutIfBetweenRequests() {
     if reader.isBetweenRequests { transport.armIdleTimeout() }
   }
 
@@ -208,16 +209,16 @@ actor HTTPConnection: ServedConnection {
     writer.beginStreaming()
     defer { writer.endPhase() }
     // The handler may have reserved less than that, or nothing.
-    var counted = min(first, writer.share.bytes)
+    var reservedBytes = min(first, writer.share.bytes)
     do {
       while true {
         await awaitDrain()
         guard state != .closed else { return }
         guard let chunk = try await rest.next() else { break }
         guard state != .closed else { return }
-        if chunk.count > counted {
-          guard writer.share.take(chunk.count - counted) else { throw Refusal.budgetExhausted }
-          counted = chunk.count
+        if chunk.count > reservedBytes {
+          guard writer.share.take(chunk.count - reservedBytes) else { throw Refusal.budgetExhausted }
+          reservedBytes = chunk.count
         }
         writer.append(chunk: chunk, framing)
         writer.flush()

@@ -48,6 +48,7 @@ public final class HTTPRequest: Sendable {
   private var pathStart: String.Index {
     let bytes = target.utf8
     guard bytes.first != .slash, let colon = bytes.firstIndex(of: .colon) else { return target.startIndex }
+    // Skip "://".
     let authority = bytes.index(colon, offsetBy: 3, limitedBy: bytes.endIndex) ?? bytes.endIndex
     return bytes[authority...].firstIndex { $0 == .slash || $0 == .questionMark } ?? bytes.endIndex
   }

@@ -27,21 +27,25 @@ public actor HTTPServer {
   private var tls: TLSContext?
   private let handshakes: TLSHandshakes
   private var connections: [ObjectIdentifier: any ServedConnection] = [:]
+  /// Connections that stay open only to receive an error response.
   private var rejections: [ObjectIdentifier: HTTPConnection] = [:]
   /// The number of unix socket connections. They have their own limit, so that an operator can connect when TCP clients
   /// have exhausted theirs, and a local process cannot exhaust the node's descriptors.
   private var localConnections = 0
   private static let maxLocalConnections = 64
+  /// Periodically checks the timeouts of all connections.
   private var sweeper: Timer?
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
   /// When a refused user may be logged again.
   private var nextRejectedUserLog: UInt64 = 0
   private let awaitingLastClose: Waiters
+  /// The counters, without the traffic of connections that are still open.
   private var totals = HTTPServerStatistics()
   private let requestBudget: SharedBudget
   private let answerBudget: SharedBudget
-  private var warned = (refusals: UInt64(0), next: UInt64(0))
+  /// The refusal count at the last budget warning, and the earliest time of the next, in loop milliseconds.
+  private var budgetWarning = (refusals: UInt64(0), next: UInt64(0))
 
   /// Creates a server that runs `handler` on `loop`. It accepts no connections until `listen` is called.
   public init(
@@ -64,8 +68,8 @@ public actor HTTPServer {
   public var statistics: HTTPServerStatistics {
     var sum = totals
     sum.open = connections.count
-    sum.requestBudget = requestBudget.now
-    sum.answerBudget = answerBudget.now
+    sum.requestBudget = requestBudget.current
+    sum.answerBudget = answerBudget.current
     sum.handshakeBudget = handshakes.bytes
     sum.handshakes = handshakes.counters
     for connection in connections.values {
@@ -128,7 +132,7 @@ public actor HTTPServer {
   public func shutdown(grace: Duration) async {
     stopAccepting(until: loop.nowMilliseconds + grace.milliseconds)
     if !connections.isEmpty {
-      startSweeping(every: 10)
+      startSweeping(everyMilliseconds: 10)
       await awaitingLastClose.wait(while: { !connections.isEmpty })
     }
     sweeper?.close()
@@ -162,8 +166,8 @@ public actor HTTPServer {
 
   private func beginHandshake(_ stream: TCPStream, _ setup: ConnectionSetup) {
     let limit = configuration.maxConnections + configuration.maxRejections
-    let held = connections.count + rejections.count + handshakes.count
-    guard let tls, !isShutDown, held < limit else {
+    let openSockets = connections.count + rejections.count + handshakes.count
+    guard let tls, !isShutDown, openSockets < limit else {
       handshakes.countOverload()
       return stream.reset()
     }
@@ -190,7 +194,7 @@ public actor HTTPServer {
       connections[ObjectIdentifier(connection)] = connection
       if case .user = peer { localConnections += 1 }
     }
-    if connections.count + rejections.count == 1 { startSweeping(every: timeouts.sweepInterval) }
+    if connections.count + rejections.count == 1 { startSweeping(everyMilliseconds: timeouts.sweepInterval) }
     connection.assumeIsolated { $0.start(refusing: refusal) }
   }
 
@@ -222,7 +226,7 @@ public actor HTTPServer {
     totals.refused[status, default: 0] += 1
   }
 
-  private func startSweeping(every interval: UInt64) {
+  private func startSweeping(everyMilliseconds interval: UInt64) {
     let sweeper = self.sweeper ?? Timer(on: loop)
     self.sweeper = sweeper
     let pause = Duration.milliseconds(Int64(interval))
@@ -231,10 +235,10 @@ public actor HTTPServer {
 
   private func sweep() {
     let now = loop.nowMilliseconds
-    let isOver = now >= shutdownDeadline
+    let isGraceOver = now >= shutdownDeadline
     // The loops iterate over copies, so a connection can safely remove itself when it closes.
     for connection in connections.values {
-      if isOver { connection.abortOnLoop() } else { connection.sweepOnLoop(now: now) }
+      if isGraceOver { connection.abortOnLoop() } else { connection.sweepOnLoop(now: now) }
     }
     for connection in rejections.values { connection.sweepOnLoop(now: now) }
     logBudgetRefusals(now: now)
@@ -242,19 +246,19 @@ public actor HTTPServer {
 
   /// Logs a rate-limited warning if a budget has denied reservations since the last one.
   private func logBudgetRefusals(now: UInt64) {
-    let (requests, answers) = (requestBudget.now, answerBudget.now)
+    let (requests, answers) = (requestBudget.current, answerBudget.current)
     let refusals = requests.refusals + answers.refusals
-    guard refusals != warned.refusals, now >= warned.next else { return }
+    guard refusals != budgetWarning.refusals, now >= budgetWarning.next else { return }
     logger.warning(
       "requests refused: the request or response buffer budget is exhausted",
       metadata: [
-        "refused": "\(refusals - warned.refusals)", "limit": "\(requests.limit)",
-        "requests": "\(requests.known + requests.unauthenticated)",
+        "refused": "\(refusals - budgetWarning.refusals)", "limit": "\(requests.limit)",
+        "requests": "\(requests.authenticated + requests.unauthenticated)",
         "requests_without_key": "\(requests.unauthenticated)",
-        "answers": "\(answers.known + answers.unauthenticated)", "answers_without_key": "\(answers.unauthenticated)",
+        "answers": "\(answers.authenticated + answers.unauthenticated)", "answers_without_key": "\(answers.unauthenticated)",
         "connections": "\(connections.count)",
       ])
-    warned = (refusals, now + Self.warningInterval)
+    budgetWarning = (refusals, now + Self.warningInterval)
   }
 }
 

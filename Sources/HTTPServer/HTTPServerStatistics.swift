@@ -45,7 +45,9 @@ struct ConnectionCounters: Sendable {
   var requests: UInt64 = 0
   var bytesIn: UInt64 = 0
   var bytesOut: UInt64 = 0
+  /// Requests whose handler was cancelled because the client had closed the connection.
   var abandoned: UInt64 = 0
+  /// Streamed responses that were aborted.
   var cutOff: UInt64 = 0
   /// 1 for a WebSocket that was closed because its client did not read.
   var unread: UInt64 = 0

@@ -19,10 +19,12 @@ final class RequestHead {
   /// The number of bytes that the head retains.
   var heldBytes: Int { target.utf8.count + headers.block.count }
 
+  /// How the end of the body is found.
   enum Framing: Equatable {
     case length(UInt64)
     case chunked
   }
+  /// What the `Expect` header asks for.
   enum Expectation { case none, `continue`, unknown }
 
   /// Reads a head.
@@ -30,6 +32,7 @@ final class RequestHead {
   ///   - bytes: from the first byte of the message to the end of its empty line.
   ///   - method: the method that llhttp parsed.
   ///   - version: major × 10 + minor, as llhttp read it.
+  ///   - wantsOrigin: whether to extract `origin`, which only CORS needs.
   /// - Throws: `Refusal` if the head is malformed, ambiguous or unsupported.
   init(
     _ bytes: UnsafeRawBufferPointer, method: HTTPMethod, version: Int, maxTargetBytes: Int, wantsOrigin: Bool
@@ -152,10 +155,11 @@ private struct SpecialFields {
   }
 
   private static func number(_ bytes: UnsafeRawBufferPointer, _ range: Range<Int>) throws(Refusal) -> UInt64 {
+    // Any number of 19 digits fits into a `UInt64`.
     guard !range.isEmpty, range.count <= 19 else { throw Refusal(400, "Content-Length is malformed") }
     var number: UInt64 = 0
     for offset in range {
-      let digit = bytes[offset] &- 48
+      let digit = bytes[offset] &- UInt8(ascii: "0")
       guard digit < 10 else { throw Refusal(400, "Content-Length is malformed") }
       number = number * 10 + UInt64(digit)
     }

@@ -11,6 +11,7 @@ import Glibc
 /// ```
 /// After `.head` it must be called again even when nothing is left, because a request may end with its head.
 final class RequestParser {
+  /// The part of a request that is being read; `boundary` is between two requests.
   enum Phase { case boundary, head, body, trailers }
   enum Step {
     /// Everything was consumed and the message is not complete.
@@ -34,17 +35,20 @@ final class RequestParser {
   private(set) var offersUpgrade = false
 
   private let limits: HTTPServerConfiguration
+  /// Whether to extract the `Origin` header, which only CORS needs.
   private let wantsOrigin: Bool
+  /// llhttp's parser state.
   private let raw: UnsafeMutablePointer<llhttp_t>
   private var body: [UInt8] = []
   /// The head, or the trailers, of a message whose bytes come in more than one read.
   private var partialLines: [UInt8] = []
+  /// The bytes received for the body, including chunk framing.
   private var wireBytesOfBody = 0
   private var chunks = 0
   /// A cached, validated head, since clients tend to repeat the same one. `nil` after a head that affects how later
   /// bytes are parsed.
   private var cachedHead: RequestHead?
-  private var cachedBytes: [UInt8] = []
+  private var cachedHeadBytes: [UInt8] = []
   /// The body length of a fully received message that matched the cached head.
   private var cachedLength: Int?
 
@@ -83,7 +87,7 @@ final class RequestParser {
       guard !bytes.isEmpty else { return (0, .needsMore) }
       if let cachedHead, matchesCache(bytes, cachedHead) {
         phase = .body
-        return (cachedBytes.count, .head(cachedHead))
+        return (cachedHeadBytes.count, .head(cachedHead))
       }
       phase = .head
     }
@@ -105,8 +109,8 @@ final class RequestParser {
   /// Returns whether `bytes` starts with a complete message whose head equals the cached one, byte for byte. Such a
   /// message can bypass llhttp, which keeps no state between messages.
   private func matchesCache(_ bytes: UnsafeRawBufferPointer, _ head: RequestHead) -> Bool {
-    guard case .length(let length) = head.framing, bytes.count >= cachedBytes.count + Int(length),
-      cachedBytes.withUnsafeBytes({ memcmp($0.baseAddress!, bytes.baseAddress!, $0.count) }) == 0
+    guard case .length(let length) = head.framing, bytes.count >= cachedHeadBytes.count + Int(length),
+      cachedHeadBytes.withUnsafeBytes({ memcmp($0.baseAddress!, bytes.baseAddress!, $0.count) }) == 0
     else { return false }
     cachedLength = Int(length)
     return true
@@ -117,8 +121,8 @@ final class RequestParser {
     guard keepsAlive, !offersUpgrade, case .length = head.framing, head.expectation == .none else { return }
     // No budget counts the cache, which holds the head twice.
     guard 2 * bytes.count <= limits.uncountedBytes else { return }
-    cachedBytes.removeAll(keepingCapacity: true)
-    cachedBytes.append(contentsOf: bytes)
+    cachedHeadBytes.removeAll(keepingCapacity: true)
+    cachedHeadBytes.append(contentsOf: bytes)
     cachedHead = head
   }
 
@@ -142,10 +146,10 @@ final class RequestParser {
       switch phase {
       case .boundary: return .needsMore
       case .head:
-        let isWhole = partialLines.isEmpty
+        let arrivedInOneRead = partialLines.isEmpty
         let head = try readLines(bytes) { lines throws(Refusal) in try self.head(lines) }
         try begin(head)
-        if isWhole { cache(head, bytes) }
+        if arrivedInOneRead { cache(head, bytes) }
         return .head(head)
       case .body:
         wireBytesOfBody += bytes.count

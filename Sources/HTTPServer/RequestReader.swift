@@ -20,6 +20,7 @@ final class RequestReader {
   private let setup: ConnectionSetup
   private let peer: HTTPPeer
   private let isTrustedProxy: Bool
+  /// Where the connection's task waits for queued work.
   private let consumer: Waiters
   private let onRefusal: (_ status: Int) -> Void
 
@@ -150,7 +151,7 @@ final class RequestReader {
       if parser.offersUpgrade, let work = upgrade(request, framing) {
         enqueue(work, bytes)
       } else {
-        enqueueJudged(request, framing, bytes)
+        enqueueAfterKeyCheck(request, framing, bytes)
       }
     }
     if framing.closes, case .parsing = state { state = .stopped(discardedBytes: 0) }
@@ -159,7 +160,7 @@ final class RequestReader {
   }
 
   /// Enqueues a request. A large one with no key in its headers first goes to the key judge, which may reject it.
-  private func enqueueJudged(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
+  private func enqueueAfterKeyCheck(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
     guard request.body.count > setup.configuration.unauthenticatedRequestBytes,
       let judge = setup.configuration.keyJudge,
       !isAuthenticated()
@@ -169,7 +170,7 @@ final class RequestReader {
     case .refused(let response, let pause): enqueue(.answer(response, framing, after: pause))
     case .hasValidKey:
       hasValidKey = true
-      guard updateReservation(besides: bytes) else { return refuse(.budgetExhausted) }
+      guard updateReservation(adding: bytes) else { return refuse(.budgetExhausted) }
       enqueue(.request(request, framing, hasValidKey: true), bytes)
     }
   }
@@ -267,7 +268,7 @@ final class RequestReader {
   /// Updates the budget reservation for buffered requests.
   /// - Parameter more: bytes of a request that is neither in the parser nor in the queue.
   /// - Returns: whether they fit; if not, the previous reservation remains.
-  private func updateReservation(besides more: Int = 0) -> Bool {
+  private func updateReservation(adding more: Int = 0) -> Bool {
     let held = heldBytes + more
     guard held > setup.configuration.uncountedBytes else {
       guard hasReservation else { return true }

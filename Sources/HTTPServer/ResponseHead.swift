@@ -72,6 +72,7 @@ extension [UInt8] {
     append(": ")
     let start = count
     append(contentsOf: value.utf8)
+    // Replace control characters with spaces, so that a value cannot inject a header.
     for offset in start..<count where self[offset] < 32 || self[offset] == 127 { self[offset] = 32 }
     append("\r\n")
   }
@@ -80,6 +81,7 @@ extension [UInt8] {
     var divisor = 1
     while number / divisor >= 10 { divisor *= 10 }
     while divisor > 0 {
+      // 48 is ASCII "0".
       append(UInt8(48 + number / divisor % 10))
       divisor /= 10
     }

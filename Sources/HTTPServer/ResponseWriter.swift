@@ -44,11 +44,11 @@ final class ResponseWriter {
   /// Replaces the handler's reservation with one for the finished response.
   /// - Returns: whether it fits the budget.
   func reserve(_ bytes: Int, for request: HTTPRequest) -> Bool {
-    let counted = bytes > setup.configuration.uncountedBytes ? bytes : 0
-    if share.hold(counted) { return true }
+    let bytesToReserve = bytes > setup.configuration.uncountedBytes ? bytes : 0
+    if share.hold(bytesToReserve) { return true }
     // The request may carry a valid key even though its path requires none.
     guard setup.configuration.keyJudge?.hasValidKey(request.headers) == true else { return false }
-    return share.hold(counted, hasValidKey: true)
+    return share.hold(bytesToReserve, hasValidKey: true)
   }
 
   /// Reserves the output that the peer has not read, since small pipelined responses add up when coalesced.

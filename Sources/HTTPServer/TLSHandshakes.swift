@@ -12,6 +12,7 @@ final class TLSHandshakes {
     let failed: (TLSError) -> Void
     /// The budget reservation, released with the entry.
     let share: BudgetShare
+    /// When the connection is reset, in milliseconds of the loop's clock.
     var deadline: UInt64
     /// Whether the handshake has failed and the connection stays open for the peer to read the error.
     var isLingering = false
@@ -41,7 +42,7 @@ final class TLSHandshakes {
   }
 
   /// The memory reserved for handshakes in progress.
-  var bytes: ByteBudget { budget.now }
+  var bytes: ByteBudget { budget.current }
 
   /// The number of connections whose handshake is in progress, or that linger after a failed one.
   var count: Int { entries.count }
@@ -122,6 +123,7 @@ final class TLSHandshakes {
     Task(executorPreference: loop) { try? await tcp.shutdownWrite() }
   }
 
+  /// Counts dropped input, and returns whether the peer is still within `maxDiscardedBytes`.
   private func discard(_ bytes: Int, of id: UInt64) -> Bool {
     entries[id]?.discardedBytes += bytes
     return (entries[id]?.discardedBytes ?? .max) <= maxDiscardedBytes

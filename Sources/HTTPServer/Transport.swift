@@ -49,5 +49,6 @@ final class Transport {
 
   func clearHalfCloseTimeout() { deadlines.halfClosed(until: .max) }
 
+  /// Limits how long to wait, after the last write, for the peer to close.
   func armLingerTimeout() { deadlines.lingering(until: now + setup.timeouts.linger) }
 }

@@ -79,24 +79,24 @@ extension JSON {
     }
     var depth = 0
     var values = 1
-    var place = 0
-    while place < text.count {
-      let byte = text[place]
-      place += 1
+    var offset = 0
+    while offset < text.count {
+      let byte = text[offset]
+      offset += 1
       switch byte {
-      case UInt8(ascii: "\""): place = text.endOfString(from: place) ?? text.count
+      case UInt8(ascii: "\""): offset = text.endOfString(from: offset) ?? text.count
       case UInt8(ascii: "["), UInt8(ascii: "{"):
         depth += 1
         values += 1
         if depth > maximumDepth {
-          throw JSONParseError("nested deeper than \(maximumDepth) levels", at: place - 1, of: text)
+          throw JSONParseError("nested deeper than \(maximumDepth) levels", at: offset - 1, of: text)
         }
       case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= 1
       case UInt8(ascii: ","): values += 1
       default: continue
       }
       if values > maximumValues {
-        throw JSONParseError("more than \(maximumValues) values", at: place - 1, of: text)
+        throw JSONParseError("more than \(maximumValues) values", at: offset - 1, of: text)
       }
     }
   }
@@ -157,6 +157,7 @@ extension JSONParseError {
         line += 1
         column = 1
       } else if byte & 0xC0 != 0x80 {
+        // Count characters: UTF-8 continuation bytes (10xxxxxx) begin none.
         column += 1
       }
     }

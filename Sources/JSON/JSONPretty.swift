@@ -14,26 +14,26 @@ extension JSON {
     case .array(let elements) where !elements.isEmpty:
       bytes.append(UInt8(ascii: "["))
       for (index, element) in elements.enumerated() {
-        Self.breakLine(into: &bytes, index > 0, indentation + 2)
+        Self.breakLine(into: &bytes, withComma: index > 0, indentation: indentation + 2)
         element.writePretty(into: &bytes, indentation: indentation + 2)
       }
-      Self.breakLine(into: &bytes, false, indentation)
+      Self.breakLine(into: &bytes, withComma: false, indentation: indentation)
       bytes.append(UInt8(ascii: "]"))
     case .object(let object) where !object.isEmpty:
       bytes.append(UInt8(ascii: "{"))
       for (index, member) in object.members.enumerated() {
-        Self.breakLine(into: &bytes, index > 0, indentation + 2)
+        Self.breakLine(into: &bytes, withComma: index > 0, indentation: indentation + 2)
         Self.write(member.key, into: &bytes)
         bytes.append(": ")
         member.value.writePretty(into: &bytes, indentation: indentation + 2)
       }
-      Self.breakLine(into: &bytes, false, indentation)
+      Self.breakLine(into: &bytes, withComma: false, indentation: indentation)
       bytes.append(UInt8(ascii: "}"))
     default: write(into: &bytes)
     }
   }
 
-  private static func breakLine(into bytes: inout [UInt8], _ withComma: Bool, _ indentation: Int) {
+  private static func breakLine(into bytes: inout [UInt8], withComma: Bool, indentation: Int) {
     bytes.append(withComma ? ",\n" : "\n")
     bytes.append(contentsOf: repeatElement(UInt8(ascii: " "), count: indentation))
   }

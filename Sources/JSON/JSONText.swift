@@ -6,13 +6,14 @@ extension UnsafeRawBufferPointer {
   /// - Parameter start: the offset just past the opening quote.
   @inlinable
   package func endOfString(from start: Int) -> Int? {
-    var place = start
-    while place < count, let found = memchr(baseAddress! + place, Int32(UInt8(ascii: "\"")), count - place) {
+    var offset = start
+    while offset < count, let found = memchr(baseAddress! + offset, Int32(UInt8(ascii: "\"")), count - offset) {
       let quote = UnsafeRawPointer(found) - baseAddress!
-      var slashes = quote
-      while slashes > place, self[slashes - 1] == UInt8(ascii: "\\") { slashes -= 1 }
-      place = quote + 1
-      if (quote - slashes).isMultiple(of: 2) { return place }
+      var backslashesStart = quote
+      while backslashesStart > offset, self[backslashesStart - 1] == UInt8(ascii: "\\") { backslashesStart -= 1 }
+      offset = quote + 1
+      // An odd number of backslashes escapes the quote.
+      if (quote - backslashesStart).isMultiple(of: 2) { return offset }
     }
     return nil
   }

@@ -90,6 +90,7 @@ extension JSON {
     let quote = word ^ 0x2222_2222_2222_2222
     let backslash = word ^ 0x5C5C_5C5C_5C5C_5C5C
     let ones: UInt64 = 0x0101_0101_0101_0101
+    // `(x - n) & ~x` sets the high bit of a byte below n: 1 finds the bytes that XOR zeroed, 0x20 control characters.
     let marks = (quote &- ones) & ~quote | (backslash &- ones) & ~backslash | (word &- (ones << 5)) & ~word
     return marks & 0x8080_8080_8080_8080
   }
@@ -116,6 +117,7 @@ extension JSON {
       bytes.append(UInt8(ascii: "0") + UInt8(value))
       return
     }
+    // The longest `Int64` has 19 digits and a sign.
     withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { digits in
       var first = 20
       var rest = value.magnitude

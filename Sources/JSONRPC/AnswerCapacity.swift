@@ -22,11 +22,11 @@ public final class UnboundedCapacity: AnswerCapacity {
 /// Size thresholds and memory estimates, in bytes.
 enum Cost {
   /// Requests and responses up to this size need no reservation, so they succeed even if the budget is exhausted.
-  static let free = 4096
+  static let uncountedBytes = 4096
   /// A streamed result shorter than this is sent as one buffered response.
-  static let piece = 65536
+  static let streamingThreshold = 65536
   /// The overhead of one parsed value, excluding its text.
-  static let value = 64
+  static let perValue = 64
   /// The overhead of one in-flight call of a batch: its task and suspended state.
-  static let call = 8192
+  static let perCall = 8192
 }

@@ -5,6 +5,7 @@ import Synchronization
 /// Without it, a short request could produce a thousand times `max_response_bytes`. Errors are not counted: they are
 /// small, and every id must get a response.
 final class BatchBudget: Sendable {
+  /// The limit for all responses together.
   private let bytes: Int
   private let taken = Mutex(0)
 
@@ -14,7 +15,7 @@ final class BatchBudget: Sendable {
   var spent: Int { taken.withLock { $0 } }
 
   /// The bytes that remain.
-  var rest: Int { max(0, bytes - spent) }
+  var remaining: Int { max(0, bytes - spent) }
 
   /// Reserves bytes for one response.
   /// - Returns: whether it fits; if not, nothing has changed.

@@ -13,19 +13,20 @@ struct BatchScan {
   private static func count(_ bytes: UnsafeRawBufferPointer) -> (calls: Int?, values: Int) {
     guard let start = bytes.firstIndex(where: { !$0.isJSONWhitespace }) else { return (nil, 0) }
     let isArray = bytes[start] == UInt8(ascii: "[")
-    guard isArray || bytes[start] == UInt8(ascii: "{") && bytes.count > Cost.free else { return (nil, 0) }
-    var place = start + 1
+    guard isArray || bytes[start] == UInt8(ascii: "{") && bytes.count > Cost.uncountedBytes else { return (nil, 0) }
+    var offset = start + 1
     var depth = 1
+    // The outer container and its first element. Each further value follows a comma or an opening bracket.
     var values = 2
     var commas = 0
     var hasElement = false
-    while place < bytes.count, depth > 0 {
-      let byte = bytes[place]
-      place += 1
+    while offset < bytes.count, depth > 0 {
+      let byte = bytes[offset]
+      offset += 1
       switch byte {
       case UInt8(ascii: "\""):
         hasElement = true
-        place = bytes.endOfString(from: place) ?? bytes.count
+        offset = bytes.endOfString(from: offset) ?? bytes.count
       case UInt8(ascii: "["), UInt8(ascii: "{"):
         hasElement = true
         depth += 1

@@ -53,9 +53,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
     // A body with too many values needs no reservation, since the parser rejects it before building anything.
     let limit = maximumValues(of: body)
-    let tree = body.count > Cost.free && scan.values <= limit ? body.count + scan.values * Cost.value : 0
-    guard tree == 0 || capacity.take(tree) else { return Answer(refusal(.budgetExhausted)) }
-    defer { if tree > 0 { capacity.giveBack(tree) } }
+    let treeBytes = body.count > Cost.uncountedBytes && scan.values <= limit ? body.count + scan.values * Cost.perValue : 0
+    guard treeBytes == 0 || capacity.take(treeBytes) else { return Answer(refusal(.budgetExhausted)) }
+    defer { if treeBytes > 0 { capacity.giveBack(treeBytes) } }
     let parsed: ParsedBody
     do throws(JSONParseError) {
       if let offload, body.count > ParsedBody.offloadThreshold {
@@ -89,7 +89,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       while true {
         while started < requests.count, running < batchConcurrency, !Task.isCancelled {
           // One call may always run, even if the budget is exhausted.
-          guard running == 0 || capacity.take(Cost.call) else { break }
+          guard running == 0 || capacity.take(Cost.perCall) else { break }
           let request = requests[started]
           let id = ids?[started]
           group.addTask { await self.answer(to: request, id, context, capacity, budget)?.bytes }
@@ -98,7 +98,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
         }
         guard let next = await group.next() else { break }
         running -= 1
-        if running > 0 { capacity.giveBack(Cost.call) }
+        if running > 0 { capacity.giveBack(Cost.perCall) }
         guard let answer = next else { continue }
         answers.append(answers.isEmpty ? UInt8(ascii: "[") : UInt8(ascii: ","))
         answers.append(contentsOf: answer)
@@ -118,15 +118,15 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     let params: Params
   }
 
-  private enum Reading {
+  private enum ValidatedRequest {
     case call(Call)
     case refused(Answer?)
   }
 
   /// Validates a request and resolves its method and parameters.
   /// - Parameter writtenID: the verbatim id, if the parsed value may not preserve it.
-  private func read(_ request: JSON, _ writtenID: RequestID?) -> Reading {
-    func refuse(_ id: RequestID, _ error: JSONRPCError) -> Reading { .refused(Answer(error.answer(to: id))) }
+  private func read(_ request: JSON, _ writtenID: RequestID?) -> ValidatedRequest {
+    func refuse(_ id: RequestID, _ error: JSONRPCError) -> ValidatedRequest { .refused(Answer(error.answer(to: id))) }
     guard case .object(let object) = request else {
       return refuse(.null, .invalidRequest("a request is an object, got \(request.kind)"))
     }
@@ -183,7 +183,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     case .call(let found): call = found
     }
     let start = ContinuousClock.now
-    var bytes = Self.beginning(call.id ?? .null)
+    var bytes = Self.envelopeStart(call.id ?? .null)
     var pieces: Answer.Pieces?
     do throws(JSONRPCError) {
       do throws(JSONRPCError) {
@@ -201,9 +201,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       if call.id == nil {
         // A notification gets no response.
       } else if let pieces {
-        answer = try await gather(pieces, behind: bytes, call.method, capacity, budget)
+        answer = try await bufferOrStream(pieces, after: bytes, call.method, capacity, budget)
       } else {
-        try end(&bytes, counted: 0, call.method, capacity, budget)
+        try finishResponse(&bytes, reservedBytes: 0, call.method, capacity, budget)
         answer = Answer(bytes)
       }
       observer?(call.name, nil, start.duration(to: .now))
@@ -215,55 +215,56 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Starts a streamed response. A short result, or any result in a batch, is buffered completely instead.
-  private func gather(
-    _ pieces: @escaping Answer.Pieces, behind beginning: [UInt8], _ method: Method<Context>,
+  private func bufferOrStream(
+    _ pieces: @escaping Answer.Pieces, after envelopeStart: [UInt8], _ method: Method<Context>,
     _ capacity: any AnswerCapacity,
     _ budget: BatchBudget?
   ) async throws(JSONRPCError) -> Answer {
-    var bytes = beginning
+    var bytes = envelopeStart
     /// The bytes already reserved.
-    var counted = 0
+    var reservedBytes = 0
     do throws(JSONRPCError) {
-      while budget != nil || bytes.count <= Cost.piece {
+      while budget != nil || bytes.count <= Cost.streamingThreshold {
         guard let piece = try await pieces() else {
-          try end(&bytes, counted: counted, method, capacity, budget)
+          try finishResponse(&bytes, reservedBytes: reservedBytes, method, capacity, budget)
           return Answer(bytes)
         }
-        guard budget == nil || bytes.count + piece.count <= budget!.rest else {
+        guard budget == nil || bytes.count + piece.count <= budget!.remaining else {
           throw .batchResponseTooBig(limit: maximumResponseBytes)
         }
         bytes.append(contentsOf: piece)
-        guard bytes.count > Cost.free else { continue }
-        guard capacity.take(bytes.count - counted) else { throw .budgetExhausted }
-        counted = bytes.count
+        guard bytes.count > Cost.uncountedBytes else { continue }
+        guard capacity.take(bytes.count - reservedBytes) else { throw .budgetExhausted }
+        reservedBytes = bytes.count
       }
     } catch {
-      if counted > 0 { capacity.giveBack(counted) }
+      if reservedBytes > 0 { capacity.giveBack(reservedBytes) }
       throw error
     }
     return Answer(bytes, rest: Answer.Rest(next: pieces, end: [UInt8(ascii: "}")]))
   }
 
   /// Closes a fully buffered response, checks its size limits and reserves memory for it.
-  /// - Parameter counted: the bytes already reserved, which the caller releases on error.
-  private func end(
-    _ bytes: inout [UInt8], counted: Int, _ method: Method<Context>, _ capacity: any AnswerCapacity,
+  /// - Parameter reservedBytes: the bytes already reserved, which the caller releases on error.
+  private func finishResponse(
+    _ bytes: inout [UInt8], reservedBytes: Int, _ method: Method<Context>, _ capacity: any AnswerCapacity,
     _ budget: BatchBudget?
   ) throws(JSONRPCError) {
     bytes.append(UInt8(ascii: "}"))
     guard bytes.count <= maximumResponseBytes || method.isStreamed && budget == nil else {
       throw .responseTooBig(limit: maximumResponseBytes, hint: method.tooBigHint)
     }
-    let isFree = (budget?.spent ?? 0) + bytes.count <= Cost.free
-    guard isFree || capacity.take(bytes.count - counted) else { throw .budgetExhausted }
+    let needsNoReservation = (budget?.spent ?? 0) + bytes.count <= Cost.uncountedBytes
+    guard needsNoReservation || capacity.take(bytes.count - reservedBytes) else { throw .budgetExhausted }
+    // The extra byte is the comma or bracket before the response.
     guard budget?.take(bytes.count + 1) != false else {
-      if !isFree { capacity.giveBack(bytes.count - counted) }
+      if !needsNoReservation { capacity.giveBack(bytes.count - reservedBytes) }
       throw .batchResponseTooBig(limit: maximumResponseBytes)
     }
   }
 
   /// Returns the response envelope up to the result value.
-  private static func beginning(_ id: RequestID) -> [UInt8] {
+  private static func envelopeStart(_ id: RequestID) -> [UInt8] {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(512)
     bytes.append(contentsOf: #"{"jsonrpc":"2.0","id":"#.utf8)

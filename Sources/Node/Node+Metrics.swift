@@ -67,7 +67,7 @@ extension Node {
       .init(
         "hero_http_buffered_bytes", "gauge",
         "Bytes held for requests, answers and TLS handshakes under way, by whether their clients have shown a valid key.",
-        samples(\.known, \.unauthenticated)),
+        samples(\.authenticated, \.unauthenticated)),
       .init(
         "hero_http_buffered_bytes_limit", "gauge",
         "The buffer limit for all clients, and for those without a key.",
@@ -75,7 +75,7 @@ extension Node {
       .init(
         "hero_http_buffer_refusals_total", "counter",
         "Buffer reservations refused at the limit.",
-        samples(\.refusedKnown, \.refusedUnauthenticated)),
+        samples(\.refusedAuthenticated, \.refusedUnauthenticated)),
     ]
   }
 

@@ -33,7 +33,7 @@ struct TrustedDateTests {
     let loop = try EventLoop()
     loop.start()
     let forgotten = Mutex<[String]>([])
-    let rule = RecordRule(forgottenFrom: { record in record.body.first.map { UInt64($0) * Self.day } })
+    let rule = RecordRule(droppedAt: { record in record.body.first.map { UInt64($0) * Self.day } })
     let keeper = try RecordKeeper(
       path: "\(directory)/records", author: MemberName("a"), rules: RecordRules([Self.kind: rule]), on: loop,
       logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, date: { date },

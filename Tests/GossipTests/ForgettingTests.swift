@@ -18,7 +18,7 @@ struct ForgettingTests {
   }
 
   private func forget(_ number: Int, by other: Int, _ simulator: inout Simulator) throws {
-    let (subject, body) = try #require(simulator[other].forgetting(Simulator.name(number)))
+    let (subject, body) = try #require(simulator[other].makeForgetRecord(Simulator.name(number)))
     simulator.record(
       Record(
         kind: subject.kind, name: subject.name, version: simulator[other].date, author: Simulator.name(other),
@@ -32,8 +32,8 @@ struct ForgettingTests {
   @Test("a member that failed is forgotten everywhere at once, and stays forgotten")
   func everywhere() throws {
     var simulator = start()
-    #expect(simulator[0].forgetting(Simulator.name(4)) == nil, "it is present")
-    #expect(simulator[0].forgetting(MemberName("nobody")) == nil)
+    #expect(simulator[0].makeForgetRecord(Simulator.name(4)) == nil, "it is present")
+    #expect(simulator[0].makeForgetRecord(MemberName("nobody")) == nil)
     simulator.kill(4)
     _ = try #require(simulator.run(atMost: .seconds(60)) { $0.all(see: 4, as: .failed) }, "\(seed)")
     try forget(4, by: 0, &simulator)

@@ -10,7 +10,7 @@ struct IsolationTests {
   private let seed = Seed()
 
   private func say(_ isIsolated: Bool, by number: Int, _ simulator: inout Simulator) {
-    let subject = SWIM.isolation(of: Simulator.name(number))
+    let subject = SWIM.isolationSubject(of: Simulator.name(number))
     simulator.record(
       Record(
         kind: subject.kind, name: subject.name, version: simulator[number].date, author: Simulator.name(number),

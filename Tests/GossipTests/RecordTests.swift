@@ -85,7 +85,7 @@ struct RecordTests {
 
   @Test("a record is kept until its kind lets it go, and is not learned again afterwards")
   func forgetting() {
-    let rules = RecordRules([Self.kind: RecordRule(forgottenFrom: { $0.body == [] ? nil : $0.version + 100 })])
+    let rules = RecordRules([Self.kind: RecordRule(droppedAt: { $0.body == [] ? nil : $0.version + 100 })])
     var map = RecordMap(rules: rules)
     let (kept, passing) = (record("kept", version: 5, body: []), record("passing", version: 5))
     for record in [kept, passing] { _ = map.merge(record, date: 104) }

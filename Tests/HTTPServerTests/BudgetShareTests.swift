@@ -12,8 +12,8 @@ struct BudgetShareTests {
     let answer = BudgetShare(of: answers, with: request)
     #expect(request.take(20) && answer.take(10))
     answer.markAuthenticated()
-    #expect(requests.now.known == 20 && answers.now.known == 10 && answer.hasValidKey)
-    #expect(requests.now.unauthenticated == 0 && answers.now.unauthenticated == 0)
+    #expect(requests.current.authenticated == 20 && answers.current.authenticated == 10 && answer.hasValidKey)
+    #expect(requests.current.unauthenticated == 0 && answers.current.unauthenticated == 0)
   }
 
   @Test("a share goes back with its last reference")
@@ -22,12 +22,12 @@ struct BudgetShareTests {
     do {
       let share = BudgetShare(of: budget)
       #expect(share.take(20) && !share.take(20))
-      #expect(share.bytes == 20 && budget.now.unauthenticated == 20)
+      #expect(share.bytes == 20 && budget.current.unauthenticated == 20)
       share.markAuthenticated()
       #expect(share.take(50))
       share.giveBack(10)
-      #expect(budget.now.known == 60 && budget.now.unauthenticated == 0)
+      #expect(budget.current.authenticated == 60 && budget.current.unauthenticated == 0)
     }
-    #expect(budget.now.known == 0)
+    #expect(budget.current.authenticated == 0)
   }
 }

@@ -52,7 +52,7 @@ struct BudgetTests {
       }
       #expect(refused == 6)
       let held = await fixture.server.statistics.requestBudget
-      #expect(held.unauthenticated > 1_800_000 && held.unauthenticated <= 2 << 20 && held.known == 0)
+      #expect(held.unauthenticated > 1_800_000 && held.unauthenticated <= 2 << 20 && held.authenticated == 0)
       #expect(held.refusedUnauthenticated >= 6)
 
       #expect(try await fixture.ask(Self.post(100)).text == "100")
@@ -64,7 +64,7 @@ struct BudgetTests {
       #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
       #expect(try await fixture.ask(Self.post(500_000)).text == "500000")
       #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
-      #expect(await fixture.server.statistics.requestBudget.known == 0)
+      #expect(await fixture.server.statistics.requestBudget.authenticated == 0)
     }
   }
 
@@ -87,9 +87,9 @@ struct BudgetTests {
     try await ServerFixture.run(Self.limits(), handler: Self.size) { fixture in
       let gone = try fixture.client()
       await gone.send(Self.post(1 << 20, fields: "Authorization: Bearer K\r\n", sent: 700_000))
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known > 600_000 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated > 600_000 })
       gone.reset()
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
     }
   }
 
@@ -132,8 +132,8 @@ struct BudgetTests {
       await client.send(Self.post(65_536, of: "X"))
       #expect(try await client.answer().text == "65536 false")
       #expect(await fixture.server.statistics.requests == 4)
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
-      #expect(await eventually { await fixture.server.statistics.answerBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
+      #expect(await eventually { await fixture.server.statistics.answerBudget.authenticated == 0 })
     }
   }
 
@@ -147,11 +147,11 @@ struct BudgetTests {
     } _: { fixture in
       let client = try fixture.client()
       await client.send(Self.post(50_000))
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known > 50_000 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated > 50_000 })
       #expect(await fixture.server.statistics.requestBudget.unauthenticated == 0)
       gate.open()
       #expect(try await client.answer().text == "50000")
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
 
       await client.send(Self.post(900_000, of: "X"))
       #expect(try await client.answer().text == "no key")
@@ -210,10 +210,10 @@ struct BudgetTests {
       }
       #expect(await eventually { await fixture.server.statistics.requests == 20 })
       #expect(await eventually { await fixture.server.statistics.refused[503] == 16 })
-      #expect(await fixture.server.statistics.answerBudget.known == 4 * (9 << 20))
+      #expect(await fixture.server.statistics.answerBudget.authenticated == 4 * (9 << 20))
       #expect(try await fixture.ask("GET /small HTTP/1.1\r\nHost: localhost\r\n\r\n").text == "small")
       for client in clients { client.close() }
-      #expect(await eventually { await fixture.server.statistics.answerBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.answerBudget.authenticated == 0 })
       let reader = try await fixture.ask("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
       #expect(reader.body.count == large.count)
     }

@@ -18,8 +18,8 @@ struct ByteBudgetTests {
     #expect(!budget.replace(.none, by: Self.holding(1)))
     #expect(budget.replace(.none, by: Self.holding(70, hasValidKey: true)))
     #expect(!budget.replace(.none, by: Self.holding(1, hasValidKey: true)))
-    #expect(budget.unauthenticated == 30 && budget.known == 70)
-    #expect(budget.refusedUnauthenticated == 1 && budget.refusedKnown == 1)
+    #expect(budget.unauthenticated == 30 && budget.authenticated == 70)
+    #expect(budget.refusedUnauthenticated == 1 && budget.refusedAuthenticated == 1)
     // The whole bounds unauthenticated clients too.
     #expect(budget.replace(Self.holding(30), by: .none))
     #expect(budget.replace(.none, by: Self.holding(20, hasValidKey: true)))
@@ -32,12 +32,12 @@ struct ByteBudgetTests {
     let budget = Box(ByteBudget(limit: 100, unauthenticatedLimit: 30))
     #expect(budget.replace(.none, by: Self.holding(20)))
     #expect(!budget.replace(Self.holding(20), by: Self.holding(31)))
-    #expect(budget.unauthenticated == 20 && budget.known == 0)
+    #expect(budget.unauthenticated == 20 && budget.authenticated == 0)
     #expect(budget.replace(.none, by: Self.holding(80, hasValidKey: true)))
     for bytes in stride(from: 20, through: 0, by: -5) where bytes < 20 {
       #expect(budget.replace(Self.holding(bytes + 5), by: Self.holding(bytes)))
     }
-    #expect(budget.unauthenticated == 0 && budget.known == 80)
+    #expect(budget.unauthenticated == 0 && budget.authenticated == 80)
   }
 
   @Test("who shows a key is moved to the others, with what it holds")
@@ -45,7 +45,7 @@ struct ByteBudgetTests {
     let budget = Box(ByteBudget(limit: 100, unauthenticatedLimit: 30))
     #expect(budget.replace(.none, by: Self.holding(30)))
     #expect(budget.replace(Self.holding(30), by: Self.holding(30, hasValidKey: true)))
-    #expect(budget.unauthenticated == 0 && budget.known == 30)
+    #expect(budget.unauthenticated == 0 && budget.authenticated == 30)
     #expect(budget.replace(Self.holding(30, hasValidKey: true), by: Self.holding(100, hasValidKey: true)))
   }
 
@@ -60,12 +60,12 @@ struct ByteBudgetTests {
       let who = Int(random.next() % 20)
       let wanted = Self.holding(Int(random.next() % 150), hasValidKey: random.next().isMultiple(of: 2))
       if budget.replace(holdings[who], by: wanted) { holdings[who] = wanted }
-      #expect(budget.known == holdings.filter(\.hasValidKey).reduce(0) { $0 + $1.bytes })
+      #expect(budget.authenticated == holdings.filter(\.hasValidKey).reduce(0) { $0 + $1.bytes })
       #expect(budget.unauthenticated == holdings.filter { !$0.hasValidKey }.reduce(0) { $0 + $1.bytes })
-      #expect(budget.known + budget.unauthenticated <= 1000 && budget.unauthenticated <= 200)
+      #expect(budget.authenticated + budget.unauthenticated <= 1000 && budget.unauthenticated <= 200)
     }
     for holding in holdings { #expect(budget.replace(holding, by: .none)) }
-    #expect(budget.known == 0 && budget.unauthenticated == 0)
+    #expect(budget.authenticated == 0 && budget.unauthenticated == 0)
   }
 }
 

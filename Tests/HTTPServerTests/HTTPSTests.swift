@@ -116,13 +116,13 @@ struct HTTPSTests {
         tcp.write([0x17, 0x03, 0x03, 0x00, 100])
         return (tcp, tls)
       }.value
-      let isCounted = await eventually { await fixture.server.statistics.requestBudget.known >= 16_384 }
+      let isCounted = await eventually { await fixture.server.statistics.requestBudget.authenticated >= 16_384 }
       #expect(isCounted)
       await Task(executorPreference: loop) {
         tls.close()
         tcp.close()
       }.value
-      let isFree = await eventually { await fixture.server.statistics.requestBudget.known == 0 }
+      let isFree = await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 }
       #expect(isFree)
     }
   }

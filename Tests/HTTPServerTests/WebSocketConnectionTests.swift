@@ -83,7 +83,7 @@ struct WebSocketConnectionTests {
         #expect(close.opcode == 8 && close.closeCode == code && close.payload.count > 2)
         #expect(try await client.isAtEnd())
       }
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
     }
   }
 
@@ -126,7 +126,7 @@ struct WebSocketConnectionTests {
       try await client.open()
       #expect(await eventually { await fixture.server.statistics.unreadWebSockets == 1 })
       let sent = await fixture.server.statistics.bytesOut
-      #expect(await fixture.server.statistics.answerBudget.known <= 1 << 20 + 100)
+      #expect(await fixture.server.statistics.answerBudget.authenticated <= 1 << 20 + 100)
       var received = 0
       var last = try await client.frame()
       while last.opcode != 8 {
@@ -245,11 +245,11 @@ struct WebSocketConnectionTests {
       #expect(try await fixture.ask(RawClient.upgrade()).status == 503)
 
       await holder.send(ClientFrame(opcode: 2, payload: [UInt8](repeating: 0, count: 60_000)))
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known >= 60_000 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated >= 60_000 })
       await other.send(ClientFrame(opcode: 2, payload: [UInt8](repeating: 0, count: 60_000)))
       #expect(try await other.frame().closeCode == 1013)
       gate.open()
-      #expect(await eventually { await fixture.server.statistics.requestBudget.known == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
       #expect(await eventually { await fixture.server.statistics.open == 1 })
     }
   }

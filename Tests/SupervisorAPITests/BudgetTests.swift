@@ -35,11 +35,11 @@ struct BudgetTests {
       let answer = try await node.post(Self.request(params)).json()
       #expect(answer["result"]?["success"]?.stringValue?.utf8.count == Self.large.utf8.count)
       #expect(answer["id"] == 7)
-      #expect(await eventually { await node.server.statistics.requestBudget.known == 0 })
+      #expect(await eventually { await node.server.statistics.requestBudget.authenticated == 0 })
       let held = await node.server.statistics
       #expect(
         held.requestBudget.unauthenticated == 0 && held.answerBudget.unauthenticated == 0
-          && held.answerBudget.known == 0)
+          && held.answerBudget.authenticated == 0)
     }
   }
 
@@ -163,7 +163,7 @@ struct BudgetTests {
       #if !DEBUG
         #expect(pause < 50)
       #endif
-      #expect(await eventually { await node.server.statistics.answerBudget.known == 0 })
+      #expect(await eventually { await node.server.statistics.answerBudget.authenticated == 0 })
     }
   }
 
@@ -187,13 +187,13 @@ struct BudgetTests {
       }
       #expect(await eventually { await node.server.statistics.requests >= 109 })
       // Each holds a page and the piece that its client does not take; the others have found no room for it.
-      #expect(await eventually { await node.server.statistics.answerBudget.refusedKnown > 20 })
-      #expect(await node.server.statistics.answerBudget.known <= 64 << 20)
+      #expect(await eventually { await node.server.statistics.answerBudget.refusedAuthenticated > 20 })
+      #expect(await node.server.statistics.answerBudget.authenticated <= 64 << 20)
       #expect(try await node.call("list_runners") == ["r"])
       print("100 unread jobs.list of 9 MB: \((peakKilobytes() - before) / 1024) MiB more, 64 allowed")
       #expect(peakKilobytes() - before < 200_000)
       for client in clients { client.close() }
-      #expect(await eventually { await node.server.statistics.answerBudget.known == 0 })
+      #expect(await eventually { await node.server.statistics.answerBudget.authenticated == 0 })
       #expect(try await node.call("jobs.list").arrayValue?.count == 9)
       #expect(await eventually { await node.server.statistics.answerBudget.unauthenticated == 0 })
     }

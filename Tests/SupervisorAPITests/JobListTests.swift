@@ -108,7 +108,7 @@ struct JobListTests {
   /// Bytes that are held for answers.
   private func held(_ node: TestNode) async -> Int {
     let budget = await node.server.statistics.answerBudget
-    return budget.known + budget.unauthenticated
+    return budget.authenticated + budget.unauthenticated
   }
 
   @Test("with their payloads find room as large jobs do, however few are asked for")

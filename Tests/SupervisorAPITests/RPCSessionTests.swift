@@ -18,7 +18,7 @@ struct RPCSessionTests {
     try await TestNode.run(options) { node in
       try await RPCWebSocketsTests().check(name, "\(node.endpoint)")
       #expect(await eventually { await node.server.statistics.webSockets == 0 })
-      #expect(await node.server.statistics.answerBudget.known == 0)
+      #expect(await node.server.statistics.answerBudget.authenticated == 0)
     }
   }
 }

@@ -40,12 +40,12 @@ final class FrameCodec {
   }
 
   /// The decoder state, kept only during a partial frame, which saves 5 KiB per idle connection.
-  private var reading: wslay_frame_context_ptr?
+  private var decoder: wslay_frame_context_ptr?
   private let buffers: UnsafeMutablePointer<Buffers>
   /// The payload bytes of the current frame delivered so far.
   private var offset: UInt64 = 0
   /// The bytes passed to the decoder that it has not yet returned as a part.
-  private var held = 0
+  private var pendingBytes = 0
 
   init() {
     buffers = .allocate(capacity: 1)
@@ -53,7 +53,7 @@ final class FrameCodec {
   }
 
   deinit {
-    wslay_frame_context_free(reading)
+    wslay_frame_context_free(decoder)
     buffers.deinitialize(count: 1)
     buffers.deallocate()
   }
@@ -86,21 +86,21 @@ final class FrameCodec {
   ) throws(WebSocketFailure) {
     buffers.pointee.unread = bytes
     defer { buffers.pointee.unread = UnsafeRawBufferPointer(start: nil, count: 0) }
-    let context = reading ?? makeContext()
-    reading = context
-    held += bytes.count
+    let context = decoder ?? makeContext()
+    decoder = context
+    pendingBytes += bytes.count
     while true {
       var frame = wslay_frame_iocb()
       let count = wslay_frame_recv(context, &frame)
       if count == Int(WSLAY_ERR_WANT_READ.rawValue) {
-        guard held == 0, offset == 0 else { return }
+        guard pendingBytes == 0, offset == 0 else { return }
         wslay_frame_context_free(context)
-        reading = nil
+        decoder = nil
         return
       }
       guard count >= 0 else { throw WebSocketFailure(.protocolError, "the length of a frame is not allowed") }
-      if offset == 0 { held -= Self.headLength(of: frame) }
-      held -= frame.data_length
+      if offset == 0 { pendingBytes -= Self.headLength(of: frame) }
+      pendingBytes -= frame.data_length
       offset += UInt64(frame.data_length)
       let endsFrame = offset == frame.payload_length
       if endsFrame { offset = 0 }

@@ -16,14 +16,14 @@ struct MessageAssembler {
   private var message: (isText: Bool, bytes: [UInt8])?
   /// The length of the message's prefix that has been validated as UTF-8.
   private var validBytes = 0
-  private var control: [UInt8] = []
+  private var controlPayload: [UInt8] = []
   private var isAtStartOfFrame = true
 
   /// - Parameter limit: the largest message, in bytes.
   init(limit: Int) { self.limit = limit }
 
   /// The size of the partly received message; `nil` when there is none.
-  var bytesOfMessage: Int? { message?.bytes.count }
+  var partialMessageBytes: Int? { message?.bytes.count }
 
   /// Takes the next part of a frame.
   /// - Returns: the message or control frame that this part completes, if any.
@@ -34,7 +34,7 @@ struct MessageAssembler {
     if isAtStartOfFrame { try begin(part, opcode) }
     isAtStartOfFrame = part.endsFrame
     if opcode.isControl {
-      control.append(contentsOf: part.bytes)
+      controlPayload.append(contentsOf: part.bytes)
       return part.endsFrame ? try takeControl(opcode) : nil
     }
     message!.bytes.append(contentsOf: part.bytes)
@@ -64,8 +64,8 @@ struct MessageAssembler {
   }
 
   private mutating func takeControl(_ opcode: WebSocketOpcode) throws(WebSocketFailure) -> Event {
-    let payload = control
-    control = []
+    let payload = controlPayload
+    controlPayload = []
     switch opcode {
     case .ping: return .ping(payload)
     case .close: return .close(try Self.closeCode(payload))
@@ -88,11 +88,11 @@ struct MessageAssembler {
   /// Validates the newly received bytes, so that invalid UTF-8 is rejected early.
   private mutating func checkText(isWhole: Bool) throws(WebSocketFailure) {
     let rest = message!.bytes[validBytes...]
-    let begun = isWhole ? 0 : rest.incompleteSuffixLength
-    guard rest.dropLast(begun).isUTF8, begun == 0 || rest.suffix(begun).mayBeginCharacter else {
+    let incompleteBytes = isWhole ? 0 : rest.incompleteSuffixLength
+    guard rest.dropLast(incompleteBytes).isUTF8, incompleteBytes == 0 || rest.suffix(incompleteBytes).mayBeginCharacter else {
       throw WebSocketFailure(.invalidPayload, "a text is not UTF-8")
     }
-    validBytes = message!.bytes.count - begun
+    validBytes = message!.bytes.count - incompleteBytes
   }
 }
 
@@ -109,6 +109,7 @@ extension ArraySlice<UInt8> {
   fileprivate var incompleteSuffixLength: Int {
     for count in 1...3 where count <= self.count {
       let byte = self[endIndex - count]
+      // UTF-8 continuation bytes have the form 10xxxxxx.
       if byte & 0xC0 != 0x80 { return Self.lengthOfCharacter(byte) > count ? count : 0 }
     }
     return 0

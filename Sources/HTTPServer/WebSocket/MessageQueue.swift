@@ -7,7 +7,7 @@ struct MessageQueue {
   private static let maxWaiting = 16
   private static let maxWaitingBytes = 256 * 1024
   /// The memory overhead of a queued message, in bytes.
-  private static let cost = 128
+  private static let overheadPerMessage = 128
 
   private var waiting: Deque<Message> = []
   private var waitingBytes = 0
@@ -22,7 +22,7 @@ struct MessageQueue {
   /// once.
   var hasCapacity: Bool { waiting.count <= Self.maxWaiting / 2 && waitingBytes < Self.maxWaitingBytes }
   /// The memory held by queued messages and those being handled.
-  var heldBytes: Int { waitingBytes + waiting.count * Self.cost + bytesInFlight }
+  var heldBytes: Int { waitingBytes + waiting.count * Self.overheadPerMessage + bytesInFlight }
 
   mutating func append(_ message: Message) {
     waiting.append(message)

@@ -27,6 +27,7 @@ public actor WebSocketConnection: ServedConnection {
   nonisolated let peer: HTTPPeer
   private var task: Task<Void, Never>?
   private var state = WebSocketState.open
+  /// Whether the server is shutting down, so that no further message is delivered.
   private var isDraining = false
 
   private let codec = FrameCodec()
@@ -143,6 +144,7 @@ public actor WebSocketConnection: ServedConnection {
     case .ping(let payload): answerPing(payload)
     case .pong: break
     case .close(let code):
+      // Echo the client's close code, without a reason.
       endReceiving(code?.payload(reason: "") ?? [])
     }
   }
@@ -152,6 +154,7 @@ public actor WebSocketConnection: ServedConnection {
   private func endReceiving(_ payload: [UInt8]) {
     guard state.canSend else { return }
     state = .finishing(closePayload: payload)
+    // Free a partly received message.
     assembler = MessageAssembler(limit: 0)
     transport.clearReadTimeout()
     transport.armHalfCloseTimeout()
@@ -179,7 +182,7 @@ public actor WebSocketConnection: ServedConnection {
 
   /// Applies the request body timeout to a partly received message.
   private func armReadDeadline() {
-    guard let bytes = assembler.bytesOfMessage else { return transport.clearReadTimeout() }
+    guard let bytes = assembler.partialMessageBytes else { return transport.clearReadTimeout() }
     transport.armBodyTimeout(received: bytes, isAuthenticated: requestShare.hasValidKey)
   }
 
@@ -187,14 +190,14 @@ public actor WebSocketConnection: ServedConnection {
 
   /// Updates the reservation for buffered messages and returns whether they fit the budget.
   private func updateReservation() -> Bool {
-    let held = (assembler.bytesOfMessage ?? 0) + messages.heldBytes + transport.stream.undeliveredBytes
+    let held = (assembler.partialMessageBytes ?? 0) + messages.heldBytes + transport.stream.undeliveredBytes
     return requestShare.hold(held > setup.configuration.uncountedBytes ? held : 0)
   }
 
   private var budgetFailure: WebSocketFailure {
     let limit = setup.configuration.maxUnauthenticatedBytes
     if !requestShare.hasValidKey,
-      assembler.bytesOfMessage ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes
+      assembler.partialMessageBytes ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes
     {
       return WebSocketFailure(.messageTooBig, "a message of this size needs a key when the connection is opened")
     }
@@ -230,13 +233,13 @@ public actor WebSocketConnection: ServedConnection {
 
   /// Streams fragments, producing each once the previous one has drained. The largest size stays reserved to the end.
   private func send(_ rest: HTTPResponse.Rest, after first: Int, _ capacity: BudgetShare?) async -> Bool {
-    var counted = min(first, capacity?.bytes ?? 0)
+    var reservedBytes = min(first, capacity?.bytes ?? 0)
     do {
       while let fragment = try await rest.next() {
         guard state.canSend else { return false }
-        if let capacity, fragment.count > counted {
-          guard capacity.take(fragment.count - counted) else { throw WebSocketFailure.budgetExhausted }
-          counted = fragment.count
+        if let capacity, fragment.count > reservedBytes {
+          guard capacity.take(fragment.count - reservedBytes) else { throw WebSocketFailure.budgetExhausted }
+          reservedBytes = fragment.count
         }
         transport.write(codec.frame(.continuation, fragment, isFinal: false))
         guard await awaitDrain(capacity) else { return false }
@@ -257,7 +260,7 @@ public actor WebSocketConnection: ServedConnection {
     let queued = transport.stream.queuedBytes
     if queued == 0 { return state.canSend }
     if queued > max(capacity?.bytes ?? 0, setup.configuration.uncountedBytes), !unreadShare.hold(queued) {
-      cutOff("the client reads too slowly, and the server's buffer budget is exhausted")
+      disconnectSlowReader("the client reads too slowly, and the server's buffer budget is exhausted")
       return false
     }
     transport.armWriteTimeout(setup.timeouts.unread)
@@ -270,8 +273,9 @@ public actor WebSocketConnection: ServedConnection {
 
   private func answerPing(_ payload: [UInt8]) {
     if transport.stream.queuedBytes == 0 { unreadPongBytes = 0 }
+    // A pong's frame header has two bytes.
     unreadPongBytes += payload.count + 2
-    guard unreadPongBytes <= Self.maxUnreadPongBytes else { return cutOff("the client pings, and does not read") }
+    guard unreadPongBytes <= Self.maxUnreadPongBytes else { return disconnectSlowReader("the client pings, and does not read") }
     transport.write(codec.frame(.pong, payload))
   }
 
@@ -280,7 +284,7 @@ public actor WebSocketConnection: ServedConnection {
   /// Handles expired timeouts and pings a silent client.
   func sweep(now: UInt64) {
     switch transport.expiredTimeout(now: now) {
-    case .stalledWrite: if state.canSend { return cutOff("the client does not read") } else { return abort() }
+    case .stalledWrite: if state.canSend { return disconnectSlowReader("the client does not read") } else { return abort() }
     case .body: return fail(WebSocketFailure(.policyViolation, "timed out reading the message"))
     case .lingering: return end()
     case .halfClosed:
@@ -346,7 +350,7 @@ public actor WebSocketConnection: ServedConnection {
   }
 
   /// Disconnects a client that does not read. It has `idleTimeout` to resume reading and receive the reason.
-  private func cutOff(_ reason: String) {
+  private func disconnectSlowReader(_ reason: String) {
     guard state.canSend else { return }
     transport.counters.unread &+= 1
     fail(WebSocketFailure(.policyViolation, reason))
@@ -363,6 +367,7 @@ public actor WebSocketConnection: ServedConnection {
   /// Cancels the session, wakes all waiters and discards unhandled messages.
   private func endSession() {
     messages.discardWaiting()
+    // Free a partly received message.
     assembler = MessageAssembler(limit: 0)
     transport.clearReadTimeout()
     transport.clearHalfCloseTimeout()
@@ -382,6 +387,7 @@ public actor WebSocketConnection: ServedConnection {
     transport.armLingerTimeout()
   }
 
+  /// Closes the stream at once and removes the connection from the server.
   private func end() {
     guard state != .closed else { return }
     if state.canSend { transport.counters.abandoned &+= UInt64(messages.countInFlight) }

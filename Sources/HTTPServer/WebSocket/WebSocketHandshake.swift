@@ -55,7 +55,7 @@ struct WebSocketHandshake: Sendable {
     }
     // Browsers do not apply CORS to WebSockets, so without this check any page could call methods that need no key.
     if let origin = request.headers["origin"], !crossOrigin.allows(origin),
-      !(admission.hosts + [request.headers["host"] ?? ""]).contains(where: { Self.isSameSite(origin, host: $0) })
+      !(admission.hosts + [request.headers["host"] ?? ""]).contains(where: { Self.isSameHostAndPort(origin, host: $0) })
     {
       throw Refusal(403, "pages of this origin may not call (see api.cors_origins)")
     }
@@ -89,7 +89,7 @@ struct WebSocketHandshake: Sendable {
   }
 
   /// Returns whether `origin` names this host and port, as it does when the dashboard calls its own node.
-  private static func isSameSite(_ origin: String, host: String) -> Bool {
+  private static func isSameHostAndPort(_ origin: String, host: String) -> Bool {
     guard let authority = HostAuthority(host) else { return false }
     for scheme in ["http://", "https://"] where origin.utf8.starts(with: scheme.utf8) {
       return HostAuthority(String(Substring(origin.utf8.dropFirst(scheme.utf8.count)))) == authority

@@ -109,7 +109,7 @@ public final class LabelDirectory: Sendable {
   /// The kind of the label records; there is one record per node.
   public static let kind = RecordKind(rawValue: 7)
   /// Keeps tombstones for 30 days.
-  public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
+  public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private struct State {
     var labels: [MemberName: NodeLabels] = [:]

@@ -112,7 +112,7 @@ public final class RunnerDirectory: Sendable {
   /// The kind of the override records; there is at most one record per runner.
   public static let kind = RecordKind(rawValue: 4)
   /// Keeps tombstones for 30 days.
-  public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
+  public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private struct State {
     var overrides: [RunnerName: RunnerOverrides] = [:]

@@ -127,7 +127,7 @@ extension Schedule {
   /// The kind of the record that holds a schedule's latest `Firing`.
   public static let firingKind = RecordKind(rawValue: 6)
   /// Keeps tombstones for 30 days.
-  public static let rule = RecordRule(forgottenFrom: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
+  public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private static let format: UInt8 = 1
 

@@ -44,7 +44,7 @@ struct CreatedKey: Hashable, Sendable {
   private static let keptAfterExpiry: Int64 = 7 * 24 * 3_600_000
 
   /// The retention rule: a record, revoked or not, is kept until `forgottenAt`, or forever if the key never expires.
-  static let rule = RecordRule(forgottenFrom: { record in
+  static let rule = RecordRule(droppedAt: { record in
     CreatedKey(body: record.body)?.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
   })
 
