@@ -1,10 +1,10 @@
 import Glibc
 
-/// A cursor over unvalidated JSON, used to find keys (`SecretScan`) and verbatim ids (`WrittenIDs`) without parsing. On
-/// malformed input it still terminates and stays within bounds.
+/// A cursor over unvalidated JSON that finds API keys (`SecretScan`) and verbatim ids (`WrittenIDs`) without parsing.
+/// On malformed input it still terminates and stays within bounds.
 struct JSONCursor {
   private let bytes: UnsafeRawBufferPointer
-  var place = 0
+  var offset = 0
   /// The byte range of the current call's id.
   var id: Range<Int>?
   /// Whether the last `nextName` came to the brace that ends the object.
@@ -18,15 +18,15 @@ struct JSONCursor {
   }
 
   /// The current byte; `nil` at the end.
-  var next: UInt8? { place < bytes.count ? bytes[place] : nil }
+  var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
   private mutating func skipWhitespace() {
-    while place < bytes.count, bytes[place].isJSONWhitespace { place += 1 }
+    while offset < bytes.count, bytes[offset].isJSONWhitespace { offset += 1 }
   }
 
   /// Steps past the opening bracket of an array or object.
   mutating func enter() {
-    place += 1
+    offset += 1
     skipWhitespace()
   }
 
@@ -35,7 +35,7 @@ struct JSONCursor {
     mutating get {
       skipComma()
       guard let next, next != UInt8(ascii: "]") else {
-        place = min(place + 1, bytes.count)
+        offset = min(offset + 1, bytes.count)
         skipWhitespace()
         return false
       }
@@ -46,7 +46,7 @@ struct JSONCursor {
   private mutating func skipComma() {
     skipWhitespace()
     guard next == UInt8(ascii: ",") else { return }
-    place += 1
+    offset += 1
     skipWhitespace()
   }
 
@@ -56,19 +56,19 @@ struct JSONCursor {
     skipComma()
     isAtEndOfObject = next == UInt8(ascii: "}")
     guard next == UInt8(ascii: "\"") else {
-      place = isAtEndOfObject ? place + 1 : bytes.count
+      offset = isAtEndOfObject ? offset + 1 : bytes.count
       skipWhitespace()
       return nil
     }
-    let start = place + 1
+    let start = offset + 1
     skipString()
-    let name = start..<max(start, place - 1)
+    let name = start..<max(start, offset - 1)
     skipWhitespace()
     guard next == UInt8(ascii: ":") else {
-      place = bytes.count
+      offset = bytes.count
       return nil
     }
-    place += 1
+    offset += 1
     skipWhitespace()
     return name
   }
@@ -82,28 +82,28 @@ struct JSONCursor {
       case UInt8(ascii: "\""): skipString()
       case UInt8(ascii: "["), UInt8(ascii: "{"):
         depth += 1
-        place += 1
+        offset += 1
       case UInt8(ascii: "]"), UInt8(ascii: "}"):
         depth -= 1
-        place += 1
-      case UInt8(ascii: ","), UInt8(ascii: ":"): place += 1
+        offset += 1
+      case UInt8(ascii: ","), UInt8(ascii: ":"): offset += 1
       default: skipWord()
       }
       if depth > 0 { skipWhitespace() }
     } while depth > 0
-    if depth < 0 { place = bytes.count }
+    if depth < 0 { offset = bytes.count }
   }
 
   /// Advances past a string, starting at its opening quote.
   private mutating func skipString() {
-    let end = bytes.endOfString(from: place + 1)
+    let end = bytes.endOfString(from: offset + 1)
     isCutOff = end == nil
-    place = end ?? bytes.count
+    offset = end ?? bytes.count
   }
 
   /// Advances past a number or a literal such as `true`.
   private mutating func skipWord() {
-    repeat { place += 1 } while place < bytes.count && !Self.endsWord(bytes[place])
+    repeat { offset += 1 } while offset < bytes.count && !Self.endsWord(bytes[offset])
   }
 
   private static func endsWord(_ byte: UInt8) -> Bool {
@@ -118,6 +118,7 @@ struct JSONCursor {
   /// Returns whether the name equals `word` after unescaping.
   func isName(_ name: Range<Int>, _ word: StaticString) -> Bool {
     let length = word.utf8CodeUnitCount
+    // An escaped character takes at most six bytes: `\uXXXX`.
     guard name.count >= length, name.count <= 6 * length else { return false }
     let start = bytes.baseAddress! + name.lowerBound
     if name.count == length { return memcmp(start, word.utf8Start, length) == 0 }
@@ -135,7 +136,7 @@ struct JSONCursor {
 
   /// Builds the same duplicate-key error as the parser: it quotes a short name verbatim and points at the closing
   /// quote.
-  func duplicate(_ name: Range<Int>) -> JSONParseError {
+  func duplicateKeyError(_ name: Range<Int>) -> JSONParseError {
     let near = name.count <= 18 ? " near '\"\(String(decoding: bytes[name], as: UTF8.self))\"'" : ""
     return JSONParseError("duplicate object key\(near)", at: name.upperBound, of: bytes)
   }

@@ -15,6 +15,7 @@ public struct Method<Context: Sendable>: Sendable {
   /// A callback that receives each call's parameters, context and error, if any, after the method has run.
   public typealias Witness = @Sendable (Params, Context, JSONRPCError?) -> Void
 
+  /// The implementation, which returns its result, writes it into the response, or streams it.
   enum Body {
     case makes(Handler)
     case writes(Writer)

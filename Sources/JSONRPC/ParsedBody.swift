@@ -19,9 +19,10 @@ public struct ParsedBody: Sendable {
         let value = try JSON.parse(body, maximumValues: maximumValues)
         return ParsedBody(value: value, ids: losesID(value) ? WrittenIDs(body) : nil)
       } catch {
+        // The parser may have rejected only an id that is out of range, so retry with the numeric ids set to 0.
         let ids = WrittenIDs(body)
         if ids.isEmpty { throw error }
-        return ParsedBody(value: try JSON.parse(ids.replaced, maximumValues: maximumValues), ids: ids)
+        return ParsedBody(value: try JSON.parse(ids.textWithZeroIDs, maximumValues: maximumValues), ids: ids)
       }
     }
   }

@@ -22,7 +22,7 @@ public enum RequestID: Hashable, Sendable {
 /// The numeric ids of a request or batch, exactly as written.
 struct WrittenIDs {
   /// The byte range of each numeric id, by the call's index in the batch; a single call has index 0.
-  private var places: [Int: Range<Int>] = [:]
+  private var ranges: [Int: Range<Int>] = [:]
   private let text: [UInt8]
 
   /// - Parameter text: the request body, which need not be valid JSON.
@@ -31,12 +31,12 @@ struct WrittenIDs {
     text.withUnsafeBytes { bytes in
       var cursor = JSONCursor(bytes)
       switch cursor.next {
-      case UInt8(ascii: "{"): find(&cursor, 0, bytes)
+      case UInt8(ascii: "{"): recordID(&cursor, 0, bytes)
       case UInt8(ascii: "["):
         cursor.enter()
         var call = 0
         while cursor.hasElement {
-          if cursor.next == UInt8(ascii: "{") { find(&cursor, call, bytes) } else { cursor.skipValue() }
+          if cursor.next == UInt8(ascii: "{") { recordID(&cursor, call, bytes) } else { cursor.skipValue() }
           call += 1
         }
       default: break
@@ -44,28 +44,28 @@ struct WrittenIDs {
     }
   }
 
-  var isEmpty: Bool { places.isEmpty }
+  var isEmpty: Bool { ranges.isEmpty }
 
-  subscript(call: Int) -> RequestID? { places[call].map { .number(Array(text[$0])) } }
+  subscript(call: Int) -> RequestID? { ranges[call].map { .number(Array(text[$0])) } }
 
   /// The text with each numeric id replaced by 0, padded with spaces to preserve all offsets.
-  var replaced: [UInt8] {
+  var textWithZeroIDs: [UInt8] {
     var text = self.text
-    for place in places.values {
-      text[place.lowerBound] = UInt8(ascii: "0")
-      for blank in place.dropFirst() { text[blank] = UInt8(ascii: " ") }
+    for range in ranges.values {
+      text[range.lowerBound] = UInt8(ascii: "0")
+      for blank in range.dropFirst() { text[blank] = UInt8(ascii: " ") }
     }
     return text
   }
 
-  private mutating func find(_ cursor: inout JSONCursor, _ call: Int, _ bytes: UnsafeRawBufferPointer) {
+  private mutating func recordID(_ cursor: inout JSONCursor, _ call: Int, _ bytes: UnsafeRawBufferPointer) {
     cursor.enter()
     while let name = cursor.nextName() {
-      let start = cursor.place
+      let start = cursor.offset
       cursor.skipValue()
       guard cursor.isName(name, "id") else { continue }
-      let place = start..<cursor.place
-      if Self.isNumber(bytes[place]) { places[call] = place }
+      let range = start..<cursor.offset
+      if Self.isNumber(bytes[range]) { ranges[call] = range }
     }
   }
 

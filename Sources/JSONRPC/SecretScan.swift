@@ -42,7 +42,7 @@ public struct SecretScan: Sendable {
           isNotification = cursor.isAtEndOfObject
           return
         }
-        if range.count <= Self.longestID { id = Self.id(UnsafeRawBufferPointer(rebasing: bytes[range])) }
+        if range.count <= Self.maximumIDBytes { id = Self.id(UnsafeRawBufferPointer(rebasing: bytes[range])) }
       case UInt8(ascii: "["):
         cursor.enter()
         while cursor.hasElement, !isDecided {
@@ -53,7 +53,7 @@ public struct SecretScan: Sendable {
     }
   }
 
-  private static let longestID = 65536
+  private static let maximumIDBytes = 65536
 
   private static func id(_ text: UnsafeRawBufferPointer) -> RequestID? {
     if WrittenIDs.isNumber(text[...]) { return .number(Array(text)) }
@@ -63,7 +63,7 @@ public struct SecretScan: Sendable {
     default: return nil
     }
   }
-  private static let longestKey = 8192
+  private static let maximumKeyBytes = 8192
 
   private var isDecided: Bool {
     switch finding {
@@ -81,15 +81,15 @@ public struct SecretScan: Sendable {
     while let name = cursor.nextName() {
       if cursor.isName(name, "params") {
         guard !hasParams else {
-          finding = .duplicate(cursor.duplicate(name))
+          finding = .duplicate(cursor.duplicateKeyError(name))
           return
         }
         hasParams = true
         scanParams(&cursor, isKey)
       } else {
-        let start = cursor.place
+        let start = cursor.offset
         cursor.skipValue()
-        if cursor.isName(name, "id") { cursor.id = start..<cursor.place }
+        if cursor.isName(name, "id") { cursor.id = start..<cursor.offset }
       }
       if isDecided { return }
     }
@@ -101,7 +101,7 @@ public struct SecretScan: Sendable {
       // An object whose only member is `params` wraps the actual parameters (`Method.params`).
       guard let inner = scanFields(&cursor, isKey), !isDecided else { return }
       var nested = cursor
-      nested.place = inner
+      nested.offset = inner
       if nested.next == UInt8(ascii: "{") { _ = scanFields(&nested, isKey) }
     case UInt8(ascii: "["):
       cursor.enter()
@@ -123,21 +123,21 @@ public struct SecretScan: Sendable {
     var hasSecret = false
     while let name = cursor.nextName() {
       count += 1
-      if cursor.isName(name, "params") { params = cursor.place }
+      if cursor.isName(name, "params") { params = cursor.offset }
       guard cursor.isName(name, "secret") else {
         cursor.skipValue()
         continue
       }
       guard !hasSecret else {
-        finding = .duplicate(cursor.duplicate(name))
+        finding = .duplicate(cursor.duplicateKeyError(name))
         return nil
       }
       hasSecret = true
-      let value = cursor.place
+      let value = cursor.offset
       let isText = cursor.next == UInt8(ascii: "\"")
       cursor.skipValue()
-      guard isText, !cursor.isCutOff, cursor.place - value <= Self.longestKey else { continue }
-      guard let key = cursor.text(value + 1..<cursor.place - 1), !key.isEmpty else { continue }
+      guard isText, !cursor.isCutOff, cursor.offset - value <= Self.maximumKeyBytes else { continue }
+      guard let key = cursor.text(value + 1..<cursor.offset - 1), !key.isEmpty else { continue }
       finding = isKey(key) ? .key : .unknownKeys
       unknownKeys += 1
       if isDecided { return nil }

@@ -35,7 +35,8 @@ public enum JobColumns {
   ///   - table: the name of the jobs table in the query, including the trailing dot.
   ///   - bytes: the database's binary type.
   public static func list(_ parts: JobParts = .all, table: String = "", bytes: String) -> String {
-    let data: [String: JobParts] = [
+    // The part that selects each column; those with `[]` are always fetched.
+    let binaryColumns: [String: JobParts] = [
       "caller_id": [], "context_id": [], "payload": .payload, "environment": .environment, "result": .result,
     ]
     return [
@@ -43,7 +44,7 @@ public enum JobColumns {
       "created_at", "updated_at", "started_at", "completed_at", "result", "pid", "start_ticks", "boot_id",
       "queue_order", "seq", "not_before", "options", "lease",
     ].map { name in
-      guard let part = data[name] else { return table + name }
+      guard let part = binaryColumns[name] else { return table + name }
       return "CAST(\(parts.isSuperset(of: part) ? table + name : "NULL") AS \(bytes)) AS \(name)"
     }.joined(separator: ", ")
   }

@@ -47,7 +47,7 @@ public struct StepQueue<Step: QueuedStep>: Sendable {
     waiting.removeFirst(count)
   }
 
-  /// Clears `inFlight`, whether or not the transaction committed.
+  /// Clears `inFlight`, whether or not the transaction committed. Frees the storage of a large transaction.
   public mutating func end() { inFlight.removeAll(keepingCapacity: inFlight.count < 1024) }
 
   /// Queues steps of the current transaction again, ahead of all that wait.

@@ -108,7 +108,7 @@ extension JobOutput {
       stdoutDropped: output.dropped, stderrDropped: errors.dropped, stdoutEnd: output.end, stderrEnd: errors.end)
   }
 
-  /// The columns `stdout_dropped` and `stderr_dropped`.
+  /// The values for `stdout_dropped` and `stderr_dropped`, each packed as a `StoredGap`.
   public var storedGaps: (stdout: Int64, stderr: Int64) {
     (StoredGap(dropped: stdoutDropped, end: stdoutEnd).number, StoredGap(dropped: stderrDropped, end: stderrEnd).number)
   }
@@ -137,14 +137,15 @@ extension JobOutput {
 /// (high bits). The second is 0 if only the beginning was kept, as in earlier versions.
 struct StoredGap {
   var dropped: Int
+  /// The number of bytes kept after the dropped ones.
   var end: Int
 
-  private static let width = 44
+  private static let droppedBits = 44
 
-  init(dropped: Int, end: Int) { (self.dropped, self.end) = (min(dropped, 1 << Self.width - 1), end) }
+  init(dropped: Int, end: Int) { (self.dropped, self.end) = (min(dropped, 1 << Self.droppedBits - 1), end) }
   init(_ number: Int64) {
-    self.init(dropped: Int(number & (1 << Self.width - 1)), end: Int(number >> Self.width))
+    self.init(dropped: Int(number & (1 << Self.droppedBits - 1)), end: Int(number >> Self.droppedBits))
   }
 
-  var number: Int64 { Int64(dropped) | Int64(end) << Self.width }
+  var number: Int64 { Int64(dropped) | Int64(end) << Self.droppedBits }
 }

@@ -21,6 +21,7 @@ final class AuditFile: Sendable {
     init(_ number: Int32) { self.number = number }
     deinit { Glibc.close(number) }
     /// Keeps the file open for the duration of the write.
+    /// - Returns: the number of bytes written, and the errno(3) that stopped the write, or 0.
     func write(_ bytes: [UInt8]) -> (Int, Int32) { withExtendedLifetime(self) { writeLogLines(bytes, to: number) } }
   }
 
@@ -35,7 +36,7 @@ final class AuditFile: Sendable {
     var nextErrorLog = ContinuousClock.now
   }
 
-  /// The maximum backlog for a stalled disk, in bytes; further lines are dropped.
+  /// The maximum buffer size for a stalled disk, in bytes; further lines are dropped.
   private static let maximumBytes = 8 << 20
 
   private let path: String
@@ -97,23 +98,23 @@ final class AuditFile: Sendable {
     let lineEnd = UInt8(ascii: "\n")
     while let next = takeWaiting() {
       // Terminate a partially written line, so that it does not merge with the next one.
-      let start = next.endsLine ? [lineEnd] : []
-      let outcome = try? await loop.blocking { next.descriptor.write(start + next.lines) }
+      let separator = next.endsMidLine ? [lineEnd] : []
+      let outcome = try? await loop.blocking { next.descriptor.write(separator + next.lines) }
       let (count, code) = outcome ?? (0, EIO)
-      let whole = max(0, count - start.count)
-      let written = next.lines[..<whole].count { $0 == lineEnd }
-      let unwritten = next.lines[whole...].count { $0 == lineEnd }
+      let writtenBytes = max(0, count - separator.count)
+      let written = next.lines[..<writtenBytes].count { $0 == lineEnd }
+      let unwritten = next.lines[writtenBytes...].count { $0 == lineEnd }
       state.withLock { state in
         state.statistics.writtenLines += written
         guard state.descriptor === next.descriptor, count > 0 else { return }
-        state.endsMidLine = whole > 0 && next.lines[whole - 1] != lineEnd
+        state.endsMidLine = writtenBytes > 0 && next.lines[writtenBytes - 1] != lineEnd
       }
       if unwritten > 0 { recordLoss(unwritten, errorText(code)) }
     }
   }
 
   /// Takes the buffered lines, or marks the writer as finished if there are none.
-  private func takeWaiting() -> (descriptor: Descriptor, endsLine: Bool, lines: [UInt8])? {
+  private func takeWaiting() -> (descriptor: Descriptor, endsMidLine: Bool, lines: [UInt8])? {
     state.withLock { state in
       guard !state.waiting.isEmpty else {
         state.writer = nil

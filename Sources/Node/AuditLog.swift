@@ -7,11 +7,11 @@ import Synchronization
 
 /// Keeps the record of who did what: in the log, and with `log.audit_file` in a file of its own as well.
 ///
-/// Per-job calls (`frequent`) go only to the file. Refused keys always go to the file, but are rate-limited in the log
-/// so that an unauthenticated client cannot fill a disk through it.
+/// Per-job calls (`frequentMethods`) go only to the file. Refused keys always go to the file, but are rate-limited in
+/// the log so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
   /// Methods that may be called thousands of times a second, too often to log.
-  private static let frequent = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
+  private static let frequentMethods = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
 
   private let logger: Logger
   private let file: AuditFile?
@@ -22,11 +22,12 @@ final class AuditLog: Sendable {
     self.file = file
   }
 
+  /// Returns the trail through which the API reports calls to this log.
   /// - Parameter hasOnlyLocalKey: whether the only key is the one that the node generated itself.
   func trail(hasOnlyLocalKey: Bool) -> AuditTrail {
     let keepsFrequent = file != nil
     return AuditTrail(
-      hasOnlyLocalKey: hasOnlyLocalKey, keeps: { keepsFrequent || !Self.frequent.containsExactly($0) },
+      hasOnlyLocalKey: hasOnlyLocalKey, keeps: { keepsFrequent || !Self.frequentMethods.containsExactly($0) },
       record: { self.record($0) })
   }
 
@@ -63,7 +64,7 @@ final class AuditLog: Sendable {
       guard let omitted = refusals.withLock({ $0.admit(at: .now) }) else { return }
       if omitted > 0 { fields["not_logged_before"] = "\(omitted)" }
       logger.notice("\(message)", metadata: fields)
-    } else if !Self.frequent.containsExactly(entry.method) {
+    } else if !Self.frequentMethods.containsExactly(entry.method) {
       logger.info("\(message)", metadata: fields)
     }
   }
@@ -71,18 +72,18 @@ final class AuditLog: Sendable {
 
 /// Limits the logging of refused keys to twenty lines a second.
 struct RefusalWindow {
-  private static let maximum = 20
-  private var end = ContinuousClock.now
+  private static let maximumPerSecond = 20
+  private var windowEnd = ContinuousClock.now
   private var count = 0
   private var omitted = 0
 
   /// - Returns: `nil` to suppress the refusal; otherwise the number suppressed since the last logged one.
   mutating func admit(at now: ContinuousClock.Instant) -> Int? {
-    if now >= end {
-      end = now + .seconds(1)
+    if now >= windowEnd {
+      windowEnd = now + .seconds(1)
       count = 0
     }
-    guard count < Self.maximum else {
+    guard count < Self.maximumPerSecond else {
       omitted += 1
       return nil
     }

@@ -22,11 +22,12 @@ struct LogLine {
   /// `2026-11-24T02:02:19.123Z info  job finished job=j-1 runner=default`
   private var text: [UInt8] {
     var line = "\(time) \(level.rawValue)"
+    // Pad the level to six columns, with at least one space.
     for _ in level.rawValue.utf8.count..<max(6, level.rawValue.utf8.count + 1) { line += " " }
-    Self.appendEscaped(message, to: &line, quotes: false)
+    Self.appendEscaped(message, to: &line, insideQuotes: false)
     for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
       line += " "
-      Self.appendEscaped(key, to: &line, quotes: false)
+      Self.appendEscaped(key, to: &line, insideQuotes: false)
       line += "="
       let value = value.description
       if Self.needsQuotes(value) { Self.appendJSON(value, to: &line) } else { line += value }
@@ -78,7 +79,7 @@ struct LogLine {
 
   private static func appendJSON(_ string: String, to line: inout String) {
     line += "\""
-    appendEscaped(string, to: &line, quotes: true)
+    appendEscaped(string, to: &line, insideQuotes: true)
     line += "\""
   }
 
@@ -87,15 +88,15 @@ struct LogLine {
     string.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }
   }
 
-  private static func appendEscaped(_ string: String, to line: inout String, quotes: Bool) {
+  private static func appendEscaped(_ string: String, to line: inout String, insideQuotes: Bool) {
     if isPlain(string) {
       line += string
       return
     }
     for scalar in string.unicodeScalars {
       switch scalar {
-      case "\\" where quotes: line += "\\\\"
-      case "\"" where quotes: line += "\\\""
+      case "\\" where insideQuotes: line += "\\\\"
+      case "\"" where insideQuotes: line += "\\\""
       case _ where scalar.isUnprintable: line += scalar.escaped
       default: line.unicodeScalars.append(scalar)
       }

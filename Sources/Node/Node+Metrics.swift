@@ -8,6 +8,7 @@ import SupervisorAPI
 // The metrics of a node's components, for `GET /metrics`.
 
 extension Node {
+  /// Returns the metric families of the node's components; empty until the API listens.
   func families(_ store: NodeStore, _ registry: RunnerRegistry) async -> [Metrics.Family] {
     guard let server else { return [] }
     let http = await server.statistics
@@ -93,7 +94,7 @@ extension Node {
       .gauge(
         "hero_tls_certificate_expiry_timestamp_seconds",
         "When the certificate of the API expires, in seconds since 1970.", certificate.validity.notAfter),
-      .unusedFiles("hero_tls_certificate_files_unused", certificate.problems),
+      .failedReloads("hero_tls_certificate_files_unused", certificate.problems),
       .counter("hero_tls_handshakes_total", "TLS handshakes with clients that were completed.", handshakes.completed),
       .counter("hero_tls_resumed_total", "TLS handshakes that resumed a session.", handshakes.resumed),
       .init(
@@ -112,7 +113,7 @@ extension Metrics.Family {
     .init(name, "gauge", help, Double(value))
   }
 
-  fileprivate static func unusedFiles(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
+  fileprivate static func failedReloads(_ name: String, _ problems: [TLSFileProblem]) -> Metrics.Family {
     .gauge(
       name, "TLS files that failed to reload; their previous contents stay in use.", Set(problems.map(\.setting)).count)
   }
@@ -130,7 +131,7 @@ extension NodeCluster {
         "hero_cluster_revocations_expiry_timestamp_seconds", "gauge",
         "When the revocation list of the peer links is out of date, in seconds since 1970.",
         (loaded.revocations?.notAfter).map { [([], Double($0))] } ?? []),
-      .unusedFiles("hero_cluster_certificate_files_unused", problems),
+      .failedReloads("hero_cluster_certificate_files_unused", problems),
     ]
   }
 

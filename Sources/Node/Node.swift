@@ -18,6 +18,7 @@ package actor Node {
   private let logger: Logger
   let started = Timestamp.now
   private var signals: [SignalSource] = []
+  /// The number of SIGTERM and SIGINT signals received.
   private var stopRequests = 0
   /// Suspends `runUntilStopped` until the node has to stop.
   private let stopWaiters: Waiters
@@ -36,7 +37,7 @@ package actor Node {
   /// Why the node stops by itself.
   private var failure: CommandFailure?
 
-  /// Runs a node until SIGTERM or SIGINT, and drains it.
+  /// Runs a node until SIGTERM or SIGINT, then shuts it down.
   package static func run(_ configuration: NodeConfiguration) async throws {
     let logger = Logger(label: "node")
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
@@ -45,13 +46,13 @@ package actor Node {
         hints: ["name another with --data-dir or HERO_DATA_DIR"])
     }
     let slots = configuration.runners.reduce(0) { $0 + $1.concurrency }
-    let files = OpenFiles.share(connections: configuration.api.server.maxConnections, slots: slots)
+    let files = OpenFiles.raiseAndDivide(connections: configuration.api.server.maxConnections, slots: slots)
     if files.connections < configuration.api.server.maxConnections {
       logger.warning(
         "the limit of open files is lower than api.max_connections needs; raise it with ulimit -n or LimitNOFILE=",
         metadata: [
           "limit": "\(files.limit)", "max_connections": "\(configuration.api.server.maxConnections)",
-          "connections": "\(files.connections)", "kept_for_jobs": "\(files.kept)",
+          "connections": "\(files.connections)", "kept_for_jobs": "\(files.reserved)",
         ])
     }
     var configuration = configuration
@@ -89,7 +90,7 @@ package actor Node {
       try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
-      let registry = try await startDomain(store, records, processes, executors, system)
+      let registry = try await startRegistry(store, records, processes, executors, system)
       try await serve(registry, store, records, auth, system)
     } catch {
       startError = error
@@ -138,7 +139,8 @@ package actor Node {
 
   // MARK: Start
 
-  private func startDomain(
+  /// Starts the guard, builds the runner registry and recovers this node's jobs.
+  private func startRegistry(
     _ store: NodeStore, _ records: NodeRecords, _ processes: ProcessGuard, _ executors: Executors,
     _ system: ClusterSystem?
   ) async throws -> RunnerRegistry {
@@ -298,18 +300,19 @@ package actor Node {
   /// The notice in `/ready` about unusable or outdated TLS files. It names settings, never paths.
   private func certificateNotice() async -> String? {
     let linkFiles = await cluster?.linkFiles
-    let unused = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
+    let failedToReload = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
     let now = Int64(time(nil))
     let outdated = [
       ("cluster.tls.crl", linkFiles?.loaded.revocations), ("api.tls.client_crl", certificate?.revocations),
     ].filter { $0.1?.outOfForce(at: now) != nil }.map(\.0)
-    let remarks = [("not taken from its file, see the log", unused), ("out of date", outdated)]
+    let remarks = [("not taken from its file, see the log", failedToReload), ("out of date", outdated)]
       .filter { !$0.1.isEmpty }.map { "\($0.0): \($0.1.joined(separator: ", "))" }
     return remarks.isEmpty ? nil : remarks.joined(separator: "; ")
   }
 
   // MARK: Stop
 
+  /// Installs the handlers of SIGTERM, SIGINT and SIGHUP, and starts measuring loop lag.
   private func watchSignals() throws {
     lag = LoopLag(on: loop)
     signals = try [SIGTERM, SIGINT].map { signal in
@@ -341,6 +344,7 @@ package actor Node {
     stopWaiters.resumeAll()
   }
 
+  /// Shuts the node down with a failure, because it cannot remain a member of its cluster.
   private func mustStop(_ reason: String) {
     guard failure == nil else { return }
     logger.critical("the node stops", metadata: ["reason": "\(reason)"])

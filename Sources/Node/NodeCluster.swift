@@ -54,6 +54,7 @@ actor NodeCluster {
     do {
       cluster = try ClusterNode(
         try await options(api: api), records: records, on: loop, logger: logger,
+        // The invocation follows the message's one-byte header.
         server: { await system.carryOut($0, from: 1) },
         onEvent: { event in
           if case .mustStop(let reason) = event { mustStop(reason) }

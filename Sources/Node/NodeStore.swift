@@ -48,7 +48,7 @@ enum NodeStore: Sendable {
     }
   }
 
-  /// The identity of the store's owner, with which every child process is tagged.
+  /// The identity of this node in its store, with which every child process is tagged.
   var instance: String {
     switch self {
     case .sqlite(let store): store.instance
@@ -73,7 +73,7 @@ enum NodeStore: Sendable {
     switch self {
     case .sqlite(let store):
       return [writable]
-        + Self.writes(await store.statistics) + [
+        + Self.writeFamilies(await store.statistics) + [
           .init(
             "hero_store_clock_leap_seconds", "gauge",
             "How far the date is ahead of where the store expected it, until that is confirmed; 0 when it is not.",
@@ -83,7 +83,7 @@ enum NodeStore: Sendable {
       let counts = await store.statistics
       let lease = await store.sharedStatus().leaseRemaining
       return [writable]
-        + Self.writes(counts.writes) + [
+        + Self.writeFamilies(counts.writes) + [
           .init(
             "hero_store_lease_seconds", "gauge", "Time left on the store lease; jobs stop when it expires.",
             max(0, (lease ?? .zero) / .seconds(1))),
@@ -114,7 +114,7 @@ enum NodeStore: Sendable {
       """
   }
 
-  private static func writes(_ counts: WriteStatistics) -> [Metrics.Family] {
+  private static func writeFamilies(_ counts: WriteStatistics) -> [Metrics.Family] {
     [
       .counter("hero_store_commits_total", "Transactions that reached the disk.", counts.commits),
       .counter("hero_store_failed_commits_total", "Transactions that were refused.", counts.failedCommits),

@@ -8,12 +8,16 @@ struct OpenFiles: Equatable {
   /// The maximum number of client connections.
   let connections: Int
   /// The descriptors reserved for everything else.
-  let kept: Int
+  let reserved: Int
 
   /// The minimum reserve, if the limit allows it: for the store, peers and the jobs of runners registered later.
   private static let minimumReserve = 1024
   /// The most descriptors that a running job uses.
   private static let filesPerJob = 5
+  /// The part of the reserve that does not depend on the number of jobs.
+  private static let baseReserve = 256
+  /// The upper bound of `HTTPServerConfiguration.maxRejections`.
+  private static let maximumRejections = 256
 
   /// - Parameters:
   ///   - wanted: connections that the configuration allows.
@@ -21,18 +25,19 @@ struct OpenFiles: Equatable {
   init(limit: Int, connections wanted: Int, slots: Int) {
     self.limit = limit
     // Reserve at most half, or a low limit would leave nothing for clients.
-    kept = min(Self.reserve(slots: slots), limit / 2)
-    let available = limit - kept
+    reserved = min(Self.reserve(slots: slots), limit / 2)
+    let available = limit - reserved
     // Connections that are being rejected need descriptors too (`HTTPServerConfiguration.maxRejections`).
-    connections = min(wanted, max(1, available - min(256, available / 9 + 1)))
+    // There is one for every eight accepted connections, which is a ninth of the total.
+    connections = min(wanted, max(1, available - min(Self.maximumRejections, available / 9 + 1)))
   }
 
   /// Returns the number of descriptors to reserve for everything but clients.
-  private static func reserve(slots: Int) -> Int { max(minimumReserve, 256 + filesPerJob * slots) }
+  private static func reserve(slots: Int) -> Int { max(minimumReserve, baseReserve + filesPerJob * slots) }
 
   /// Raises the soft limit as far as it is needed and the hard limit allows, and divides it.
-  static func share(connections: Int, slots: Int) -> OpenFiles {
-    let wanted = connections + 256 + reserve(slots: slots)
+  static func raiseAndDivide(connections: Int, slots: Int) -> OpenFiles {
+    let wanted = connections + maximumRejections + reserve(slots: slots)
     let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
     var limit = rlimit()
     guard getrlimit(resource, &limit) == 0 else {

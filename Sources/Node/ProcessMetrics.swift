@@ -25,6 +25,7 @@ enum ProcessMetrics {
           Double(microseconds) / 1e6))
     }
     let statm = String(decoding: (try? FileBytes.read("/proc/self/statm").bytes) ?? [], as: UTF8.self)
+    // The second field is the resident set size, in pages.
     if let pages = statm.split(separator: " ").dropFirst().first.flatMap({ Int64($0) }) {
       families.append(
         Metrics.Family(

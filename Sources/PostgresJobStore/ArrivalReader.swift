@@ -21,8 +21,10 @@ final class ArrivalReader {
     self.backlogs = backlogs
   }
 
+  /// Starts tracking a runner that was just claimed; `last` is the `last_arrival` of its row.
   func begin(_ runner: RunnerName, last: Int64) { arrivals.begin(runner, last: last) }
   func forget(_ runner: RunnerName) { arrivals.forget(runner) }
+  /// Records the position of a job that this process enqueued itself.
   func assigned(_ position: Int64, of runner: RunnerName) { arrivals.assigned(position, of: runner) }
   func checkSoon(_ runners: [RunnerName]) { context.spawn { await self.check(runners) } }
 
@@ -31,7 +33,7 @@ final class ArrivalReader {
     for (runner, last) in rows {
       if let floor = arrivals.saw(last, of: runner) { onEvent(.arriving(runner, after: floor)) }
     }
-    guard !isReading, arrivals.gap != nil else { return }
+    guard !isReading, arrivals.unread != nil else { return }
     isReading = true
     context.spawnBackground { await self.readArrivals() }
   }
@@ -49,17 +51,17 @@ final class ArrivalReader {
   private static var pageSize: Int { 2000 }
 
   private func readArrivals() async {
-    while !pool.isClosed, let gap = arrivals.gap {
+    while !pool.isClosed, let unread = arrivals.unread {
       do throws(JobStoreError) {
         var jobs: [WaitingJob] = []
-        var position = gap.after
-        while position < gap.upTo {
-          let page = try await backlogs.waiting([gap.runner], after: position, limit: Self.pageSize)
-          jobs += page.prefix { $0.position <= gap.upTo }
-          position = page.count < Self.pageSize ? gap.upTo : page.last!.position
+        var position = unread.after
+        while position < unread.upTo {
+          let page = try await backlogs.waiting([unread.runner], after: position, limit: Self.pageSize)
+          jobs += page.prefix { $0.position <= unread.upTo }
+          position = page.count < Self.pageSize ? unread.upTo : page.last!.position
         }
-        let isLast = arrivals.read(gap)
-        onEvent(.arrived(jobs, of: gap.runner, isLast: isLast))
+        let isLast = arrivals.markRead(unread)
+        onEvent(.arrived(jobs, of: unread.runner, isLast: isLast))
       } catch {
         guard (try? await context.loop.sleep(for: .milliseconds(500))) != nil else { break }
       }

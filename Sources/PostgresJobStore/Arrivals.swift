@@ -13,7 +13,7 @@ struct Arrivals {
     var floor: Int64
   }
   /// A range of positions whose jobs have not been read yet.
-  struct Gap {
+  struct UnreadRange {
     let runner: RunnerName
     let after: Int64
     let upTo: Int64
@@ -49,18 +49,18 @@ struct Arrivals {
   }
 
   /// The next range to read, if any.
-  var gap: Gap? {
+  var unread: UnreadRange? {
     guard let runner = incomplete.first, let known = runners[runner] else { return nil }
-    return Gap(runner: runner, after: known.floor, upTo: known.last)
+    return UnreadRange(runner: runner, after: known.floor, upTo: known.last)
   }
 
-  /// Marks a gap as read.
+  /// Marks a range as read.
   /// - Returns: whether its runner has no unread jobs left.
-  mutating func read(_ gap: Gap) -> Bool {
-    guard let known = runners[gap.runner] else { return true }
-    runners[gap.runner]!.floor = max(known.floor, gap.upTo)
-    guard gap.upTo >= known.last else { return false }
-    incomplete.remove(gap.runner)
+  mutating func markRead(_ unread: UnreadRange) -> Bool {
+    guard let known = runners[unread.runner] else { return true }
+    runners[unread.runner]!.floor = max(known.floor, unread.upTo)
+    guard unread.upTo >= known.last else { return false }
+    incomplete.remove(unread.runner)
     return true
   }
 }

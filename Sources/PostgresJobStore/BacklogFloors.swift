@@ -17,11 +17,11 @@ struct BacklogFloors {
   private var entries: [RunnerName: Entry] = [:]
   /// The highest position that this process has assigned.
   private var lastPosition: Int64 = 0
-  private var checks = 0
+  private var scanCount = 0
   /// Counts requeues. A scan that began at a lower count is stale.
   private(set) var rewinds = 0
 
-  private static let checksBetweenFullScans = 20
+  private static let scansBetweenFullScans = 20
 
   /// The inputs of one scan.
   struct Scan {
@@ -34,9 +34,10 @@ struct BacklogFloors {
     fileprivate let rewinds: Int
   }
 
+  /// Counts a scan and returns its inputs, periodically resetting the floors first.
   mutating func nextScan() -> Scan {
-    checks += 1
-    if checks % Self.checksBetweenFullScans == 0 { rewindAll() }
+    scanCount += 1
+    if scanCount % Self.scansBetweenFullScans == 0 { rewindAll() }
     return scan
   }
 

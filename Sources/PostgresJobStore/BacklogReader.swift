@@ -2,6 +2,8 @@ import JobStoreSupport
 import Supervisor
 
 /// Reads the waiting and running jobs of runners for their owner, starting each scan where the last one ended.
+///
+/// In SQL, `status` is a `JobStatus.number`: 1 is queued and 2 is running.
 final class BacklogReader {
   private let context: StoreContext
   private let pool: ConnectionPool
@@ -12,7 +14,9 @@ final class BacklogReader {
     self.pool = pool
   }
 
+  /// Records a position that this process has committed.
   func assigned(_ position: Int64?) { floors.assigned(position) }
+  /// Makes the next scan start no later than `position`, or at the beginning with `nil`.
   func rewind(_ runner: RunnerName, at position: Int64?) { floors.rewind(runner, at: position) }
   func rewindAll() { floors.rewindAll() }
   func forget(_ runners: [RunnerName]) { floors.forget(runners) }
@@ -27,7 +31,7 @@ final class BacklogReader {
       sql: """
         (SELECT \(Self.waitingColumns), j.status, j.step, FALSE, FALSE, FALSE
         FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
-          SELECT * FROM hero_jobs WHERE \(Schema.waits(for: "x.runner"))
+          SELECT * FROM hero_jobs WHERE \(Schema.isWaiting(for: "x.runner"))
           ORDER BY queue_order LIMIT $2
         ) AS j ORDER BY j.queue_order LIMIT $2)
         UNION ALL
@@ -67,7 +71,7 @@ final class BacklogReader {
       sql: """
         SELECT \(Self.waitingColumns) FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
           SELECT id, runner, executor, queue_order, not_before, options, caller_id FROM hero_jobs
-          WHERE \(Schema.waits(for: "x.runner")) AND queue_order > $2
+          WHERE \(Schema.isWaiting(for: "x.runner")) AND queue_order > $2
           ORDER BY queue_order LIMIT $3
         ) AS j ORDER BY j.queue_order LIMIT $3
         """,
@@ -75,6 +79,7 @@ final class BacklogReader {
     return try await pool.read([query])[0].rows.map { WaitingJob($0) }
   }
 
+  /// Finds this process's runners with running jobs of dead nodes, and each runner's first waiting job.
   func check() async throws(JobStoreError) -> SharedStoreCheck {
     let scan = floors.nextScan()
     let results = try await pool.read(Self.checks(scan, context.session))
@@ -85,7 +90,7 @@ final class BacklogReader {
 
   /// Returns two queries: the runners with running jobs of dead nodes, and the first waiting job of each runner.
   static func checks(_ scan: BacklogFloors.Scan, _ session: Int64) -> [Statement] {
-    let read = Parameter.names(scan.floors.keys)
+    let scannedRunners = Parameter.names(scan.floors.keys)
     return [
       // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.
       Statement(
@@ -99,7 +104,7 @@ final class BacklogReader {
           SELECT j.runner FROM hero_jobs AS j JOIN hero_runners AS r ON r.name = j.runner
           WHERE j.id = ANY($3) AND (j.status * 1) = 2 AND r.session = $1 AND j.session IS DISTINCT FROM $1
             AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)
-          """, parameters: [.int(session), read, .names(scan.elsewhere)]),
+          """, parameters: [.int(session), scannedRunners, .names(scan.elsewhere)]),
       Statement(
         name: "heads",
         sql: """
@@ -107,10 +112,10 @@ final class BacklogReader {
           FROM hero_runners AS r LEFT JOIN unnest($2::text[], $3::bigint[]) AS x(name, floor) ON x.name = r.name
           CROSS JOIN LATERAL (
             SELECT id, runner, executor, queue_order, not_before, options, caller_id FROM hero_jobs
-            WHERE \(Schema.waits(for: "r.name")) AND queue_order >= coalesce(x.floor, 0)
+            WHERE \(Schema.isWaiting(for: "r.name")) AND queue_order >= coalesce(x.floor, 0)
             ORDER BY queue_order LIMIT 1
           ) AS j WHERE r.session = $1
-          """, parameters: [.int(session), read, .ints(scan.floors.values.map { $0 })]),
+          """, parameters: [.int(session), scannedRunners, .ints(scan.floors.values.map { $0 })]),
     ]
   }
 }

@@ -3,6 +3,7 @@ import Supervisor
 
 /// The identity of the writing process, which the fence checks.
 struct WriterIdentity: Sendable {
+  /// The random ID of this process in `hero_nodes`.
   let session: Int64
   let node: String
   /// Identifies the writer connection; increases with each reconnect.
@@ -40,12 +41,13 @@ struct Batch {
   /// The statements that precede the steps. The sequence number is drawn after the locks are acquired, so that it
   /// increases with each owner's commits.
   private var guards: [Statement] {
-    [Statement.begin, fence, locks] + (changes.assignsPositions ? [number] : [])
-      + (changes.areForOwners ? [arrival] : [])
+    [Statement.begin, fence, locks] + (changes.assignsPositions ? [drawSequenceNumber] : [])
+      + (changes.areForOwners ? [markArrival] : [])
   }
 
   /// Returns, for each runner in the transaction, the position of the last job that a non-owner enqueued.
   func arrivals(_ results: [QueryResult]) -> [(runner: RunnerName, last: Int64)] {
+    // `locks` is the third of the `guards`.
     results[2].rows.map { ($0.name(0), $0.int(1)!) }
   }
 
@@ -96,10 +98,11 @@ struct Batch {
 
   /// Draws one sequence number per transaction; combined with a step's index, it gives a job's position. It is a
   /// separate statement because in a join the query plan would decide how often and in which order it is drawn.
-  private var number: Statement { Statement(name: "number", sql: "SELECT nextval('hero_order')") }
+  private var drawSequenceNumber: Statement { Statement(name: "number", sql: "SELECT nextval('hero_order')") }
 
   /// Sets `last_arrival` above every position that the owner has assigned, and below every later one.
-  private var arrival: Statement {
+  /// The offset is that of the last position in the transaction's block (`SQL.base`).
+  private var markArrival: Statement {
     Statement(
       name: "arrival",
       sql: "UPDATE hero_runners SET last_arrival = \(SQL.base) + 1048575 WHERE \(Self.isAffectedRunner)",

@@ -16,10 +16,12 @@ final class Committer {
   private let context: StoreContext
   private let pool: ConnectionPool
   private let stalls: StallDetector
+  /// Wakes the readers of the event log after a commit.
   private let logSignal: ChangeSignal
   private(set) var steps = StepQueue<PendingStep>()
   private(set) var statistics = WriteStatistics()
   private var stepCount: UInt64 = 0
+  /// The task that runs `commitAll`; `nil` while idle.
   private var commits: Task<Void, Never>?
   /// Whether the node is shutting down and no longer waits for the database.
   private var isAborted = false
@@ -35,6 +37,9 @@ final class Committer {
   }
 
   /// Returns when the step is on disk, or refused.
+  /// - Parameters:
+  ///   - isForOwner: whether the step enqueues a job for a runner that another node owns.
+  ///   - accepted: called once the step is queued, before it is written.
   func submit(
     _ id: JobID, _ kind: PendingStep.Kind, isForOwner: Bool = false, accepted: (@Sendable () -> Void)? = nil
   ) async -> Result<JobRecord, JobStoreError> {
@@ -149,14 +154,14 @@ final class Committer {
   private var batchCount: Int {
     var jobs: Set<JobID> = []
     var bytes = 0
-    return steps.waiting.prefix(Self.batchSteps).prefix { step in
+    return steps.waiting.prefix(Self.maximumBatchSteps).prefix { step in
       defer { bytes += step.bytes }
-      return bytes < Self.batchBytes && step.isForOwner == steps.waiting[0].isForOwner && jobs.insert(step.id).inserted
+      return bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner && jobs.insert(step.id).inserted
     }.count
   }
 
-  private static var batchSteps: Int { 1000 }
-  private static var batchBytes: Int { 16 << 20 }
+  private static var maximumBatchSteps: Int { 1000 }
+  private static var maximumBatchBytes: Int { 16 << 20 }
 
   private func committed(_ batch: Batch, _ results: [QueryResult], _ connection: PostgresConnection) async {
     stalls.answered()
@@ -198,19 +203,20 @@ final class Committer {
       return putBack(steps.map(\.markedInDoubt))
     }
     var found: [JobID: (record: JobRecord, token: Int64)] = [:]
+    // Whether this process may change the job: no other owns its runner, or runs it under a live lease.
     var ours: [JobID: Bool] = [:]
     for row in results[0].rows {
       found[row.name(0)] = (JobColumns.record(row), row.int(JobColumns.count)!)
       ours[row.name(0)] = row.bool(JobColumns.count + 1) ?? false
     }
-    var runners: [RunnerName: Bool] = [:]
-    for row in results[1].rows { runners[row.name(0)] = row.bool(1)! }
+    var ownsRunner: [RunnerName: Bool] = [:]
+    for row in results[1].rows { ownsRunner[row.name(0)] = row.bool(1)! }
     var again: [PendingStep] = []
     for step in steps {
       // If enqueuing on behalf of an owner failed, the runner has no owner.
       var isOurs = !step.isForOwner && ours[step.id] ?? true
       if case .create(let record, _) = step.kind {
-        let isMine = runners[record.job.runner]
+        let isMine = ownsRunner[record.job.runner]
         isOurs = context.options.createsForOwners || (step.isForOwner ? isMine != nil : isMine != false)
       }
       switch StepResolution(step, found: found[step.id], isOurs: isOurs) {
@@ -229,6 +235,7 @@ final class Committer {
 
   // MARK: Refusals
 
+  /// Handles a failed transaction: resends or fails its steps, depending on the error.
   private func refused(_ batch: Batch, _ error: PostgresError, _ connection: PostgresConnection) async {
     statistics.failedCommits += 1
     if error.isInDoubt { return putBack(batch.steps.map(\.markedInDoubt)) }
@@ -242,31 +249,31 @@ final class Committer {
     }
     stalls.answered()
     // Retry the steps one by one, so that a rejected step does not fail the others.
-    var kept: [PendingStep] = []
+    var toResend: [PendingStep] = []
     guard batch.steps.count > 1 else {
       if let step = await refused(batch.steps[0], error) { putBack([step]) }
       return
     }
-    for (place, step) in batch.steps.enumerated() {
+    for (index, step) in batch.steps.enumerated() {
       let alone = Batch([step], by: pool.writerIdentity)
       switch await connection.run(alone.statements, within: nil) {
       case .success(let results): await committed(alone, results, connection)
       case .failure(let error) where error.isLockTimeout:
-        return blocked(kept + batch.steps[place...], error)
+        return blocked(toResend + batch.steps[index...], error)
       case .failure(let error) where error.isShortage:
-        return await backOff(kept + batch.steps[place...], error)
+        return await backOff(toResend + batch.steps[index...], error)
       // It may succeed the next time.
-      case .failure(let error) where error.isConflict: kept.append(step)
+      case .failure(let error) where error.isConflict: toResend.append(step)
       case .failure(let error) where error.isInDoubt || error.isOutage || error.isFenced:
         // The connection is at fault, not the step. The remaining steps wait for the next connection.
         pool.replaceWriter(connection, because: error)
-        return putBack(kept + [error.isInDoubt ? step.markedInDoubt : step] + batch.steps[(place + 1)...])
+        return putBack(toResend + [error.isInDoubt ? step.markedInDoubt : step] + batch.steps[(index + 1)...])
       case .failure(let error):
         stalls.answered()
-        if let step = await refused(step, error) { kept.append(step) }
+        if let step = await refused(step, error) { toResend.append(step) }
       }
     }
-    putBack(kept)
+    putBack(toResend)
   }
 
   /// Handles a step that the server rejected on its own.

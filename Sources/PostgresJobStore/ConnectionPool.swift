@@ -42,11 +42,11 @@ final class ConnectionPool {
   private(set) var statistics = (connections: 0, serverChanges: 0)
   /// Where the writer was connected last.
   private var lastServer: DatabaseServer?
-  private var wasDown = false
+  private var writerWasDown = false
   /// The connection errors logged since all connections were last up.
   private var reasonsLogged: Set<String> = []
   /// Resumed when an attempt to connect has succeeded or failed.
-  private let attempts: Waiters
+  private let attemptEnded: Waiters
   /// Reader connectors wait here until the writer and control connectors have connected.
   private let connecting: Waiters
   private let readStarted: Waiters
@@ -54,7 +54,7 @@ final class ConnectionPool {
   init(_ context: StoreContext, schema: Schema.State) {
     self.context = context
     self.schema = schema
-    attempts = Waiters(on: context.loop)
+    attemptEnded = Waiters(on: context.loop)
     connecting = Waiters(on: context.loop)
     readStarted = Waiters(on: context.loop)
     writerIdentity = WriterIdentity(
@@ -68,6 +68,7 @@ final class ConnectionPool {
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
       setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpControl(new) },
       onConnect: { [unowned self] in controlConnected() }, onFailure: { [unowned self] in controlFailed($0) })
+    // The writer and the control connection take two of the configured connections.
     readers = (0..<max(1, context.options.connections - 2)).map { _ in
       Connector(
         on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await openReader() },
@@ -85,11 +86,11 @@ final class ConnectionPool {
     for connector in followers { connector.start() }
     context.spawnBackground { await self.watchForDeadSessions() }
     context.spawnBackground { await self.watchSlowReads() }
-    await attempts.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
+    await attemptEnded.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
   }
 
   func waitForWriter(atMost time: Duration) async {
-    await attempts.waitUnlessCancelled(while: { writer.connection == nil && !isClosed }, atMost: time)
+    await attemptEnded.waitUnlessCancelled(while: { writer.connection == nil && !isClosed }, atMost: time)
   }
 
   func rejectNewCalls() { isClosed = true }
@@ -97,7 +98,7 @@ final class ConnectionPool {
   /// Closes the connections and stops reconnecting. Call `close` afterwards.
   func disconnect() {
     for connector in all { connector.end() }
-    attempts.resumeAll()
+    attemptEnded.resumeAll()
     connecting.resumeAll()
   }
 
@@ -149,7 +150,7 @@ final class ConnectionPool {
       let connected = connectors.filter { $0.connection != nil }
       return connected.min { $0.load < $1.load } ?? (spare?.connection == nil ? nil : spare)
     }
-    await attempts.waitUnlessCancelled(
+    await attemptEnded.waitUnlessCancelled(
       while: { found() == nil && !isClosed && connectors.contains { $0.outage == nil } },
       atMost: ContinuousClock.now.duration(to: deadline))
     return found()
@@ -195,13 +196,13 @@ final class ConnectionPool {
       throw .notConnected("\(schemaMismatch)")
     }
     // Block until any transaction of the previous connection releases the fence.
-    let wait = Statement(
+    let lockFence = Statement(
       sql: "SELECT 1 FROM hero_nodes WHERE session = $1 FOR UPDATE", parameters: [.int(context.session)])
-    let take = Statement(
+    let nextWriterNumber = Statement(
       sql: "UPDATE hero_nodes SET writer = writer + 1 WHERE session = $1 RETURNING writer",
       parameters: [.int(context.session)])
     // Do not wait for the standby: the writer number matters only for connections to this server.
-    let results = try await connection.run([.begin, .localCommit, wait, take, .commit]).get()
+    let results = try await connection.run([.begin, .localCommit, lockFence, nextWriterNumber, .commit]).get()
     guard let number = results[3].first?.int(0) else { throw .notConnected("this node has no lease yet") }
     writerIdentity.number = number
   }
@@ -212,7 +213,7 @@ final class ConnectionPool {
     try await configure(connection, as: settings)
     guard let server = connection.server else { return }
     // A read-only process (an export) may use a standby.
-    if server.isReadOnly, requiresPrimary() { throw .refused(state: "25006", message: "\(server.name) is read-only") }
+    if server.isReadOnly, requiresPrimary() { throw .refused(state: SQLState.readOnlyTransaction, message: "\(server.name) is read-only") }
     guard let current = writer.connection, server.differs(from: current.server) else { return }
     // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
     if case .failure(let error) = await current.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
@@ -227,7 +228,7 @@ final class ConnectionPool {
     connection.onNotification = { [weak self] payload in self?.onEvent(.notification(payload: payload)) }
     let answer = await connection.run([Statement(sql: "LISTEN \(Notifications.channel)")])
     // If the database does not support LISTEN, rely on polling.
-    if case .failure(let error) = answer, error.state != "0A000", error.state != "42601" { throw error }
+    if case .failure(let error) = answer, error.state != SQLState.featureNotSupported, error.state != SQLState.syntaxError { throw error }
   }
 
   /// Called when any connector has connected.
@@ -236,21 +237,21 @@ final class ConnectionPool {
     followWriter()
     for connector in all { connector.retryNow() }
     if all.allSatisfy({ $0.connection != nil }) { reasonsLogged = [] }
-    attempts.resumeAll()
+    attemptEnded.resumeAll()
     onEvent(.connected)
   }
 
-  /// Logs each new reason for a failure to connect once.
+  /// Logs each new reason for a failure to connect once, up to 20 reasons per outage.
   private func failed(_ error: PostgresError) {
-    attempts.resumeAll()
+    attemptEnded.resumeAll()
     guard reasonsLogged.count < 20, reasonsLogged.insert("\(error)").inserted else { return }
     context.logger.error("cannot connect to the database, retrying", metadata: ["reason": "\(error)"])
   }
 
   private func writerConnected() {
     connected()
-    if wasDown {
-      wasDown = false
+    if writerWasDown {
+      writerWasDown = false
       context.logger.notice("the database accepts writes again")
       onEvent(.outageEnded)
     }
@@ -259,11 +260,11 @@ final class ConnectionPool {
   }
 
   private func writerFailed(_ error: PostgresError) {
-    if !wasDown {
+    if !writerWasDown {
       reasonsLogged.insert("\(error)")
       context.logger.error("the database is not available", metadata: ["reason": "\(error)"])
     }
-    wasDown = true
+    writerWasDown = true
     freeConnection(error)
     failed(error)
     onEvent(.writerFailed(error))
@@ -309,7 +310,7 @@ final class ConnectionPool {
   /// the other connections too, to avoid stale reads.
   func replaceWriter(_ connection: PostgresConnection, because error: PostgresError) {
     writer.replace(connection, because: error)
-    guard error.state == "25006" else { return }
+    guard error.state == SQLState.readOnlyTransaction else { return }
     for connector in followers {
       if let other = connector.connection { connector.replace(other, because: error) }
     }
@@ -337,10 +338,10 @@ final class ConnectionPool {
         guard let connection = connector.connection, let since = connection.busySince,
           since.duration(to: .now) > .seconds(10)
         else { continue }
-        if let session = connection.server?.session {
+        if let backendPID = connection.server?.session {
           let query = Statement(
             sql: "SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state IS DISTINCT FROM 'idle'",
-            parameters: [.int(session)])
+            parameters: [.int(backendPID)])
           guard let idle = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
             case .success(let results) = await idle.run([query], within: .seconds(3)), results[0].count == 0
           else { continue }

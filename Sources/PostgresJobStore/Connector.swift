@@ -18,19 +18,19 @@ final class Connector: @unchecked Sendable {
   /// The number of calls in flight, maintained by the callers.
   var activeCalls = 0
   /// How long the current call has been in flight.
-  private var age: Duration { connection?.busySince?.duration(to: .now) ?? .zero }
+  private var busyTime: Duration { connection?.busySince?.duration(to: .now) ?? .zero }
   /// An estimate of the work ahead of a new call. A slow call tends to stay slow, so each 100 ms of its age counts as
   /// one more call.
-  var load: Int { max(activeCalls, connection?.busySince == nil ? 0 : 1) + Int(age / .milliseconds(100)) }
+  var load: Int { max(activeCalls, connection?.busySince == nil ? 0 : 1) + Int(busyTime / .milliseconds(100)) }
   /// Whether the connector is connected, and is idle or has been busy for less than `time`.
-  func isAnswering(within time: Duration) -> Bool { connection != nil && age < time }
+  func isAnswering(within time: Duration) -> Bool { connection != nil && busyTime < time }
   /// Why connecting failed; `nil` while connected and during the first attempt to reconnect.
   private(set) var outage: PostgresError? = .notConnected("not connected yet")
   private var task: Task<Void, Never>?
   /// Resumed when the connection has ended, `retryNow` is called, or the connector is closed.
   private let changes: Waiters
   /// Why the connection that was used last has ended.
-  private var lastEnd: PostgresError?
+  private var lastEndReason: PostgresError?
   private var skipsBackoff = false
   private var isClosed = false
 
@@ -96,15 +96,15 @@ final class Connector: @unchecked Sendable {
   private func use(_ fresh: PostgresConnection) async -> PostgresError {
     current = fresh
     outage = nil
-    lastEnd = nil
+    lastEndReason = nil
     fresh.onEnd = { [weak self] reason in
-      self?.lastEnd = reason
+      self?.lastEndReason = reason
       self?.changes.resumeAll()
     }
     onConnect()
-    await changes.wait(while: { lastEnd == nil && !isClosed })
+    await changes.wait(while: { lastEndReason == nil && !isClosed })
     current = nil
-    return lastEnd ?? .lost("the connection was closed")
+    return lastEndReason ?? .lost("the connection was closed")
   }
 
   /// Closes `used` if it is still the current connection, and reconnects, possibly to another host.

@@ -28,16 +28,17 @@ final class EndWatcher {
 
   func close() { ends.close() }
 
+  /// Repeats the reads that failed while there was no connection.
   func connected() {
     guard needsRecheck else { return }
     needsRecheck = false
     context.spawn { await self.checkAll() }
   }
 
-  /// Handles a report that these jobs have ended or, with `isAny`, that any job may have.
-  func notified(of ended: [JobID], isAny: Bool) {
+  /// Handles a report that these jobs have ended or, with `hasUnlistedEnds`, that any job may have.
+  func notified(of ended: [JobID], hasUnlistedEnds: Bool) {
     let waited = ended.filter { ends.count(of: $0) > 0 }
-    if isAny {
+    if hasUnlistedEnds {
       context.spawn { await self.checkAll() }
     } else if !waited.isEmpty {
       context.spawn { await self.check(waited) }
@@ -48,6 +49,7 @@ final class EndWatcher {
     while (try? await context.loop.sleep(for: context.options.pollInterval)) != nil { await checkAll() }
   }
 
+  /// Waits until a job has ended, and returns its final record.
   func finished(_ id: JobID) async throws(JobStoreError) -> JobRecord {
     if pool.isClosed { throw .closed }
     return try await ends.wait(for: id) { end in
@@ -85,6 +87,7 @@ final class EndWatcher {
     let ids = Array(ends.jobs)
     for start in stride(from: 0, to: ids.count, by: 1000) {
       let part = ids[start...].prefix(1000)
+      // The statuses are created, queued and running (`JobStatus.number`).
       let query = Statement(
         name: "unfinished", sql: "SELECT id FROM hero_jobs WHERE id = ANY($1) AND status IN (0, 1, 2)",
         parameters: [.names(part)])

@@ -18,6 +18,7 @@ struct EndedCounts {
     return Dictionary(runners.compactMap { name in known[name].map { (name, $0.jobs) } }, uniquingKeysWith: { $1 })
   }
 
+  /// Caches the counts that reach `minimumCached`.
   mutating func note(_ counts: [RunnerName: EndedJobs], at now: ContinuousClock.Instant) {
     for (name, jobs) in counts where jobs.total >= Self.minimumCached { known[name] = (jobs, now) }
   }

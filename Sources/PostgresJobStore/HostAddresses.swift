@@ -33,6 +33,7 @@ final class HostAddresses: Sendable {
     var failure: UVError?
     for (host, port) in zip(hosts, ports) {
       guard Self.isName(host) else {
+        // With an empty `hostaddr`, libpq uses the host as it is.
         entries.append((host, "", port))
         continue
       }

@@ -55,6 +55,7 @@ struct Lease: Sendable {
 /// What this process has seen of the leases of others, on one connection.
 struct LeaseWatch: Sendable {
   struct Row: Hashable, Sendable {
+    /// The random ID of the lease's process in `hero_nodes`.
     let session: Int64
     let node: NodeName
     /// A random value that changes with each renewal.
@@ -62,6 +63,7 @@ struct LeaseWatch: Sendable {
     let length: Duration
   }
 
+  /// The last beat of each session, and when it was first read.
   private var seen: [Int64: (beat: Int64, since: ContinuousClock.Instant)] = [:]
   private var connected: ContinuousClock.Instant?
   /// Grows with each connection.

@@ -74,7 +74,7 @@ final class LeaseKeeper {
   }
 
   /// A random value for each renewal, so that none repeats even after failover to a server that missed the last one.
-  private static var beat: Parameter { .int(.random(in: 0 ... .max)) }
+  private static var newBeat: Parameter { .int(.random(in: 0 ... .max)) }
 
   private var insertLease: Statement {
     Statement(
@@ -85,7 +85,7 @@ final class LeaseKeeper {
       parameters: [
         .int(context.session), .text(context.options.node.rawValue), .text(context.options.instance), .text(address),
         .int(pool.writerIdentity.number),
-        .double(context.options.lease / .seconds(1)), Self.beat,
+        .double(context.options.lease / .seconds(1)), Self.newBeat,
       ])
   }
 
@@ -141,7 +141,7 @@ final class LeaseKeeper {
     let begun = ContinuousClock.now
     let renew = Statement(
       name: "renew", sql: "UPDATE hero_nodes SET beat = $2 WHERE session = $1 AND NOT is_over RETURNING now()",
-      parameters: [.int(context.session), Self.beat])
+      parameters: [.int(context.session), Self.newBeat])
     let answer = try await connection.run([renew], within: limit).get()[0]
     noteTime(answer)
     if answer.affected == 1 { return renewed(begun) }
@@ -152,7 +152,7 @@ final class LeaseKeeper {
     let revived = ContinuousClock.now
     let revive = Statement(
       sql: "UPDATE hero_nodes SET beat = $2, is_over = false WHERE session = $1",
-      parameters: [.int(context.session), Self.beat])
+      parameters: [.int(context.session), Self.newBeat])
     if try await connection.run([revive], within: limit).get()[0].affected == 1 { return renewed(revived) }
     if pool.isClosed { return true }
     // Another node deleted the row at startup. Insert it again, unless another process now has this node's identity.
@@ -196,6 +196,7 @@ final class LeaseKeeper {
 
   func loseToNewerSchema() { lose("the database's schema is newer than this node") }
 
+  /// Why this process may not run jobs; `nil` while it holds the lease.
   var lossReason: String? {
     switch lease.state {
     case .held: nil
@@ -204,6 +205,7 @@ final class LeaseKeeper {
     }
   }
 
+  /// Returns whether a peer may be told that the lease is over. If so, renewals in flight no longer count.
   func declareOver() -> Bool { lease.declareOver(now: .now) }
 
   /// Releases the lease, and deletes its row if the database is reachable.

@@ -26,7 +26,7 @@ final class Notifier {
 
   /// Announces that jobs may have ended whose IDs are unknown.
   func announceUnknownEnds() {
-    pending.isAny = true
+    pending.hasUnlistedEnds = true
     sendSoon()
   }
 

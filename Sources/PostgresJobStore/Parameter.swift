@@ -5,28 +5,46 @@ import Supervisor
 /// Values use PostgreSQL's binary format, so a payload may hold any byte and nothing needs quoting (PostgreSQL
 /// documentation, "Message Data Types", and the send and receive functions of each type).
 struct Parameter: Sendable {
+  private enum TypeOID {
+    static let bool: UInt32 = 16
+    static let bytea: UInt32 = 17
+    static let int8: UInt32 = 20
+    static let text: UInt32 = 25
+    static let float8: UInt32 = 701
+    static let timestamptz: UInt32 = 1184
+    static let boolArray: UInt32 = 1000
+    static let byteaArray: UInt32 = 1001
+    static let textArray: UInt32 = 1009
+    static let int8Array: UInt32 = 1016
+    static let float8Array: UInt32 = 1022
+    static let timestamptzArray: UInt32 = 1185
+  }
+
   /// The type's object identifier (catalog pg_type), the same in every server.
   let type: UInt32
   /// `nil` for NULL.
   let bytes: [UInt8]?
 
-  static func text(_ value: String?) -> Parameter { Parameter(type: 25, bytes: value.map { Array($0.utf8) }) }
-  static func data(_ value: [UInt8]?) -> Parameter { Parameter(type: 17, bytes: value) }
-  static func int(_ value: Int64?) -> Parameter { Parameter(type: 20, bytes: value.map(bigEndian)) }
-  static func bool(_ value: Bool) -> Parameter { Parameter(type: 16, bytes: [value ? 1 : 0]) }
-  static func double(_ value: Double) -> Parameter { Parameter(type: 701, bytes: bigEndian(value.bitPattern)) }
+  static func text(_ value: String?) -> Parameter { Parameter(type: TypeOID.text, bytes: value.map { Array($0.utf8) }) }
+  static func data(_ value: [UInt8]?) -> Parameter { Parameter(type: TypeOID.bytea, bytes: value) }
+  static func int(_ value: Int64?) -> Parameter { Parameter(type: TypeOID.int8, bytes: value.map(bigEndian)) }
+  static func bool(_ value: Bool) -> Parameter { Parameter(type: TypeOID.bool, bytes: [value ? 1 : 0]) }
+  static func double(_ value: Double) -> Parameter { Parameter(type: TypeOID.float8, bytes: bigEndian(value.bitPattern)) }
   /// Milliseconds since 1970.
-  static func time(_ value: Int64?) -> Parameter { Parameter(type: 1184, bytes: value.map(timeBytes)) }
+  static func time(_ value: Int64?) -> Parameter { Parameter(type: TypeOID.timestamptz, bytes: value.map(timeBytes)) }
 
-  static func texts(_ values: [String?]) -> Parameter { array(1009, of: 25, values) { Array($0.utf8) } }
+  static func texts(_ values: [String?]) -> Parameter { array(TypeOID.textArray, of: TypeOID.text, values) { Array($0.utf8) } }
   static func names(_ values: some Sequence<some Name>) -> Parameter { texts(values.map { $0.rawValue }) }
-  static func datas(_ values: [[UInt8]?]) -> Parameter { array(1001, of: 17, values) { $0 } }
-  static func ints(_ values: [Int64?]) -> Parameter { array(1016, of: 20, values, bigEndian) }
-  static func bools(_ values: [Bool?]) -> Parameter { array(1000, of: 16, values) { [$0 ? 1 : 0] } }
-  static func doubles(_ values: [Double]) -> Parameter { array(1022, of: 701, values) { bigEndian($0.bitPattern) } }
-  static func times(_ values: [Int64?]) -> Parameter { array(1185, of: 1184, values, timeBytes) }
+  static func datas(_ values: [[UInt8]?]) -> Parameter { array(TypeOID.byteaArray, of: TypeOID.bytea, values) { $0 } }
+  static func ints(_ values: [Int64?]) -> Parameter { array(TypeOID.int8Array, of: TypeOID.int8, values, bigEndian) }
+  static func bools(_ values: [Bool?]) -> Parameter { array(TypeOID.boolArray, of: TypeOID.bool, values) { [$0 ? 1 : 0] } }
+  static func doubles(_ values: [Double]) -> Parameter { array(TypeOID.float8Array, of: TypeOID.float8, values) { bigEndian($0.bitPattern) } }
+  static func times(_ values: [Int64?]) -> Parameter { array(TypeOID.timestamptzArray, of: TypeOID.timestamptz, values, timeBytes) }
 
   /// Encodes a one-dimensional array with lower bound 1.
+  ///
+  /// The header has the number of dimensions (0 if empty), a has-NULL flag, the element type, and each dimension's size
+  /// and lower bound. Each element follows its length, which is -1 for NULL.
   private static func array<Value>(
     _ type: UInt32, of element: UInt32, _ values: [Value?], _ encode: (Value) -> [UInt8]
   ) -> Parameter {

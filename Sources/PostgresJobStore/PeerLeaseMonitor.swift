@@ -27,12 +27,14 @@ final class PeerLeaseMonitor {
     return leaseWatch.saw(rows, now: .now)
   }
 
+  /// Ends the leases, except those renewed since they were read, and returns the ones that it ended.
   func end(_ leases: [NodeLease]) async throws(JobStoreError) -> [NodeLease] {
     guard pool.schema.isWritable else { throw pool.schemaMismatch }
     // Use the connection that read the leases. Another may lead to a promoted standby that missed the last renewals,
     // where an active lease still has the beat that was read here long ago.
     guard let connection = pool.control.connection else { throw .database(pool.control.outage) }
     let leases = leases.filter { $0.asRead.map { $0.connection == leaseWatch.connection } ?? true }
+    // A beat of -1 ends the lease unconditionally.
     let end = Statement(
       sql: """
         UPDATE hero_nodes AS n SET is_over = true FROM unnest($1::bigint[], $2::bigint[]) AS x(session, beat)

@@ -17,6 +17,7 @@ struct PendingStep: QueuedStep {
   let caller: StepCaller
   /// Whether another node owns the job's runner and must be notified of the job (`Arrivals`).
   var isForOwner = false
+  /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
   /// Whether the step was sent before and its outcome is unknown.
   var isInDoubt = false
@@ -47,7 +48,8 @@ struct PendingStep: QueuedStep {
     PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who)
   }
 
-  /// The approximate size of the step's data.
+  /// The approximate size of the step's data. The constants estimate fixed overhead, and a finished job's output
+  /// counts twice to allow for its result.
   var bytes: Int {
     switch kind {
     case .create(let record, let output):

@@ -8,7 +8,7 @@ enum Pooler {
   ///   - first: a connection with no open transaction.
   ///   - another: opens a second connection.
   /// - Throws: `notConnected`, with a message that says how to fix the pooler.
-  static func refuse(
+  static func requireSessionMode(
     behind first: PostgresConnection, another: () async throws(PostgresError) -> PostgresConnection
   ) async throws(PostgresError) {
     let token = "\(UInt64.random(in: .min ... .max))"
@@ -30,6 +30,7 @@ enum Pooler {
           + " of all nodes (default_pool_size of PgBouncer)")
     case .failure(let error): throw error
     }
+    // Repeat, because a transaction-mode pooler may pick the marked session by chance.
     for _ in 0..<3 {
       guard case .success(let results) = await first.run([readMark], within: .seconds(5)),
         results[0].first?.text(0) == token

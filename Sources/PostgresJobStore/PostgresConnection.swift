@@ -26,7 +26,7 @@ final class PostgresConnection: @unchecked Sendable {
       self.continuation = continuation
     }
 
-    func limit(_ time: Duration, on loop: EventLoop, _ expired: @escaping () -> Void) {
+    func setTimeout(_ time: Duration, on loop: EventLoop, _ expired: @escaping () -> Void) {
       timer = Timer(on: loop)
       timer!.schedule(after: time, expired)
     }
@@ -126,7 +126,8 @@ final class PostgresConnection: @unchecked Sendable {
     let keys = options.map { strdup($0.0) } + [nil]
     let values = options.map { strdup($0.1) } + [nil]
     defer { for word in keys + values { free(word) } }
-    let handle = PQconnectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, 1)
+    let expandDBName: Int32 = 1
+    let handle = PQconnectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, expandDBName)
     guard let handle else { throw .notConnected("out of memory") }
     PQsetNoticeReceiver(handle, { _, _ in }, nil)
     guard PQstatus(handle) == CONNECTION_OK else {
@@ -187,7 +188,7 @@ final class PostgresConnection: @unchecked Sendable {
     return await withCheckedContinuation { continuation in
       if let end { return continuation.resume(returning: .failure(.notConnected("\(end)"))) }
       let call = Call(statements, isRead: isRead, continuation)
-      if let limit { call.limit(limit, on: loop) { [weak self] in self?.expire(call, limit) } }
+      if let limit { call.setTimeout(limit, on: loop) { [weak self] in self?.expire(call, limit) } }
       waiting.append(call)
       sendNext()
     }
@@ -235,13 +236,14 @@ final class PostgresConnection: @unchecked Sendable {
   private func send(_ statement: Statement) -> Bool {
     let parameters = statement.parameters
     let lengths = parameters.map { Int32($0.bytes?.count ?? 0) }
-    let formats = [Int32](repeating: 1, count: parameters.count)
+    let binaryFormat: Int32 = 1
+    let formats = [Int32](repeating: binaryFormat, count: parameters.count)
     return withPointers(parameters.map(\.bytes)[...], []) { pointers in
       if let name = statement.name {
-        PQsendQueryPrepared(handle, name, Int32(parameters.count), pointers, lengths, formats, 1) == 1
+        PQsendQueryPrepared(handle, name, Int32(parameters.count), pointers, lengths, formats, binaryFormat) == 1
       } else {
         PQsendQueryParams(
-          handle, statement.sql, Int32(parameters.count), parameters.map(\.type), pointers, lengths, formats, 1) == 1
+          handle, statement.sql, Int32(parameters.count), parameters.map(\.type), pointers, lengths, formats, binaryFormat) == 1
       }
     }
   }
@@ -270,6 +272,7 @@ final class PostgresConnection: @unchecked Sendable {
   }
 
   private func flush() {
+    // PQflush returns 0 if everything was sent, and 1 if some data is still buffered.
     switch PQflush(handle) {
     case 0: try? watchSocket()
     case 1: try? watchSocket(alsoToWrite: true)
@@ -325,8 +328,7 @@ final class PostgresConnection: @unchecked Sendable {
   /// Records a warning. A COMMIT whose wait for the standby is cancelled succeeds with a warning (PostgreSQL
   /// documentation, "Synchronous Replication"), and must not count as a success.
   private func warned(by notice: OpaquePointer) {
-    // SQLSTATE 01000 is a generic warning.
-    guard flight != nil, case .refused("01000", let message) = Self.error(notice) else { return }
+    guard flight != nil, case .refused(SQLState.warning, let message) = Self.error(notice) else { return }
     flight!.warning = message
   }
 
@@ -334,8 +336,7 @@ final class PostgresConnection: @unchecked Sendable {
   private func finish() {
     guard var flight else { return }
     if flight.error == nil, let warning = flight.warning {
-      // SQLSTATE 40003 is statement_completion_unknown.
-      flight.error = .refused(state: "40003", message: warning)
+      flight.error = .refused(state: SQLState.statementCompletionUnknown, message: warning)
       self.flight = flight
     }
     if flight.error != nil, PQtransactionStatus(handle) != PQTRANS_IDLE {

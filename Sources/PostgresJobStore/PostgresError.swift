@@ -28,26 +28,27 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     return lines.filter { !$0.isEmpty }.joined(separator: "; ")
   }
 
+  /// The SQLSTATE; `nil` unless the server refused a statement.
   var state: String? { if case .refused(let state, _) = self { state } else { nil } }
 
   /// Whether an immediate retry may succeed: serialization failure, deadlock or lock timeout.
-  var isConflict: Bool { state == "40001" || state == "40P01" || state == "55P03" }
+  var isConflict: Bool { state == SQLState.serializationFailure || state == SQLState.deadlockDetected || state == SQLState.lockNotAvailable }
 
   /// Whether the server, and not the statement, is at fault, so that it may succeed later or elsewhere: it is shutting
   /// down, starting, out of connections, or takes no writes (a standby).
   var isOutage: Bool {
     guard let state else { return !isUnanswered }
-    return ["25006", "57P01", "57P02", "57P03", "58000", "58030", "26000", "42P05"].contains(state)
-      || state == "53300" || state.hasPrefix("08")
+    return [SQLState.readOnlyTransaction, SQLState.adminShutdown, SQLState.crashShutdown, SQLState.cannotConnectNow, SQLState.systemError, SQLState.ioError, SQLState.invalidStatementName, SQLState.duplicatePreparedStatement].contains(state)
+      || state == SQLState.tooManyConnections || state.hasPrefix(SQLState.connectionExceptionClass)
   }
 
   /// Whether the server is out of disk space or memory. Reconnecting would not help.
-  var isShortage: Bool { state.map { $0.hasPrefix("53") && $0 != "53300" } ?? false }
+  var isShortage: Bool { state.map { $0.hasPrefix(SQLState.insufficientResourcesClass) && $0 != SQLState.tooManyConnections } ?? false }
 
   /// Whether the server or the role has reached its connection limit. libpq gives no SQLSTATE for a rejected
   /// connection, so this matches the message, in English only.
   var isOutOfConnections: Bool {
-    guard case .notConnected(let reason) = self else { return state == "53300" }
+    guard case .notConnected(let reason) = self else { return state == SQLState.tooManyConnections }
     return ["too many connections", "too many clients", "connection slots are reserved"].contains(
       where: reason.contains)
   }
@@ -55,29 +56,29 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   var isUnanswered: Bool { if case .unanswered = self { true } else { false } }
 
   /// Whether the statement timed out waiting for a lock.
-  var isLockTimeout: Bool { state == "55P03" }
+  var isLockTimeout: Bool { state == SQLState.lockNotAvailable }
 
   /// Whether the transaction's outcome is unknown: a lost connection, a timeout or SQLSTATE 40003.
   var isInDoubt: Bool {
     switch self {
     case .lost, .unanswered: true
-    case .refused(let state, _): state == "40003"
+    case .refused(let state, _): state == SQLState.statementCompletionUnknown
     case .notConnected: false
     }
   }
 
   /// Whether the statement is valid and may succeed later: cancellation, lock timeout, missing privilege or internal
   /// error.
-  var isTransient: Bool { ["57014", "55P03", "42501", "XX000"].contains(state ?? "") }
+  var isTransient: Bool { [SQLState.queryCanceled, SQLState.lockNotAvailable, SQLState.insufficientPrivilege, SQLState.internalError].contains(state ?? "") }
 
   /// Whether a fence failed: this connection may no longer write (`Batch`), or another node migrated first.
   var isFenced: Bool {
-    if case .refused("22P02", let message) = self { message.contains(Statement.fenceName) } else { false }
+    if case .refused(SQLState.invalidTextRepresentation, let message) = self { message.contains(Statement.fenceName) } else { false }
   }
   /// Whether another node created the same table concurrently, in a database without advisory locks.
-  var isDuplicate: Bool { state == "23505" || state == "42P07" }
+  var isDuplicate: Bool { state == SQLState.uniqueViolation || state == SQLState.duplicateTable }
   /// Whether a table or column is missing, so that the schema is not the expected one.
-  var isMissingTableOrColumn: Bool { state == "42P01" || state == "42703" }
+  var isMissingTableOrColumn: Bool { state == SQLState.undefinedTable || state == SQLState.undefinedColumn }
 }
 
 extension JobStoreError {

@@ -8,15 +8,16 @@ extension PostgresJobStore {
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage {
     let part = position.part
-    let place = try position.columns()
-    let order = place.map { "j.\($0)" }.joined(separator: ", ")
+    let sortColumns = try position.columns()
+    let order = sortColumns.map { "j.\($0)" }.joined(separator: ", ")
     var parameters: [Parameter] = [.int(Int64(maximumBytes))]
     var filter = "j.status IN (\(part.statuses.map { "\($0.number)" }.joined(separator: ", ")))"
     if !position.place.isEmpty {
       parameters += part == .inLine ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
-      filter += " AND (\(order)) > (\(place.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"
+      filter += " AND (\(order)) > (\(sortColumns.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"
     }
     // Rows beyond the byte limit are not fetched, but `found` still counts them.
+    // A row's size includes 300 bytes as an estimate for its small columns.
     let query = Statement(
       sql: """
         SELECT \(JobColumns.all), j.stdout, j.stderr, j.stdout_dropped, j.stderr_dropped, j.found FROM (
@@ -34,6 +35,7 @@ extension PostgresJobStore {
       let record = JobColumns.record(row)
       let output = record.status.isFinal ? JobOutput(row, at: JobColumns.count, result: record.result) : nil
       jobs.append(ExportedJob(record: record, output: output))
+      // The sort key: `queue_order`, or `created_at` and `seq` (`JobColumns.list`).
       last = part == .inLine ? [row.int(18)!] : [row.time(10)!, row.int(19)!]
     }
     let found = rows.first.map { Int($0.int(JobColumns.count + 4)!) } ?? 0

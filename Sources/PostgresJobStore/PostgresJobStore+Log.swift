@@ -39,7 +39,9 @@ extension PostgresJobStore {
           """, parameters: [name, value] + values),
     ])
     let rows = Array(results[1].rows)
+    // The columns are the log's first position, its last, and the one after which the page starts.
     let bounds = results[0].first!
+    // Set if retention may have deleted events after the requested position.
     var oldest: Int64?
     if case .after(let position) = place, position > 0, position < bounds.int(0)! { oldest = bounds.int(0)! - 1 }
     // Unless the page is full, it has every match up to the bounds, and possibly events logged since.
@@ -62,6 +64,7 @@ extension PostgresJobStore {
     if let caller = filter.callerID { add({ "caller_id = \($0)" }, .data(Array(caller.utf8))) }
     if let runners = filter.runners { add({ "runner = ANY(\($0))" }, .names(runners)) }
     if let kinds = filter.kinds {
+      // An event's kind is a tab-delimited field of its line.
       add({ "events ~ \($0)" }, .text("\t(\(kinds.map(\.rawValue).joined(separator: "|")))\t"))
     }
     return (sql, values)

@@ -39,7 +39,7 @@ extension PostgresJobStore {
       throw .notConnected("its encoding is \(encoding), and must be UTF8 (CREATE DATABASE … ENCODING 'UTF8')")
     }
     await SessionSettings.migration.apply(to: connection)
-    try await Pooler.refuse(behind: connection) { () async throws(PostgresError) in
+    try await Pooler.requireSessionMode(behind: connection) { () async throws(PostgresError) in
       try await connect(options, on: loop, logger: logger)
     }
     return try await Schema.migrate(connection)
@@ -57,6 +57,7 @@ extension PostgresJobStore {
         return try await options.connect(on: loop)
       } catch {
         // These match English messages only, so localized errors are always retried.
+        // "ertificate" matches the word with or without a capital.
         let permanent = [
           "connection string", "does not exist", "authentication failed", "pg_hba.conf", "ertificate", "SSL",
         ]

@@ -3,8 +3,12 @@ import Supervisor
 
 // Who owns which runner. A change of owner is one statement that compares and swaps: the row changes only if its owner
 // is this process, has no lease any more, or has agreed.
+//
+// In SQL, `status` is a `JobStatus.number`: 1 is queued, 2 is running and 4 is failed. `StepStatements.status`
+// explains `status * 1`.
 
 extension PostgresJobStore {
+  /// The SQL condition that the owner of runner `r` still has a lease.
   private static let isAlive = """
     EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = r.session AND NOT n.is_over)
     """
@@ -162,6 +166,7 @@ extension PostgresJobStore {
     let maxima = Parameter.ints(runners.map { Int64($0.maxAttempts) })
     let token = Parameter.int(.random(in: .min ... .max))
     let ids = Parameter.texts(abandoned.map(\.id.rawValue))
+    // The tokens of the steps that started the abandoned attempts.
     let starts = Parameter.ints(abandoned.map(\.start))
     let isLost = """
       j.status = 2 AND j.lease IS NULL AND (
@@ -178,9 +183,10 @@ extension PostgresJobStore {
           .text(at: SQL.timeMark, attempt: SQL.attemptMark))
     }
     // A job's own `max_attempts` overrides its runner's.
-    func maximum(_ runners: String) -> String {
-      "COALESCE(CAST(substring(j.options from 'max_attempts=([0-9]+)') AS BIGINT), \(runners))"
+    func maximum(_ runnerLimit: String) -> String {
+      "COALESCE(CAST(substring(j.options from 'max_attempts=([0-9]+)') AS BIGINT), \(runnerLimit))"
     }
+    // Appends the event `$7`, filling in its time and its attempt (`\x02` is `SQL.attemptMark`).
     let history = """
       \(SQL.historySoFar) || replace(\(SQL.dated("$7", SQL.now)), E'\\x02', CAST(j.attempt AS TEXT))
       """
@@ -219,7 +225,7 @@ extension PostgresJobStore {
     defer {
       // A lost response takes the IDs of the failed jobs with it: a second attempt finds nothing left to fail.
       if isInDoubt {
-        ends.notified(of: [], isAny: true)
+        ends.notified(of: [], hasUnlistedEnds: true)
         notifier.announceUnknownEnds()
       }
     }

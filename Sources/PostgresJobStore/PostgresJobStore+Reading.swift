@@ -10,25 +10,27 @@ extension PostgresJobStore {
   }
 
   public func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput {
-    let wanted = Parameter.int(Int64(attempt ?? 0))
+    // 0 stands for the latest attempt.
+    let wantedAttempt = Parameter.int(Int64(attempt ?? 0))
     let results = try await pool.read([
       Statement(
         name: "output",
         sql: """
           SELECT status, result, stdout, stderr, stdout_dropped, stderr_dropped, $2 IN (0, attempt), lease IS NOT NULL
           FROM hero_jobs WHERE id = $1
-          """, parameters: [.text(id.rawValue), wanted]),
+          """, parameters: [.text(id.rawValue), wantedAttempt]),
       Statement(
         name: "pieces",
         sql: """
           SELECT p.stdout, p.stderr, p.stdout_dropped, p.stderr_dropped
           FROM hero_pieces AS p JOIN hero_jobs AS j ON j.id = p.job
           WHERE p.job = $1 AND p.attempt = CASE WHEN $2 = 0 THEN j.attempt ELSE $2 END ORDER BY p.number
-          """, parameters: [.text(id.rawValue), wanted]),
+          """, parameters: [.text(id.rawValue), wantedAttempt]),
     ])
     guard let row = results[0].first else { throw .notFound(id) }
     let status = JobStatus(number: row.int(0)!)
     // The row holds the last attempt's complete output, unless a remote worker finished with only a result.
+    // Column 3 is `stderr`, 6 is whether the latest attempt is wanted, and 7 whether a remote worker leased the job.
     let isWhole = row.data(3) != nil || status == .completed && (!row.bool(7)! || results[1].first == nil)
     if status.isFinal, row.bool(6)!, isWhole {
       return JobOutput(row, at: 2, result: row.encodedText(1).flatMap { JobResult($0, of: status) })
@@ -40,21 +42,23 @@ extension PostgresJobStore {
     of key: UniqueKey, runner: RunnerName, besides id: JobID
   ) async throws(JobStoreError) -> JobID? {
     var parameters: [Parameter] = [.text(key.word), .text(runner.rawValue), .text(id.rawValue)]
-    let looksBack = key.seconds > 0 && key.states.count < JobStatus.allCases.count
-    if looksBack { parameters.append(.time((time.now + .seconds(-key.seconds)).milliseconds)) }
-    let lists = JobStatus.allCases.compactMap { status -> String? in
+    let includesRecentJobs = key.seconds > 0 && key.states.count < JobStatus.allCases.count
+    if includesRecentJobs { parameters.append(.time((time.now + .seconds(-key.seconds)).milliseconds)) }
+    // `runner || ''` keeps the planner off the index by runner.
+    let subqueries = JobStatus.allCases.compactMap { status -> String? in
       let isHolding = key.states.contains(status)
-      guard isHolding || looksBack else { return nil }
+      guard isHolding || includesRecentJobs else { return nil }
       return """
         SELECT id FROM hero_jobs WHERE split_part(options, ' ', 1) = $1 AND options LIKE 'unique=%'
         AND status = \(status.number) AND (runner || '') = $2 AND id <> $3\(isHolding ? "" : " AND created_at > $4")
         """
     }
-    guard !lists.isEmpty else { return nil }
-    let query = Statement(sql: lists.joined(separator: " UNION ALL ") + " LIMIT 1", parameters: parameters)
+    guard !subqueries.isEmpty else { return nil }
+    let query = Statement(sql: subqueries.joined(separator: " UNION ALL ") + " LIMIT 1", parameters: parameters)
     return try await pool.read([query])[0].first?.text(0).map { JobID(trusted: $0) }
   }
 
+  /// Counts the created (status 0) and queued (status 1) jobs of a caller, and the bytes of their payloads.
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
     let query = Statement(
       sql: """
@@ -99,6 +103,7 @@ extension PostgresJobStore {
     func label(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
     add({ "\(label("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
     add({ "\(label("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })
+    // `+ 0` opts in to the status index when no more selective one applies.
     let status = conditions.isEmpty && runners == [nil] ? "(j.status + 0)" : "j.status"
     add({ "j.attempt >= \($0)" }, query.minimumAttempts.map { .int(Int64($0)) })
     add({ "j.created_at >= \($0)" }, query.createdFrom.map { .time($0.milliseconds) })
@@ -114,7 +119,7 @@ extension PostgresJobStore {
       + parts.filter { query.parts.contains($0.0) }.map { " + coalesce(octet_length(j.\($0.1)), 0)" }.joined()
     let order = "ORDER BY j.created_at DESC, j.seq DESC"
     let columns = JobColumns.list(query.parts)
-    let lists = runners.flatMap { runner in
+    let subqueries = runners.flatMap { runner in
       (query.status.map { [$0] } ?? JobStatus.allCases).map { one in
         let filter = [runner].compactMap(\.self) + conditions + ["\(status) = \(one.number)"]
         return """
@@ -130,7 +135,7 @@ extension PostgresJobStore {
       sql: """
         SELECT \(JobColumns.all), j.found FROM (
           SELECT j.*, count(*) OVER () AS found, sum(j.size) OVER (\(order)) AS total FROM (
-            SELECT * FROM (\(lists.joined(separator: " UNION ALL "))) AS j \(order) LIMIT \(rowLimit(query))
+            SELECT * FROM (\(subqueries.joined(separator: " UNION ALL "))) AS j \(order) LIMIT \(rowLimit(query))
           ) AS j
         ) AS j WHERE j.total - j.size <= $\(parameters.count) \(order)
         """, parameters: parameters)

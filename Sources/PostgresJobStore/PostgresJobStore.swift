@@ -162,13 +162,13 @@ public actor PostgresJobStore: SharedJobStore {
   }
 
   private func received(_ payload: String) {
-    guard let (ended, queued, isAny) = Notifications.decode(payload, for: session) else { return }
+    guard let (ended, queued, hasUnlistedEnds) = Notifications.decode(payload, for: session) else { return }
     for runner in queued { backlogs.rewind(runner, at: nil) }
     if !queued.isEmpty {
       observer?(.queued(queued))
       arrivals.checkSoon(queued)
     }
-    ends.notified(of: ended, isAny: isAny)
+    ends.notified(of: ended, hasUnlistedEnds: hasUnlistedEnds)
   }
 
   /// Tracks the position of a committed step, wakes local waiters and notifies other nodes.

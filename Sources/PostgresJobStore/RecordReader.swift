@@ -8,8 +8,8 @@ final class RecordReader {
 
   private let context: StoreContext
   private let pool: ConnectionPool
-  private var reads: [JobID: [Lookup]] = [:]
-  private var tasks = 0
+  private var pendingLookups: [JobID: [Lookup]] = [:]
+  private var activeTasks = 0
   private let taskEnded: Waiters
   /// The number of records looked up.
   private(set) var count = 0
@@ -20,31 +20,31 @@ final class RecordReader {
     taskEnded = Waiters(on: context.loop)
   }
 
-  func waitUntilIdle() async { await taskEnded.wait(while: { tasks > 0 }) }
+  func waitUntilIdle() async { await taskEnded.wait(while: { activeTasks > 0 }) }
 
   /// The record as it is committed, `nil` when there is none.
   func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
     try await withCheckedContinuation { (continuation: Lookup) in
       if pool.isClosed { return continuation.resume(returning: .failure(.closed)) }
-      reads[id, default: []].append(continuation)
+      pendingLookups[id, default: []].append(continuation)
       readSoon()
     }.get()
   }
 
   private func readSoon() {
-    guard tasks < pool.readers.count, !reads.isEmpty else { return }
-    tasks += 1
+    guard activeTasks < pool.readers.count, !pendingLookups.isEmpty else { return }
+    activeTasks += 1
     context.spawn { await self.readAll() }
   }
 
   private static let batchSize = 256
 
   private func readAll() async {
-    while !reads.isEmpty {
+    while !pendingLookups.isEmpty {
       // Limit the batch, because the records include their payloads.
-      let ids = Array(reads.keys.prefix(Self.batchSize))
-      var asked: [JobID: [Lookup]] = [:]
-      for id in ids { asked[id] = reads.removeValue(forKey: id) }
+      let ids = Array(pendingLookups.keys.prefix(Self.batchSize))
+      var lookupsInFlight: [JobID: [Lookup]] = [:]
+      for id in ids { lookupsInFlight[id] = pendingLookups.removeValue(forKey: id) }
       let query = Statement(
         name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
         parameters: [.names(ids)])
@@ -56,16 +56,16 @@ final class RecordReader {
         answer = .failure(error)
         // Fail the queued lookups too, which have also been waiting, unless another connection is responsive.
         if !pool.readers.contains(where: { $0.isAnswering(within: ConnectionPool.timeout / 2) }) {
-          for waiters in reads.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
-          reads = [:]
+          for waiters in pendingLookups.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
+          pendingLookups = [:]
         }
       }
       count += ids.count
-      for (id, waiters) in asked {
+      for (id, waiters) in lookupsInFlight {
         for waiter in waiters { waiter.resume(returning: answer.map { $0[id] }) }
       }
     }
-    tasks -= 1
+    activeTasks -= 1
     taskEnded.resumeAll()
   }
 }

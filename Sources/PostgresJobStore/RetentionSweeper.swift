@@ -3,9 +3,12 @@ import Logging
 import Supervisor
 
 /// Deletes expired jobs and events periodically, in small batches. Every node does so.
+///
+/// In SQL, `status` is a `JobStatus.number`: 3, 4 and 5 are completed, failed and timeout.
 final class RetentionSweeper {
   private let context: StoreContext
   private let pool: ConnectionPool
+  /// The number of jobs that this process has deleted.
   private(set) var expiredJobs = 0
 
   init(_ context: StoreContext, pool: ConnectionPool) {

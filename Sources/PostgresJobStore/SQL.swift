@@ -5,6 +5,7 @@ enum SQL {
   /// The database's time, truncated to milliseconds to match cursors.
   static let now = "date_trunc('milliseconds', now())"
   /// The first position that this transaction may assign, once it has drawn a sequence number.
+  /// Each number reserves a block of 2^20 positions.
   static let base = "currval('hero_order') * 1048576"
 
   // Placeholders for an event's timestamp and attempt number, which the database fills in. An event's reason never

@@ -14,6 +14,9 @@ import Supervisor
 /// they merge one subquery per status. The planner may prefer to scan all jobs by time over using the runner's index,
 /// because those rows are contiguous. That costs seconds when the newest jobs belong to other runners. So no index
 /// covers all jobs by time, and a query must opt in to the status index by writing `status + 0`.
+///
+/// `status` is a `JobStatus.number`, `session` the random ID of a node's process, `step` the token of a job's last step
+/// (`PendingStep.token`), and `beat` a random value that changes with each renewal of a lease.
 enum Schema {
   struct Migration {
     let statements: [String]
@@ -92,7 +95,7 @@ enum Schema {
         "ALTER TABLE hero_nodes ADD COLUMN IF NOT EXISTS is_over BOOLEAN NOT NULL DEFAULT false",
         "ALTER TABLE hero_nodes DROP COLUMN IF EXISTS lease_until",
       ], allowsOlderWriters: false),
-    // Indexes the backlog by expressions that no other index or listing uses (`waits`).
+    // Indexes the backlog by expressions that no other index or listing uses (`isWaiting`).
     Migration(
       statements: [
         """
@@ -167,7 +170,7 @@ enum Schema {
   /// jobs scans all of it, including a dead entry for each job that ended during a long transaction. Conversely, a
   /// listing that could use `hero_jobs_line` would read the waiting jobs of all runners.
   /// - Parameter runner: an SQL expression for the runner's name.
-  static func waits(for runner: String) -> String {
+  static func isWaiting(for runner: String) -> String {
     "(runner || '') = \(runner) AND (status * 1) IN (1, 2) AND (status * 1) = 1"
   }
 
@@ -192,7 +195,7 @@ enum Schema {
       await connection.run([.begin] + locks + statements + [.commit], within: .seconds(600))
     }
     if case .failure(.refused(let state, _)) = await transaction([]) {
-      guard state == "42883" || state == "0A000" else { throw .refused(state: state, message: "cannot lock") }
+      guard state == SQLState.undefinedFunction || state == SQLState.featureNotSupported else { throw .refused(state: state, message: "cannot lock") }
       locks = []
     }
     let create = Statement(
@@ -206,20 +209,20 @@ enum Schema {
     }
     while true {
       guard let state = try await read(connection) else {
-        throw .refused(state: "42P01", message: "the table hero_schema is not there")
+        throw .refused(state: SQLState.undefinedTable, message: "the table hero_schema is not there")
       }
       guard state.version < migrations.count else { return state }
       let next = migrations[state.version]
       let version = Int64(state.version + 1)
       let oldest = next.allowsOlderWriters ? Int64(state.oldestWriter) : version
       // A node that loses the race waits for the row, fails the fence, and reads the version again.
-      let take = Statement.fence(
+      let versionFence = Statement.fence(
         "another node migrates",
         unless: "SELECT 1 FROM hero_schema WHERE id = 1 AND version = $1 FOR UPDATE", [.int(Int64(state.version))])
-      let note = Statement(
+      let setVersion = Statement(
         sql: "UPDATE hero_schema SET version = $1, oldest_writer = $2 WHERE id = 1",
         parameters: [.int(version), .int(oldest)])
-      let answer = await transaction([take] + next.statements.map { Statement(sql: $0) } + [note])
+      let answer = await transaction([versionFence] + next.statements.map { Statement(sql: $0) } + [setVersion])
       if case .failure(let error) = answer, !error.isFenced, !error.isConflict, !error.isDuplicate { throw error }
     }
   }

@@ -16,9 +16,9 @@ struct OpenFilesTests {
   func shares(limit: Int, wanted: Int, slots: Int, connections: Int) {
     let files = OpenFiles(limit: limit, connections: wanted, slots: slots)
     #expect(files.connections == connections)
-    #expect(files.kept >= min(limit / 2, 256 + 5 * slots))
+    #expect(files.reserved >= min(limit / 2, 256 + 5 * slots))
     var http = HTTPServerConfiguration()
     http.maxConnections = files.connections
-    #expect(files.connections + http.maxRejections + files.kept <= limit)
+    #expect(files.connections + http.maxRejections + files.reserved <= limit)
   }
 }

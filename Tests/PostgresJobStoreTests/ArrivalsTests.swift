@@ -12,18 +12,18 @@ struct ArrivalsTests {
     arrivals.assigned(15, of: runner)
     _ = arrivals.saw(20, of: runner)
     arrivals.assigned(25, of: runner)
-    #expect(arrivals.gap?.after == 15)
-    #expect(arrivals.gap?.upTo == 20)
+    #expect(arrivals.unread?.after == 15)
+    #expect(arrivals.unread?.upTo == 20)
   }
 
-  @Test func `an arrival during a read leaves another gap`() throws {
+  @Test func `an arrival during a read leaves another unread range`() throws {
     var arrivals = Arrivals()
     arrivals.begin(runner, last: 10)
     _ = arrivals.saw(20, of: runner)
-    let gap = try #require(arrivals.gap)
+    let unread = try #require(arrivals.unread)
     _ = arrivals.saw(30, of: runner)
-    let isLast = arrivals.read(gap)
+    let isLast = arrivals.markRead(unread)
     #expect(!isLast)
-    #expect(arrivals.gap?.after == 20)
+    #expect(arrivals.unread?.after == 20)
   }
 }

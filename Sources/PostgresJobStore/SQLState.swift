@@ -1,0 +1,33 @@
+/// The SQLSTATE codes that the store tells apart (PostgreSQL documentation, appendix A).
+enum SQLState {
+  static let warning = "01000"
+  static let featureNotSupported = "0A000"
+  static let invalidTextRepresentation = "22P02"
+  static let uniqueViolation = "23505"
+  static let readOnlyTransaction = "25006"
+  static let invalidStatementName = "26000"
+  static let serializationFailure = "40001"
+  static let statementCompletionUnknown = "40003"
+  static let deadlockDetected = "40P01"
+  static let insufficientPrivilege = "42501"
+  static let syntaxError = "42601"
+  static let undefinedColumn = "42703"
+  static let undefinedFunction = "42883"
+  static let undefinedTable = "42P01"
+  static let duplicatePreparedStatement = "42P05"
+  static let duplicateTable = "42P07"
+  static let tooManyConnections = "53300"
+  static let lockNotAvailable = "55P03"
+  static let queryCanceled = "57014"
+  static let adminShutdown = "57P01"
+  static let crashShutdown = "57P02"
+  static let cannotConnectNow = "57P03"
+  static let systemError = "58000"
+  static let ioError = "58030"
+  static let internalError = "XX000"
+
+  // A class is the first two characters of a code.
+  static let connectionExceptionClass = "08"
+  static let syntaxOrAccessErrorClass = "42"
+  static let insufficientResourcesClass = "53"
+}
