@@ -1,5 +1,6 @@
 /// The settings for each kind of session. They override the defaults of the server, database and role.
 enum SessionSettings: Sendable {
+  /// `control` is the session for leases and notifications.
   case writer, reader, control, migration
 
   /// The statement timeout of reader sessions.
@@ -7,10 +8,10 @@ enum SessionSettings: Sendable {
 
   /// Forbids sequential scans: a plan that was cached while the table was small would later read all jobs. JIT is off
   /// because the cost penalty of an unavoidable scan would trigger it.
-  private static let byIndex: [(name: String, value: String)] = [("enable_seqscan", "off"), ("jit", "off")]
+  private static let indexScansOnly: [(name: String, value: String)] = [("enable_seqscan", "off"), ("jit", "off")]
   /// Writes join a few IDs with the jobs table. Any join other than a nested loop would read a whole index.
-  private static let byKey: [(name: String, value: String)] =
-    byIndex + [("enable_hashjoin", "off"), ("enable_mergejoin", "off")]
+  private static let nestedLoopsOnly: [(name: String, value: String)] =
+    indexScansOnly + [("enable_hashjoin", "off"), ("enable_mergejoin", "off")]
 
   private var pairs: [(name: String, value: String)] {
     // Time out the sessions of a dead or frozen node, so that they release their locks. Idle sessions stay open.
@@ -24,11 +25,11 @@ enum SessionSettings: Sendable {
     // `lock_timeout` makes the server abort a blocked statement, which frees its session.
     switch self {
     // A COMMIT may wait for its standby.
-    case .writer: return common + Self.byKey + [("lock_timeout", "3s"), ("statement_timeout", "0")]
+    case .writer: return common + Self.nestedLoopsOnly + [("lock_timeout", "3s"), ("statement_timeout", "0")]
     // The only write on a reader connection is a lease renewal.
     case .reader:
       let time = "\(SessionSettings.readTimeout.components.seconds)s"
-      return common + Self.byIndex + [
+      return common + Self.indexScansOnly + [
         ("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local"),
       ]
     case .migration: return common + [("lock_timeout", "0"), ("statement_timeout", "0")]

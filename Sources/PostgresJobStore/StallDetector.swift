@@ -19,6 +19,7 @@ final class StallDetector {
   private(set) var stall: String?
   /// The number of stalls so far.
   private(set) var count = 0
+  /// Whether `timer` is set to call `checkTimeout`.
   private var isArmed = false
   private var isProbing = false
   private var lastAnswer = ContinuousClock.now
@@ -75,7 +76,7 @@ final class StallDetector {
   }
 
   /// Inserts a dummy job, which `probe` rolls back. It is larger than the free space in most pages.
-  private static let trial = """
+  private static let trialInsert = """
     INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
       created_at, updated_at, step)
     SELECT '/trial/' || $1, 0, '', '', '', '', string_agg(sha256(convert_to(g::text, 'UTF8')), ''), 0, 0, 0, now(), now(), 0
@@ -86,9 +87,9 @@ final class StallDetector {
   private func probe() async {
     defer { isProbing = false }
     while stall != nil, !pool.isClosed, let connection = pool.writer.connection {
-      let probe = Statement(sql: "LOCK TABLE hero_nodes, hero_runners, hero_jobs IN ROW EXCLUSIVE MODE")
-      let trial = Statement(sql: Self.trial, parameters: [.text("\(context.session)")])
-      switch await connection.run([.begin, probe, trial, .rollback], within: nil) {
+      let lockTables = Statement(sql: "LOCK TABLE hero_nodes, hero_runners, hero_jobs IN ROW EXCLUSIVE MODE")
+      let trialInsert = Statement(sql: Self.trialInsert, parameters: [.text("\(context.session)")])
+      switch await connection.run([.begin, lockTables, trialInsert, .rollback], within: nil) {
       case .success where isIdle(): return answered()
       // Pending steps may need more space than the probe, so let their commit end the stall.
       case .success: break

@@ -3,6 +3,7 @@ import Supervisor
 
 /// What became of a step whose row was not changed.
 enum StepResolution {
+  /// The step counts as applied: it was sent before, and the response was lost.
   case done(JobRecord)
   case refused(JobStoreError)
   /// The row has changed since the step ran, so the step should be retried.

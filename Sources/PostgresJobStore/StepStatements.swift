@@ -5,6 +5,10 @@ import Supervisor
 ///
 /// Timestamps come from the database, truncated to milliseconds to match cursors, because the nodes' clocks may differ
 /// and retention uses the database's clock. Only imported jobs keep their original timestamps.
+///
+/// In the SQL, `j` is the job's row, `x` the step's parameters, and the column `step` holds `PendingStep.token`.
+/// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
+/// `SQL.base` is the first queue position that the transaction may assign.
 struct StepStatements {
   private let steps: [PendingStep]
   private let writer: WriterIdentity
@@ -42,7 +46,7 @@ struct StepStatements {
     }
   }
 
-  /// Whether the steps enqueue jobs on behalf of the runners' owners. A batch never mixes the two kinds.
+  /// Whether the steps enqueue jobs on behalf of the runners' owners. A batch has only such steps, or none.
   var areForOwners: Bool { steps.first?.isForOwner ?? false }
   /// Whether some step needs a new position.
   var assignsPositions: Bool { !creations.isEmpty || !enqueues.isEmpty || !retries.isEmpty }
@@ -217,6 +221,7 @@ struct StepStatements {
       ])
   }
 
+  /// Records the identity of each running job's process.
   private var spawned: Statement {
     Statement(
       name: "spawned",
@@ -305,6 +310,7 @@ struct StepStatements {
   }
 
   /// Deleting a waiting job does not require owning its runner: the owner notices when it tries to start the job.
+  /// `told` is the table of events that `SQL.logEvents` reads.
   private var deletion: Statement {
     Statement(
       name: "delete",
@@ -325,6 +331,7 @@ struct StepStatements {
   /// Returns SQL that appends this step's events, `x.events`, to the job's history.
   /// - Parameter attempt: an SQL expression for the attempt number after the step.
   private func history(_ attempt: String) -> String {
+    // `\x02` is `SQL.attemptMark`.
     "\(SQL.historySoFar) || replace(\(SQL.dated("x.events", at)), E'\\x02', CAST(\(attempt) AS TEXT))"
   }
 
@@ -335,6 +342,7 @@ struct StepStatements {
     }.joined()
   }
 
+  /// Returns each step's event line, with placeholders for time and attempt; empty for a step without an event.
   private func events(_ steps: [PendingStep]) -> Parameter {
     .texts(
       steps.map { step in

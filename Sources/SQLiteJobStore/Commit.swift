@@ -19,6 +19,7 @@ struct PendingStep: QueuedStep {
   let kind: Kind
   /// The queue position, if the step enqueues a job. Assigned in request order, even if the record must be read first.
   let position: Int64?
+  /// The API key that requested the step; empty for a node's own action.
   let who = JobEvent.caller
   let continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>
 
@@ -69,9 +70,9 @@ struct JobChange: Sendable {
   /// The events that the steps produced.
   var events: [JobEvent] = []
   /// How many of `events` precede the job's recreation, and so stay out of the new row's history.
-  var formerEvents = 0
+  var eventCountBeforeRecreation = 0
   /// The history that a transferred job brings from another node.
-  var formerHistory = ""
+  var transferredHistory = ""
   /// Whether a finished job is retried, so that its output must move to `pieces`.
   var movesOutput = false
 
@@ -79,10 +80,10 @@ struct JobChange: Sendable {
   fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
     switch step.kind {
     case .create(let new, _):
-      (formerEvents, formerHistory) = (events.count, "")
+      (eventCountBeforeRecreation, transferredHistory) = (events.count, "")
       events += JobEvent.creation(of: new, at: node, by: step.who)
     case .admit(let incoming):
-      (formerEvents, formerHistory) = (events.count, incoming.history)
+      (eventCountBeforeRecreation, transferredHistory) = (events.count, incoming.history)
       events.append(
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
@@ -105,7 +106,7 @@ struct Commit: Sendable {
   var changes: [JobChange] = []
   var rows: [RowChange] = []
   /// Whether it adds to the log.
-  var isLogged: Bool { changes.contains { !$0.events.isEmpty } }
+  var hasEvents: Bool { changes.contains { !$0.events.isEmpty } }
 
   init(at time: Int64) { self.time = time }
 
@@ -142,7 +143,7 @@ struct Commit: Sendable {
       case .move(let moved, _, _): self.rows.append(.moved(moved))
       case .admit(let incoming):
         changes[index].replaces = changes[index].exists
-        self.rows += [.adoptPieces(of: incoming.transfer, by: step.id), .drop(incoming.transfer)]
+        self.rows += [.copyIncomingPieces(of: incoming.transfer, to: step.id), .drop(incoming.transfer)]
       case .transition(.finish(_, _, let output?, _)): changes[index].output = output
       default: break
       }
@@ -161,10 +162,13 @@ struct Commit: Sendable {
     case keep(IncomingJob)
     /// Deletes what `keep` stored.
     case drop(TransferID)
+    /// Remembers that this node gave a job to another, until `forgetMoved`.
     case moved(MovedJob)
     case forgetMoved(TransferID)
+    /// Stores a part of an attempt's output.
     case piece(OutputPiece, of: JobID, attempt: Int)
-    case adoptPieces(of: TransferID, by: JobID)
+    /// Gives an admitted job the output that came with its transfer.
+    case copyIncomingPieces(of: TransferID, to: JobID)
   }
 
   /// Writes all changes in one transaction.
@@ -216,8 +220,8 @@ struct Commit: Sendable {
     let lines = change.events.text()
     if let record = change.record {
       if change.movesOutput { for sql in JobRow.moveOutput { try database.run(sql, id) } }
-      let own = change.formerEvents == 0 ? lines : change.events.dropFirst(change.formerEvents).text()
-      let history = change.formerHistory + own
+      let newRowLines = change.eventCountBeforeRecreation == 0 ? lines : change.events.dropFirst(change.eventCountBeforeRecreation).text()
+      let history = change.transferredHistory + newRowLines
       if change.exists && !change.replaces {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))
       } else {
@@ -267,8 +271,8 @@ struct Commit: Sendable {
     case .forgetMoved(let id): try database.run("DELETE FROM moved WHERE transfer = ?", [.text(id.rawValue)])
     case .piece(let piece, let id, let attempt):
       try database.run(JobRow.insertPiece, JobRow.pieceValues(piece, of: id.rawValue, attempt: attempt))
-    case .adoptPieces(let transfer, let job):
-      try database.run(JobRow.adoptPieces, [.text(job.rawValue), .text(transfer.rawValue)])
+    case .copyIncomingPieces(let transfer, let job):
+      try database.run(JobRow.copyIncomingPieces, [.text(job.rawValue), .text(transfer.rawValue)])
     }
   }
 }

@@ -7,7 +7,7 @@ struct FinishedJobs: RowCount {
   private(set) var count = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
 
-  /// Counts the finished jobs from an index.
+  /// Counts the finished jobs (`JobStatus.number` 3 and up) from an index.
   init(in database: Database) throws {
     let rows = try Row.fetchCursor(
       database, sql: "SELECT runner, status, count(*) AS count FROM jobs WHERE status >= 3 GROUP BY runner, status")
@@ -32,11 +32,12 @@ struct FinishedJobs: RowCount {
 
 /// A row that retention deletes.
 struct FinishedJob: Sendable {
+  /// The rowid in `jobs`.
   let seq: Int64
   let id: JobID
   let runner: RunnerName
   let status: JobStatus
-  /// When it ended, by the store's clock.
+  /// When it ended, in milliseconds of the store's clock.
   let ended: Int64
 }
 

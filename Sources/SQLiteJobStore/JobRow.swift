@@ -14,12 +14,12 @@ enum JobRow {
   static func bytes(_ text: String) -> Data { Data(text.utf8) }
 
   /// Inserts a job, unless its ID already exists.
-  static let insert = insert(into: "jobs", ", history, ended", ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
+  static let insert = insert(into: "jobs", extraColumns: ", history, ended", extraValues: ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
   /// Inserts an incoming transfer. Transfer IDs are never reused, so a duplicate is ignored.
   static let insertIncoming =
-    insert(into: "incoming", ", history, transfer, giver", ", ?, ?, ?") + " ON CONFLICT DO NOTHING"
+    insert(into: "incoming", extraColumns: ", history, transfer, giver", extraValues: ", ?, ?, ?") + " ON CONFLICT DO NOTHING"
 
-  private static func insert(into table: String, _ columns: String, _ values: String) -> String {
+  private static func insert(into table: String, extraColumns columns: String, extraValues values: String) -> String {
     """
     INSERT INTO \(table) (id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt,
       created_at, updated_at, started_at, completed_at, queue_order, result, pid, start_ticks, boot_id, not_before,
@@ -67,7 +67,7 @@ enum JobRow {
   }
 
   /// Copies a transfer's output pieces to the job that this node has admitted.
-  static let adoptPieces = """
+  static let copyIncomingPieces = """
     INSERT OR REPLACE INTO pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
     SELECT seq, p.attempt, number, stdout, stderr, stdout_dropped, stderr_dropped
     FROM jobs CROSS JOIN incoming_pieces AS p WHERE id = ? AND transfer = ?
@@ -79,7 +79,7 @@ enum JobRow {
     AND attempt = (SELECT attempt FROM jobs WHERE id = ?1)
     """
 
-  /// Moves the last attempt's output to `pieces` before a finished job is retried.
+  /// Moves the last attempt's output to `pieces` before a finished job is retried. Status 3 is `completed`.
   static let moveOutput = [
     """
     DELETE FROM pieces WHERE (job, attempt) = (
@@ -107,10 +107,10 @@ enum JobRow {
 
   /// - Parameter time: the `StoreClock` time, in milliseconds.
   static func insertValues(_ record: JobRecord, history: String, at time: Int64) -> [BoundValue] {
-    values(record, and: [.text(history), .integer(ended(record, at: time))])
+    values(record, and: [.text(history), .integer(endTime(record, at: time))])
   }
 
-  private static func ended(_ record: JobRecord, at time: Int64) -> Int64 { record.status.isFinal ? time : 0 }
+  private static func endTime(_ record: JobRecord, at time: Int64) -> Int64 { record.status.isFinal ? time : 0 }
 
   private static func values(_ record: JobRecord, and others: [BoundValue]) -> [BoundValue] {
     let job = record.job
@@ -140,7 +140,7 @@ enum JobRow {
       .integer(record.notBefore?.milliseconds), .bytes(record.result?.text),
       .integer(record.process.map { Int64($0.pid) }),
       .integer(record.process.map { Int64(bitPattern: $0.startTicks) }), .text(record.process?.bootID),
-      .text(record.lease?.text), .integer(ended(record, at: time)), .text(history), .text(record.job.id.rawValue),
+      .text(record.lease?.text), .integer(endTime(record, at: time)), .text(history), .text(record.job.id.rawValue),
     ]
   }
 
@@ -155,6 +155,7 @@ enum JobRow {
   }
 
   /// Returns a query for a job's output. It finds no row if the output can be reconstructed from the result.
+  /// - Parameter job: an SQL expression for the job's `seq`.
   static func output(of job: String) -> String {
     "SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = \(job)"
   }
@@ -166,6 +167,7 @@ enum JobRow {
 
   static let columns = list(.all)
   static let select = "SELECT \(columns) FROM jobs WHERE id = ?"
+  /// Returns the column list of a SELECT that reads these parts of a job.
   static func list(_ parts: JobParts) -> String { JobColumns.list(parts, bytes: "BLOB") }
   static func record(_ row: some StoredRow) throws -> JobRecord {
     try JobRecord(row, environment: JobColumns.environment(row))

@@ -61,7 +61,7 @@ extension Statement {
     case .text(var text?):
       text.withUTF8 { utf8 in
         utf8.withMemoryRebound(to: CChar.self) {
-          sqlite3_bind_text(sqliteStatement, index, $0.baseAddress, Int32($0.count), Self.copied)
+          sqlite3_bind_text(sqliteStatement, index, $0.baseAddress, Int32($0.count), Self.sqliteTransient)
         }
       }
     case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), at: index) }
@@ -75,12 +75,12 @@ extension Statement {
   private func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32) -> Int32 {
     // An empty buffer may have no address, which would be NULL.
     if bytes.isEmpty { return sqlite3_bind_zeroblob(sqliteStatement, index, 0) }
-    return sqlite3_bind_blob64(sqliteStatement, index, bytes.baseAddress, UInt64(bytes.count), Self.copied)
+    return sqlite3_bind_blob64(sqliteStatement, index, bytes.baseAddress, UInt64(bytes.count), Self.sqliteTransient)
   }
 
   /// `SQLITE_TRANSIENT`, a macro that Swift does not import, makes SQLite copy the value. The cast is safe because
   /// SQLite never calls this sentinel.
-  private static let copied = unsafeBitCast(
+  private static let sqliteTransient = unsafeBitCast(
     OpaquePointer(bitPattern: -1), to: sqlite3_destructor_type.self)
 }
 

@@ -2,18 +2,19 @@ import DequeModule
 
 /// Limits concurrent reads to the number of reader connections. More would only block threads of the pool.
 struct Readers {
+  /// The number of reader connections.
   static let count = 2
   private var waiting: Deque<@Sendable () -> Void> = []
-  private var busy = 0
+  private var runningReads = 0
 
   mutating func add(_ read: @escaping @Sendable () -> Void) { waiting.append(read) }
 
   /// Returns the next read to run, or `nil` if none waits or all connections are busy.
   mutating func begin() -> (@Sendable () -> Void)? {
-    guard busy < Self.count, let read = waiting.popFirst() else { return nil }
-    busy += 1
+    guard runningReads < Self.count, let read = waiting.popFirst() else { return nil }
+    runningReads += 1
     return read
   }
 
-  mutating func end() { busy -= 1 }
+  mutating func end() { runningReads -= 1 }
 }

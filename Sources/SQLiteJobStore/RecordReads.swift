@@ -14,7 +14,7 @@ struct RecordReads {
   private var reads: [JobID: Read] = [:]
   /// The reads that have not started.
   private var queued: [JobID] = []
-  private var isBusy = false
+  private var isBatchInFlight = false
 
   var count: Int { reads.count }
 
@@ -26,7 +26,7 @@ struct RecordReads {
     }
     reads[id] = Read(waiters: [waiter])
     queued.append(id)
-    return queued.count == 1 && !isBusy
+    return queued.count == 1 && !isBatchInFlight
   }
 
   /// Whether a read or creation of this record is pending.
@@ -37,15 +37,15 @@ struct RecordReads {
 
   /// Returns the next batch of records to read; empty while another batch is in flight.
   mutating func begin() -> [JobID] {
-    guard !isBusy else { return [] }
-    isBusy = !queued.isEmpty
+    guard !isBatchInFlight else { return [] }
+    isBatchInFlight = !queued.isEmpty
     defer { queued = [] }
     for id in queued { reads[id]?.isInFlight = true }
     return queued
   }
 
   /// Marks the current batch as complete.
-  mutating func end() { isBusy = false }
+  mutating func end() { isBatchInFlight = false }
 
   /// Whether the read in flight is still valid for this job, which may have been deleted and requested again since.
   func isInFlight(_ id: JobID) -> Bool { reads[id]?.isInFlight == true }

@@ -7,6 +7,7 @@ final class RetentionClock: Sendable {
   private let clock: Mutex<StoreClock>
   private let connections: Connections
   private let logger: Logger
+  /// Reads the machine's clocks.
   private let reading: @Sendable () -> StoreClock.Reading
 
   init(

@@ -68,12 +68,12 @@ final class RetentionSweeper {
     let (loop, pool) = (connections.loop, connections.pool)
     if finished.current == nil { await finished.count() }
     let excess = max(0, (finished.current?.count ?? 0) - policy.maximumJobs)
-    let oldest = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
+    let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
     let (expired, deleted): ([FinishedJob], [FinishedJob])
     var locked: [FinishedJob] = []
     defer { for job in locked { records.unlock(job.id) } }
     do {
-      expired = try await loop.blocking { try Self.expired(excess: excess, before: oldest, in: pool) }
+      expired = try await loop.blocking { try Self.expired(excess: excess, before: cutoff, in: pool) }
       // Skip jobs that are in use and lock the others, so that a retry cannot update a deleted row.
       locked = expired.filter { records.lockIfIdle($0.id) }
       deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
@@ -90,14 +90,15 @@ final class RetentionSweeper {
   }
 
   /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
-  private static func expired(excess: Int, before oldest: Int64, in pool: DatabasePool) throws -> [FinishedJob] {
+  private static func expired(excess: Int, before cutoff: Int64, in pool: DatabasePool) throws -> [FinishedJob] {
+    // The final statuses are numbered from 3 (`JobStatus.number`).
     let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"
     let jobs = try pool.read { try Row.fetchAll($0, sql: "\(sql) LIMIT \(batchSize)") }.map {
       FinishedJob(
         seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
         status: JobStatus(number: $0["status"]), ended: $0["ended"])
     }
-    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < oldest }.map(\.element)
+    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
   }
 
   /// Deletes jobs that are still finished, and returns these.

@@ -27,6 +27,7 @@ struct WaitingJobs: RowCount {
 }
 
 extension SQLiteJobStore {
+  /// The FROM and WHERE clauses that select queued jobs (status 1).
   fileprivate static let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
 
   public func waiting(of runner: RunnerName, limit: Int) async throws(JobStoreError) -> [JobID] {
@@ -67,25 +68,26 @@ extension SQLiteJobStore {
     }
   }
 
+  /// Reads the waiting jobs after `position`. Jobs with a `timing` all come with the first page, at position `.min`.
   private nonisolated static func page(
     of runner: RunnerName, behind position: Int64, limit: Int, _ database: Database
   ) throws -> BacklogPage {
-    func read(_ condition: String, _ values: [BoundValue] = []) throws -> [WaitingJob] {
+    func read(_ indexAndFilter: String, _ values: [BoundValue] = []) throws -> [WaitingJob] {
       let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB)"
-      let sql = "SELECT \(columns) FROM jobs INDEXED BY \(condition)"
+      let sql = "SELECT \(columns) FROM jobs INDEXED BY \(indexAndFilter)"
       return try database.fetch(sql, [.text(runner.rawValue)] + values) { WaitingJob($0) }
     }
-    let isFirst = position == .min
-    let timed = isFirst ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []
-    let behind = "jobs_waiting WHERE status = 1 AND runner = ? AND queue_order"
-    var next = try read("\(behind) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
+    let isFirstPage = position == .min
+    let withOptions = isFirstPage ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []
+    let wherePosition = "jobs_waiting WHERE status = 1 AND runner = ? AND queue_order"
+    var next = try read("\(wherePosition) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
     let last = next.count == limit ? next.last?.position : nil
     if let last {
       // A transferred job may share its position with a local one, so include all jobs at the last position.
       next.removeAll { $0.position == last }
-      next += try read("\(behind) = ?", [.integer(last)])
+      next += try read("\(wherePosition) = ?", [.integer(last)])
     }
     return BacklogPage(
-      jobs: timed.filter { $0.timing.value != nil } + next.filter { $0.timing.value == nil }, end: last)
+      jobs: withOptions.filter { $0.timing.value != nil } + next.filter { $0.timing.value == nil }, end: last)
   }
 }

@@ -30,6 +30,7 @@ extension SQLiteJobStore {
         try Schema.check(database)
         return try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'instance'")
       }
+      // The queue counter, clock and boot ID are placeholders: only writes need them.
       return OpenedDatabase(
         pool: pool, lock: nil, instance: instance ?? "", nextOrder: 1, clock: StoreClock(at: 0), bootID: "")
     } catch {
@@ -41,16 +42,17 @@ extension SQLiteJobStore {
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage {
     let part = position.part
-    let place = try position.columns()
-    let order = place.joined(separator: ", ")
+    let sortColumns = try position.columns()
+    let order = sortColumns.joined(separator: ", ")
     // The unary `+` keeps SQLite on the index that provides the sort order.
+    // Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
     var filter =
       switch part {
       case .created: "status = 0"
       case .inLine: "status IN (1, 2)"
       case .ended: "+status >= 3"
       }
-    if !position.place.isEmpty { filter += " AND (\(order)) > (\(place.map { _ in "?" }.joined(separator: ", ")))" }
+    if !position.place.isEmpty { filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))" }
     let sql = "SELECT \(JobRow.columns) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
     return try await reading { database in
       var jobs: [ExportedJob] = []
@@ -68,7 +70,7 @@ extension SQLiteJobStore {
           let stored = try Row.fetchOne(outputs, arguments: [row["seq"] as Int64])
           output = stored.map { JobOutput($0, at: 0, result: record.result) } ?? JobOutput(impliedBy: record.result)
         }
-        last = place.map { row[$0] }
+        last = sortColumns.map { row[$0] }
         jobs.append(ExportedJob(record: record, output: output))
         bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
       }

@@ -22,13 +22,13 @@ extension SQLiteJobStore {
     let first = reservePositions(jobs.count)
     let (time, node) = (clock.read().time, options.node)
     do {
-      return try await connections.writing { try Self.record(jobs, firstOrder: first, at: time, node: node, in: $0) }
+      return try await connections.writing { try Self.insertImported(jobs, firstOrder: first, at: time, node: node, in: $0) }
     } catch {
       return Array(repeating: .failure(.unavailable(error.storeReason)), count: jobs.count)
     }
   }
 
-  private nonisolated static func record(
+  private nonisolated static func insertImported(
     _ jobs: [ExportedJob], firstOrder: Int64, at time: Int64, node: NodeName, in database: Database
   ) throws -> [Result<JobCreation, JobStoreError>] {
     var results: [Result<JobCreation, JobStoreError>] = []

@@ -28,6 +28,7 @@ extension SQLiteJobStore {
           """, arguments: [id.rawValue])
       var (pieces, size) = ([AttemptPiece](), 0)
       while let row = try rows.next() {
+        // The output starts at column 0; columns 4 and 5 are the attempt and the piece's number.
         let output = JobOutput(row, at: 0, result: nil)
         size += output.stdout.count + output.stderr.count
         // Stop only between attempts, so that no attempt's output is cut.
@@ -82,6 +83,7 @@ extension SQLiteJobStore {
     if let runners = filter.runners, runners.count <= 1000 {
       add("runner IN (\(runners.map { _ in "?" }.joined(separator: ", ")))", runners.map(\.rawValue))
     }
+    // An event's kind stands between tabs in its stored line (`JobEvent.text`).
     if let kinds = filter.kinds {
       add(
         "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))", kinds.map { "\t\($0.rawValue)\t" })

@@ -12,7 +12,9 @@ struct OpenedDatabase: Sendable {
   let pool: DatabasePool
   /// `nil` when it was opened for reading only.
   let lock: FileLock?
+  /// The random identity of the file.
   let instance: String
+  /// The counter in the low bits of the next queue position (`QueuePosition`).
   let nextOrder: Int64
   /// The clock restored from the file.
   let clock: StoreClock
@@ -60,6 +62,7 @@ extension SQLiteJobStore {
         try Schema.migrate(database)
         try checkIntegrity(database)
         try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
+        // The highest position counter among queued (1) and running (2) jobs.
         let last = try Int64.fetchOne(
           database,
           sql: """

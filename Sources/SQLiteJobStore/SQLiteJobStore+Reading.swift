@@ -25,19 +25,19 @@ extension SQLiteJobStore {
   public func holder(
     of key: UniqueKey, runner: RunnerName, besides id: JobID
   ) async throws(JobStoreError) -> JobID? {
-    let start = time.now + .seconds(-key.seconds)
-    let lists = JobStatus.allCases.compactMap { status -> String? in
+    let windowStart = time.now + .seconds(-key.seconds)
+    let subqueries = JobStatus.allCases.compactMap { status -> String? in
       let isHolding = key.states.contains(status)
       guard isHolding || key.seconds > 0 else { return nil }
       return """
         SELECT id FROM jobs WHERE \(Schema.firstOption) = ?1 AND \(Schema.hasUniqueKey) AND status = \(status.number)
-        AND +runner = ?2 AND id <> ?3\(isHolding ? "" : " AND created_at > \(start.milliseconds)")
+        AND +runner = ?2 AND id <> ?3\(isHolding ? "" : " AND created_at > \(windowStart.milliseconds)")
         """
     }
-    guard !lists.isEmpty else { return nil }
+    guard !subqueries.isEmpty else { return nil }
     return try await reading { database in
       try String.fetchOne(
-        database, sql: lists.joined(separator: " UNION ALL ") + " LIMIT 1",
+        database, sql: subqueries.joined(separator: " UNION ALL ") + " LIMIT 1",
         arguments: [key.word, runner.rawValue, id.rawValue]
       ).map { JobID(trusted: $0) }
     }
@@ -45,7 +45,7 @@ extension SQLiteJobStore {
 
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
     try await reading { database in
-      // SQLite gets a blob's length without reading its content.
+      // SQLite gets a blob's length without reading its content. Statuses 0 and 1 are created and queued.
       let sizes =
         "SELECT length(payload) AS size FROM jobs WHERE caller_id = \(JobRow.text) AND status IN (0, 1) LIMIT ?"
       let sql = "SELECT count(*), coalesce(sum(size), 0) FROM (\(sizes))"
@@ -98,9 +98,9 @@ extension SQLiteJobStore {
     let runners = query.fewRunners
     // For an API key limited to some runners, `+` disables the caller and context indexes, which would scan other
     // runners' jobs.
-    let plus = query.runners == nil ? "" : "+"
-    add("\(plus)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
-    add("\(plus)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
+    let indexSuppressor = query.runners == nil ? "" : "+"
+    add("\(indexSuppressor)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
+    add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
     let coversAllRunners = runners == nil && query.runners == nil
     let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && coversAllRunners ? [] : JobStatus.allCases)
     add("attempt >= ?", query.minimumAttempts)
@@ -153,6 +153,7 @@ extension SQLiteJobStore {
 
   // MARK: Readers
 
+  /// Runs `body` on a reader connection; a database error becomes `unavailable`.
   func reading<Value: Sendable>(
     _ body: @escaping @Sendable (Database) throws -> Value
   ) async throws(JobStoreError) -> Value {

@@ -37,12 +37,14 @@ public actor SQLiteJobStore: JobStore {
   let options: Options
   nonisolated let connections: Connections
   let records: RecordTable
+  /// The callers that wait for jobs to end.
   let ends: JobEnds
   let finishedJobs: RowCounter<FinishedJobs>
   let waitingJobs: RowCounter<WaitingJobs>
   let clock: RetentionClock
   let sweeper: RetentionSweeper
   private let logger: Logger
+  /// Keeps other nodes from opening the file; `nil` if the store is read-only.
   private let lock: FileLock?
 
   private var steps = StepQueue<PendingStep>()
@@ -57,6 +59,7 @@ public actor SQLiteJobStore: JobStore {
   private var retry: Task<Void, Never>?
   /// Calls `requestSweep` periodically, even while the store is idle.
   private var retentionTask: Task<Void, Never>?
+  /// The counter in the low bits of the next queue position (`QueuePosition`).
   private var nextOrder: Int64
   private var writes = WriteStatistics()
 
@@ -256,10 +259,11 @@ public actor SQLiteJobStore: JobStore {
     let start = ContinuousClock.now
     connections.write { [self] database in
       let result = Result { try commit.write(to: database) }
-      loop.execute { self.assumeIsolated { $0.committed(rows, commit, result, since: start) } }
+      loop.execute { self.assumeIsolated { $0.finishCommit(rows, commit, result, since: start) } }
     }
   }
 
+  /// Reserves a queue position if the step enqueues a job: the generation in the high bits, a counter in the low.
   private func position(of kind: PendingStep.Kind) -> Int64? {
     switch kind {
     case .create(let record, _) where record.status == .queued:
@@ -276,7 +280,7 @@ public actor SQLiteJobStore: JobStore {
     return nextOrder
   }
 
-  private func committed(
+  private func finishCommit(
     _ rows: [PendingRow], _ commit: Commit, _ result: Result<Set<JobID>, any Error>,
     since start: ContinuousClock.Instant
   ) {
@@ -324,7 +328,7 @@ public actor SQLiteJobStore: JobStore {
       }
     }
     steps.end()
-    if commit.isLogged { logSignal.signal() }
+    if commit.hasEvents { logSignal.signal() }
     if sweeper.finishedSincePass >= 1000 { requestSweep() }
   }
 
@@ -342,6 +346,7 @@ public actor SQLiteJobStore: JobStore {
     steps.end()
     let before = records.rollBack()
     var refused: [JobID] = []
+    // The closure returns whether the step stays queued.
     steps.refuse(error) { step in
       if step.isEssential, (try? records.add(step, onDisk: before.onDisk(step.id)!)) != nil { return true }
       refused.append(step.id)

@@ -6,6 +6,8 @@ import GRDB
 /// job keeps it when it is requeued or transferred. Status is a small integer (`JobStatus.number`). Payloads and
 /// outputs are blobs, so that any byte survives. Each index adds about a microsecond to an insert, so there are only
 /// those that a filter or a start needs.
+///
+/// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
 enum Schema {
   /// "Hero" in ASCII, by which this program and file(1) recognize the file.
   static let applicationID = 0x4865_726F

@@ -136,13 +136,13 @@ extension StoreClock {
   }
 
   /// Restores a saved clock, or starts a new one if `text` is missing or malformed.
-  /// - Parameter ended: when the last finished job ended, in the store's time.
-  init(_ text: String?, atLeast ended: Int64) {
-    self = text.flatMap(Self.init) ?? StoreClock(at: ended)
-    guard time < ended else { return }
+  /// - Parameter lastJobEnd: when the last finished job ended, in the store's time.
+  init(_ text: String?, atLeast lastJobEnd: Int64) {
+    self = text.flatMap(Self.init) ?? StoreClock(at: lastJobEnd)
+    guard time < lastJobEnd else { return }
     // The clock was saved before that job ended. Shift the last reading too, so that the interval counts only once.
-    last?.date &+= ended - time
-    last?.sinceBoot &+= ended - time
-    time = ended
+    last?.date &+= lastJobEnd - time
+    last?.sinceBoot &+= lastJobEnd - time
+    time = lastJobEnd
   }
 }

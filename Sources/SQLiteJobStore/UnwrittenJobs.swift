@@ -7,6 +7,7 @@ struct UnwrittenJobs {
     /// `nil`: no such job.
     var onDisk: JobRecord?
     var newest: JobRecord?
+    /// The number of uncommitted steps.
     var steps = 0
   }
   private var entries: [JobID: Entry] = [:]

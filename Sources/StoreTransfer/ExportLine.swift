@@ -11,7 +11,7 @@ import Terminal
 ///     {"checkpoint":{…}}                                     after each page; an export can resume here
 ///     {"end":{…}}                                            the last line
 ///
-/// `ExportSeal` adds a mark to each line.
+/// `ExportSeal` adds a checksum, the member `mark`, to each line.
 enum ExportLine {
   case header(ExportHeader)
   case runner(RegisteredRunner)

@@ -27,6 +27,7 @@ package struct ExportReader {
   private(set) var byteCount = 0
   private(set) var runnerCount = 0
   private(set) var jobCount = 0
+  /// Whether the `end` line has been read.
   private(set) var isComplete = false
 
   /// Reads from an open descriptor, which the caller must close. `path` is used only in error messages.

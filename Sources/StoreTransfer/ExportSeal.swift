@@ -14,9 +14,10 @@ final class ExportSeal {
   /// Returns an independent copy of the current state.
   func copy() -> ExportSeal { ExportSeal(checksum.copy()) }
 
-  private static let opening = Array(#","mark":""#.utf8)
-  private static let ending = Array("\"}\n".utf8)
-  private static let length = opening.count + 16 + ending.count
+  private static let markPrefix = Array(#","mark":""#.utf8)
+  private static let markSuffix = Array("\"}\n".utf8)
+  /// The bytes that follow a line's last own member; the mark has 16 hexadecimal digits.
+  private static let trailerLength = markPrefix.count + 16 + markSuffix.count
 
   /// SHA-256 of all lines so far.
   var text: String { checksum.text }
@@ -25,21 +26,22 @@ final class ExportSeal {
   func append(_ object: JSON, to bytes: inout [UInt8]) {
     let start = bytes.count
     object.write(into: &bytes)
+    // Drop the closing brace, so that the mark becomes the last member.
     bytes.removeLast()
     checksum.add(bytes[start...])
     let mark = bytes.count
-    bytes += Self.opening
+    bytes += Self.markPrefix
     bytes += checksum.mark.utf8
-    bytes += Self.ending
+    bytes += Self.markSuffix
     checksum.add(bytes[mark...])
   }
 
   /// Consumes a line, including its newline, and returns whether its mark matches the running checksum.
   func accepts(_ line: ArraySlice<UInt8>) -> Bool {
-    guard line.count > Self.length else { return false }
-    let end = line.suffix(Self.length)
-    checksum.add(line.dropLast(Self.length))
-    guard end.elementsEqual(Self.opening + checksum.mark.utf8 + Self.ending) else { return false }
+    guard line.count > Self.trailerLength else { return false }
+    let end = line.suffix(Self.trailerLength)
+    checksum.add(line.dropLast(Self.trailerLength))
+    guard end.elementsEqual(Self.markPrefix + checksum.mark.utf8 + Self.markSuffix) else { return false }
     checksum.add(end)
     return true
   }

@@ -46,12 +46,13 @@ package struct ImportRun {
     }
     progress.clear()
     if summary.refusal == nil { await writeBatch() }
-    if summary.refusal == nil { await register() }
+    if summary.refusal == nil { await registerRunners() }
     await store.notifyOwners(of: runnersWithBacklog)
   }
 
   private mutating func add(_ job: ExportedJob) {
     batch.append(job)
+    // Standard output counts twice, because the result usually repeats it.
     batchBytes += job.record.job.payload.utf8.count + (job.output.map { 2 * $0.stdout.count + $0.stderr.count } ?? 0)
   }
 
@@ -72,7 +73,7 @@ package struct ImportRun {
     }
   }
 
-  private mutating func register() async {
+  private mutating func registerRunners() async {
     do throws(JobStoreError) {
       var present: [RunnerName: QueueName] = [:]
       for runner in try await store.runners() { present[runner.name] = runner.queue }

@@ -24,7 +24,7 @@ package enum MovableStore: Sendable {
           hints: ["--config and --data-dir must be those of the node"], status: .failed)
       }
     case .postgres(let postgres):
-      return .postgres(try await open(postgres, "export", isWritten: false, loop: loop, logger: logger))
+      return .postgres(try await open(postgres, purpose: "export", isForImport: false, loop: loop, logger: logger))
     }
   }
 
@@ -49,7 +49,7 @@ package enum MovableStore: Sendable {
         throw CommandFailure(message: "cannot open the store \(path): \(error)", status: .failed)
       }
     case .postgres(let postgres):
-      let store = try await open(postgres, "import", isWritten: true, loop: loop, logger: logger)
+      let store = try await open(postgres, purpose: "import", isForImport: true, loop: loop, logger: logger)
       do throws(JobStoreError) { try await store.begin() } catch {
         await store.close()
         throw CommandFailure(message: "cannot write the store", error)
@@ -60,15 +60,15 @@ package enum MovableStore: Sendable {
 
   /// Opens a session under a random identity, so that it cannot be mistaken for a node that owns runners.
   private static func open(
-    _ postgres: PostgresConfiguration, _ purpose: String, isWritten: Bool, loop: EventLoop, logger: Logger
+    _ postgres: PostgresConfiguration, purpose: String, isForImport: Bool, loop: EventLoop, logger: Logger
   ) async throws(CommandFailure) -> PostgresJobStore {
     let identity = "\(purpose)-\(String(UInt64.random(in: .min ... .max), radix: 16))"
     var options = PostgresJobStore.Options(
       url: postgres.url.reveal(), node: NodeName(trusted: identity), instance: identity)
     options.connections = postgres.options.connections
     options.retention = .keepingAll
-    options.createsForOwners = isWritten
-    options.keepsTimes = isWritten
+    options.createsForOwners = isForImport
+    options.keepsTimes = isForImport
     do { return try await PostgresJobStore.open(options, loop: loop, logger: logger) } catch {
       throw CommandFailure(
         message: "cannot open the store: \(error)", hints: ["look at store.postgres.url, and at the database's log"],

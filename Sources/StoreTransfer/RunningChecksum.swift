@@ -30,12 +30,12 @@ final class RunningChecksum {
   }
 
   /// 64 hexadecimal digits, as sha256sum(1) prints them.
-  var text: String { hexadecimal(32) }
+  var text: String { hexadecimal(firstBytes: 32) }
 
   /// The first 16 digits of `text`.
-  var mark: String { hexadecimal(8) }
+  var mark: String { hexadecimal(firstBytes: 8) }
 
-  private func hexadecimal(_ count: Int) -> String {
+  private func hexadecimal(firstBytes count: Int) -> String {
     EVP_MD_CTX_copy_ex(scratch, context)
     var digest = [UInt8](repeating: 0, count: 32)
     EVP_DigestFinal_ex(scratch, &digest, nil)

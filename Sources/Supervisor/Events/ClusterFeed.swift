@@ -23,11 +23,11 @@ public struct ClusterChange: Hashable, Sendable {
     case scheduleDeleted = "schedule.deleted"
   }
 
-  /// What happened to the node or runner.
+  /// What happened to the node, runner or schedule.
   public let kind: Kind
-  /// The affected node, or the owner of the affected runner; `nil` for a removed runner.
+  /// The affected node, or the owner of the affected runner; `nil` for a removed runner and for a schedule.
   public let node: NodeName?
-  /// The affected runner; `nil` for a change of a node.
+  /// The affected runner; `nil` for a change of a node or schedule.
   public var runner: RunnerName?
   /// The previous owner of a moved or removed runner.
   public var former: NodeName?

@@ -18,10 +18,11 @@ actor EventWatches {
 
   /// One long poll and its waiters.
   private struct Watch {
+    /// The encoded request, as in `joinable`.
     let key: [UInt8]
     /// No matching event lies before these positions.
     var positions: ClusterCursor
-    var waiting = 0
+    var waiterCount = 0
     let ended: Waiters
     var isRunning = true
     var update: Update?
@@ -31,7 +32,7 @@ actor EventWatches {
   private let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var watches: [UInt64: Watch] = [:]
-  private var lastNumber: UInt64 = 0
+  private var lastWatchID: UInt64 = 0
   /// The watches that callers may join, keyed by the encoded request so that caller IDs compare by bytes.
   private var joinable: [[UInt8]: UInt64] = [:]
 
@@ -48,16 +49,17 @@ actor EventWatches {
     _ request: LogRequest, after positions: ClusterCursor, within time: Duration, search: @escaping Search
   ) async -> Update? {
     let key = request.wireBytes
+    // Join only a watch that is not ahead of the caller, which would otherwise miss the events in between.
     let running = joinable[key].flatMap { positions.reaches(watches[$0]!.positions) ? $0 : nil }
-    let number = running ?? begin(request, from: positions, key, search)
-    watches[number]!.waiting += 1
-    await watches[number]!.ended.waitUnlessCancelled(while: { watches[number]!.isRunning }, atMost: time)
-    watches[number]!.waiting -= 1
-    let watch = watches[number]!
-    if watch.waiting == 0 {
+    let watchID = running ?? begin(request, from: positions, key, search)
+    watches[watchID]!.waiterCount += 1
+    await watches[watchID]!.ended.waitUnlessCancelled(while: { watches[watchID]!.isRunning }, atMost: time)
+    watches[watchID]!.waiterCount -= 1
+    let watch = watches[watchID]!
+    if watch.waiterCount == 0 {
       watch.task?.cancel()
-      end(number)
-      watches[number] = nil
+      end(watchID)
+      watches[watchID] = nil
     }
     return watch.isRunning ? Update(node: request.node, events: [], positions: watch.positions) : watch.update
   }
@@ -65,29 +67,29 @@ actor EventWatches {
   private func begin(
     _ request: LogRequest, from start: ClusterCursor, _ key: [UInt8], _ search: @escaping Search
   ) -> UInt64 {
-    lastNumber += 1
-    let number = lastNumber
-    watches[number] = Watch(key: key, positions: start, ended: Waiters(on: loop))
+    lastWatchID += 1
+    let watchID = lastWatchID
+    watches[watchID] = Watch(key: key, positions: start, ended: Waiters(on: loop))
     // This may replace a watch that is ahead of this caller; that one keeps running for its own waiters.
-    joinable[key] = number
-    watches[number]!.task = Task(executorPreference: loop) { await self.run(number, request, search) }
-    return number
+    joinable[key] = watchID
+    watches[watchID]!.task = Task(executorPreference: loop) { await self.run(watchID, request, search) }
+    return watchID
   }
 
-  private func run(_ number: UInt64, _ request: LogRequest, _ search: Search) async {
-    while let start = watches[number]?.positions, !Task.isCancelled {
+  private func run(_ watchID: UInt64, _ request: LogRequest, _ search: Search) async {
+    while let start = watches[watchID]?.positions, !Task.isCancelled {
       let update = await search(request, start)
-      watches[number]?.update = update
+      watches[watchID]?.update = update
       guard let update, update.events.isEmpty else { break }
-      watches[number]?.positions = update.positions
+      watches[watchID]?.positions = update.positions
     }
-    end(number)
+    end(watchID)
   }
 
-  private func end(_ number: UInt64) {
-    guard let watch = watches[number] else { return }
-    watches[number]!.isRunning = false
+  private func end(_ watchID: UInt64) {
+    guard let watch = watches[watchID] else { return }
+    watches[watchID]!.isRunning = false
     watch.ended.resumeAll()
-    if joinable[watch.key] == number { joinable[watch.key] = nil }
+    if joinable[watch.key] == watchID { joinable[watch.key] = nil }
   }
 }

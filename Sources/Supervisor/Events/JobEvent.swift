@@ -68,12 +68,12 @@ public struct JobEvent: Hashable, Sendable {
     at = time
     self.node = node
     self.attempt = attempt
-    self.reason = Self.line(reason)
-    self.who = Self.line(who)
+    self.reason = Self.singleLine(reason)
+    self.who = Self.singleLine(who)
   }
 
   /// Truncates text and replaces its control characters with spaces.
-  private static func line(_ text: String) -> String {
+  private static func singleLine(_ text: String) -> String {
     let short = text.shortened(toBytes: maximumReasonBytes)
     guard short.utf8.contains(where: { $0 < 0x20 || $0 == 0x7F }) else { return short }
     return String(decoding: short.utf8.map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 }, as: UTF8.self)

@@ -19,7 +19,7 @@ public actor JobFeed {
   private var updates: [Update] = []
   /// The job's final event, held back until all output has been delivered.
   private var end: LoggedEvent?
-  private var isOver = false
+  private var hasDeliveredEnd = false
 
   /// The timeout of one long poll, after which it is repeated.
   private static let pollTimeout = Duration.seconds(30)
@@ -40,14 +40,14 @@ public actor JobFeed {
 
   /// Waits for what comes next; `nil` once the job has ended, or the task is cancelled.
   public func next() async throws(SupervisorError) -> Update? {
-    while updates.isEmpty, !isOver, !Task.isCancelled {
+    while updates.isEmpty, !hasDeliveredEnd, !Task.isCancelled {
       if let end {
         if end.event.kind != .deleted {
           let part = try await output(waiting: .zero)
           advanceOffsets(part)
           if !part.isEmpty { return .output(part) }
         }
-        isOver = true
+        hasDeliveredEnd = true
         return .event(end)
       }
       try await wait()
@@ -55,7 +55,7 @@ public actor JobFeed {
     return updates.isEmpty ? nil : updates.removeFirst()
   }
 
-  private enum Found: Sendable {
+  private enum PollResult: Sendable {
     case events(RunnerRegistry.EventPage)
     case output(OutputPart)
     case failed(SupervisorError)
@@ -64,7 +64,7 @@ public actor JobFeed {
   /// Polls events and output concurrently and takes the first response; the next call repeats the other request.
   private func wait() async throws(SupervisorError) {
     let (registry, cursor, filter) = (registry, cursor, filter)
-    let found = await withTaskGroup(of: Found.self) { group in
+    let found = await withTaskGroup(of: PollResult.self) { group in
       group.addTask {
         do throws(SupervisorError) {
           return .events(try await registry.events(after: cursor, filter, limit: 100, waiting: Self.pollTimeout))
@@ -115,9 +115,9 @@ public actor JobFeed {
 
   /// Requests the next output without advancing the offsets.
   private func output(waiting time: Duration) async throws(SupervisorError) -> OutputPart {
-    var asked = request
-    asked.waitMilliseconds = Int(time / .milliseconds(1))
-    return try await registry.output(id, of: scope, asked)
+    var longPoll = request
+    longPoll.waitMilliseconds = Int(time / .milliseconds(1))
+    return try await registry.output(id, of: scope, longPoll)
   }
 
   private func advanceOffsets(_ part: OutputPart) {

@@ -32,6 +32,7 @@ public struct JobMinute: Hashable, Sendable {
 }
 
 /// A node's job statistics for the last hour, in constant memory. They are lost on restart.
+/// Unrelated to the history of a single job, which is a list of `JobEvent`.
 struct JobHistory: Sendable {
   /// The number of minutes kept, including the current one.
   static let minutes = 60
@@ -42,7 +43,7 @@ struct JobHistory: Sendable {
   /// The first start of a job.
   /// - Parameter waited: milliseconds.
   mutating func started(at time: Timestamp, waited: Int64) {
-    change(time) { minute in
+    updateMinute(at: time) { minute in
       minute.started += 1
       minute.waitedMilliseconds += Int(max(0, waited))
     }
@@ -50,7 +51,7 @@ struct JobHistory: Sendable {
 
   /// - Parameter ran: milliseconds; `nil` for a job that never ran.
   mutating func ended(at time: Timestamp, isCompleted: Bool, ran: Int64?) {
-    change(time) { minute in
+    updateMinute(at: time) { minute in
       if isCompleted { minute.completed += 1 } else { minute.failed += 1 }
       guard let ran else { return }
       minute.ran += 1
@@ -58,12 +59,12 @@ struct JobHistory: Sendable {
     }
   }
 
-  private mutating func change(_ time: Timestamp, _ body: (inout JobMinute) -> Void) {
+  private mutating func updateMinute(at time: Timestamp, _ body: (inout JobMinute) -> Void) {
     let minute = Self.minute(of: time)
     guard minute >= 0 else { return }
-    let place = minute % Self.minutes
-    if ring[place].minute != minute { ring[place] = JobMinute(minute) }
-    body(&ring[place])
+    let slot = minute % Self.minutes
+    if ring[slot].minute != minute { ring[slot] = JobMinute(minute) }
+    body(&ring[slot])
   }
 
   /// The minutes of the hour until `now` in which something happened.
@@ -114,7 +115,7 @@ extension RunnerRegistry {
       let index = min(minute.minute, last) - minutes[0].minute
       if minutes.indices.contains(index) { minutes[index] = minutes[index] + minute }
     }
-    let quiet = minutes.prefix { $0 == JobMinute($0.minute) }.count
-    return (Array(minutes.dropFirst(min(quiet, minutes.count - 1))), answers.unreachable)
+    let leadingIdleMinutes = minutes.prefix { $0 == JobMinute($0.minute) }.count
+    return (Array(minutes.dropFirst(min(leadingIdleMinutes, minutes.count - 1))), answers.unreachable)
   }
 }

@@ -17,6 +17,7 @@ public final class JobMeasurements: Sendable {
   /// Counts the attempts after a job's first. Written only on the loop.
   private let retries = Atomic<UInt64>(0)
   private let exhaustions = Atomic<UInt64>(0)
+  /// `lastExhausted` in milliseconds since 1970; 0 for none.
   private let lastExhaustion = Atomic<Int64>(0)
   private let adopted = Atomic<UInt64>(0)
   private let history = Mutex(JobHistory())
@@ -38,6 +39,7 @@ public final class JobMeasurements: Sendable {
   /// The number of attempts started, and how many of them were retries.
   public var attempts: (all: UInt64, again: UInt64) {
     let again = retries.load(ordering: .relaxed)
+    // `waiting` has one sample for each first attempt.
     return (waiting.count + again, again)
   }
 

@@ -45,6 +45,7 @@ public final class ControlGroups: Sendable {
       if let memoryBytes {
         settings = [("memory.max", "\(memoryBytes)"), ("memory.oom.group", "1"), ("memory.swap.max", "0")]
       }
+      // The quota and its period, in microseconds.
       if let processors { settings.append(("cpu.max", "\(Int(processors * 100_000)) 100000")) }
       if let processes { settings.append(("pids.max", "\(processes)")) }
       return settings
@@ -55,6 +56,7 @@ public final class ControlGroups: Sendable {
   public let path: String
   /// Whether each job's processes are counted and bounded (`pids.max`), also without a limit of its executor.
   public let boundsProcesses: Bool
+  /// An open descriptor of `path`.
   private let directory: Int32
 
   /// Creates the parent group of all jobs inside this process's group and kills any orphans that a previous run of the
@@ -65,13 +67,13 @@ public final class ControlGroups: Sendable {
   ///     moves into a sibling of the jobs' group, since a group with processes cannot delegate controllers.
   /// - Throws: `ControlGroupsUnavailable`.
   public convenience init(instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
-    try self.init(in: try Self.own(), instance: instance, controllers: controllers)
+    try self.init(in: try Self.ownGroupPath(), instance: instance, controllers: controllers)
   }
 
   /// - Parameter parent: the directory of a group.
   init(in parent: String, instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
     path = "\(parent)/hero-jobs-\(instance.prefix(16))"
-    boundsProcesses = Self.enablesPids(controllers, in: parent)
+    boundsProcesses = Self.tryEnablingPids(controllers, in: parent)
     let controllers = boundsProcesses ? controllers.union(["pids"]) : controllers
     if !controllers.isEmpty { try Self.enable(controllers, in: parent) }
     guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw .cannot("make \(path)") }
@@ -81,7 +83,7 @@ public final class ControlGroups: Sendable {
       rmdir(path)
       throw ControlGroupsUnavailable(reason: "the kernel has no cgroup.kill (Linux 5.14)")
     }
-    clear()
+    removeLeftoverGroups()
     if !controllers.isEmpty { try Self.enable(controllers, in: path) }
   }
 
@@ -91,7 +93,8 @@ public final class ControlGroups: Sendable {
   public func remove() { rmdir(path) }
 
   /// The group that this process is in, as a directory.
-  private static func own() throws(ControlGroupsUnavailable) -> String {
+  private static func ownGroupPath() throws(ControlGroupsUnavailable) -> String {
+    // The line for cgroup v2 is "0::PATH" (cgroups(7)).
     guard let group = KernelFiles.lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::/") })?.dropFirst(3) else {
       throw ControlGroupsUnavailable(reason: "this system has no cgroup v2")
     }
@@ -106,7 +109,7 @@ public final class ControlGroups: Sendable {
       let below = root == "/" ? group : group.dropFirst(root.count)
       var path = below == "/" || below.isEmpty ? String(mount) : "\(mount)\(below)"
       // This process inherited the group that an earlier node had moved into.
-      if path.hasSuffix("/hero-node") { path.removeLast(10) }
+      if path.hasSuffix("/hero-node") { path.removeLast("/hero-node".count) }
       guard !path.contains("/../"), access("\(path)/cgroup.procs", F_OK) == 0 else { continue }
       return path
     }
@@ -116,7 +119,7 @@ public final class ControlGroups: Sendable {
 
   /// Tries to enable `pids` even if no executor needs it, and returns whether it is usable. Fails if the group contains
   /// processes other than the node's.
-  private static func enablesPids(_ controllers: Set<String>, in group: String) -> Bool {
+  private static func tryEnablingPids(_ controllers: Set<String>, in group: String) -> Bool {
     controllers.contains("pids") || (try? enable(controllers.union(["pids"]), in: group)) != nil
   }
 
@@ -152,8 +155,8 @@ public final class ControlGroups: Sendable {
     }
   }
 
-  /// Kills the processes in all job groups and removes the groups.
-  private func clear() {
+  /// Kills the processes in all job groups and removes the groups. Gives up after about a second.
+  private func removeLeftoverGroups() {
     for attempt in 0..<200 {
       let names = KernelFiles.directories(in: path)
       if names.isEmpty { return }
@@ -217,6 +220,7 @@ public final class ControlGroups: Sendable {
       throw error
     }
     let opened = hero_open_directory(directory, name.bytes)
+    // Renumber it to 16 or above: see `Group.descriptor`.
     let descriptor = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 16)
     let code = errno
     if opened >= 0 { close(opened) }

@@ -12,6 +12,7 @@ final class ExecPipe: @unchecked Sendable {
 
   /// Creates the pipe. Call on the loop.
   init(on loop: EventLoop) throws(UVError) {
+    // End 0 is the read end.
     let ends = try PipeStream.make(ourEnd: 0, on: loop)
     pipe = ends.ours
     // A high number: see `ChildProcess.Options.inherited`.

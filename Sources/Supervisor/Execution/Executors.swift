@@ -33,7 +33,7 @@ public struct ProcessExecutor: Sendable {
   ) throws(InvalidExecutor) {
     func refusal(_ reason: String) -> InvalidExecutor { InvalidExecutor(executor: configuration.name, reason: reason) }
     self.configuration = configuration
-    wrapper = try Self.located(configuration.wrapper, in: searchPath, for: configuration.name)
+    wrapper = try Self.resolveProgram(configuration.wrapper, in: searchPath, for: configuration.name)
     let isRoot = geteuid() == 0
     // Without capabilities root would still own the system's files.
     let user = configuration.user ?? (isRoot && configuration.sandbox != nil ? "nobody" : nil)
@@ -64,7 +64,7 @@ public struct ProcessExecutor: Sendable {
 
   /// Resolves a wrapper's program once. A wrapper is a security boundary, so neither the job's `PATH` nor a later
   /// change of the node's may affect it.
-  private static func located(
+  private static func resolveProgram(
     _ wrapper: [String], in searchPath: String, for executor: ExecutorName
   ) throws(InvalidExecutor) -> [String] {
     guard let name = wrapper.first else { return [] }
@@ -103,10 +103,10 @@ public struct ProcessExecutor: Sendable {
     }
   }
 
-  private static func fill(_ mark: String, in word: String, with value: String) -> String {
+  private static func fill(_ placeholder: String, in word: String, with value: String) -> String {
     // Fast path: nearly every word equals the placeholder or contains none, and Swift's search takes 20 µs.
-    if word.isExactly(mark) { return value }
-    return word.utf8.contains(UInt8(ascii: "{")) ? word.replacing(mark, with: value) : word
+    if word.isExactly(placeholder) { return value }
+    return word.utf8.contains(UInt8(ascii: "{")) ? word.replacing(placeholder, with: value) : word
   }
 
   /// Builds the launcher's instructions for one job.

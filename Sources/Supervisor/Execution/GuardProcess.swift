@@ -20,16 +20,16 @@ public enum GuardProcess {
     var launchers: Set<Int32> = []
     var line: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 4096)
-    var end: Int64?
+    var killDeadline: Int64?
     while true {
-      if let deadline = end {
+      if let deadline = killDeadline {
         // Pending input takes precedence over the deadline. The short timeout detects a system suspend promptly.
         let left = min(max(0, deadline - nowMilliseconds), 250)
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
           Orphans.kill(instance: instance, launchers: launchers)
-          end = nil
+          killDeadline = nil
           continue
         }
       }
@@ -42,7 +42,7 @@ public enum GuardProcess {
           continue
         }
         if line.first == UInt8(ascii: "=") {
-          end = Int64(String(decoding: line.dropFirst(), as: UTF8.self))
+          killDeadline = Int64(String(decoding: line.dropFirst(), as: UTF8.self))
         } else if let pid = Int32(String(decoding: line.dropFirst(), as: UTF8.self)), pid > 1 {
           if line.first == UInt8(ascii: "+") { launchers.insert(pid) } else { launchers.remove(pid) }
         }

@@ -32,10 +32,13 @@ actor JobProcess {
   nonisolated let pid: Int32
 
   private let child: ChildProcess
-  private let order: MemoryFile
+  /// Holds the `LaunchOrder`; the launcher writes its `LaunchReport` into it.
+  private let orderFile: MemoryFile
   private let group: ControlGroups.Group?
+  /// The job's program without arguments, for error messages.
   private let command: String
   private let cpuSeconds: Int?
+  /// The time between SIGTERM and the kill of all processes.
   private let killGrace: Duration
   private var stdout: OutputCapture
   private var stderr: OutputCapture
@@ -47,13 +50,14 @@ actor JobProcess {
   nonisolated let outputSignal: ChangeSignal
   /// After `run`: whether processes of the job may have outlived the launcher.
   private(set) var hasSurvivors = false
-  private let streams: Waiters
+  /// Resumed when a stream ends, and when unstored output appears or reaches `flushThreshold`.
+  private let outputWaiters: Waiters
   private let execPipe: ExecPipe?
   private var spool = OutputSpool()
   /// Whether the store may have some of the output.
   private var hasPieces = false
   /// Bytes that were written since `keepOutput`.
-  private var newBytes = 0
+  private var unstoredBytes = 0
   /// This much new output is flushed immediately; less is flushed after a second.
   private static var flushThreshold: Int { 65_536 }
 
@@ -69,7 +73,7 @@ actor JobProcess {
     onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) {
     self.loop = loop
-    streams = Waiters(on: loop)
+    outputWaiters = Waiters(on: loop)
     outputSignal = ChangeSignal(on: loop)
     command = order.command[0]
     cpuSeconds = order.limits.cpuSeconds
@@ -78,7 +82,7 @@ actor JobProcess {
     order.hasGroup = group != nil
     order.reportsStart = onExec != nil
     let file = try MemoryFile(try order.encoded(in: directory))
-    self.order = file
+    self.orderFile = file
     var execPipe: ExecPipe?
     do throws(UVError) {
       if onExec != nil { execPipe = try ExecPipe(on: loop) }
@@ -106,8 +110,8 @@ actor JobProcess {
   /// Feeds `input`, collects the output, and returns when the launcher has exited.
   /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
   func run(input: [UInt8]?, timeout: Duration?) async -> JobEnding {
-    collect(child.stdout, isError: false)
-    collect(child.stderr, isError: true)
+    collect(child.stdout, isStderr: false)
+    collect(child.stderr, isStderr: true)
     if let timeout, cause == nil {
       timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
@@ -116,7 +120,7 @@ actor JobProcess {
     let end = await child.exit()
     timer.cancel()
     child.stdin?.close()
-    let report = LaunchReport(from: order, command: command)
+    let report = LaunchReport(from: orderFile, command: command)
     if case .missing = report { hasSurvivors = true }
     if case .failed(let error) = report { return .notStarted(error) }
     if let cause { return cause }
@@ -134,7 +138,7 @@ actor JobProcess {
   /// After `run`: waits for EOF on both output streams.
   /// - Returns: `false` on timeout; a process that is not a descendant of the launcher may still hold a pipe open.
   func outputEnded(within time: Duration) async -> Bool {
-    await streams.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time)
+    await outputWaiters.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time)
   }
 
   /// Releases all resources. Must be the last call.
@@ -143,7 +147,7 @@ actor JobProcess {
     execPipe?.close()
     timer.close()
     child.close()
-    order.close()
+    orderFile.close()
     outputSignal.signal()
   }
 
@@ -158,6 +162,7 @@ actor JobProcess {
   }
 
   private func killAll() {
+    // SIGQUIT tells the launcher to kill every process of the job.
     child.kill(SIGQUIT)
     // A job that runs as the node's user can suspend its launcher, even repeatedly. In that case the launcher itself is
     // killed, and its orphans are reparented to the node.
@@ -187,8 +192,8 @@ actor JobProcess {
   /// Passes new output to `keep` every second or every 64 KiB, until the task is cancelled.
   func spoolOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async {
     while true {
-      await streams.waitUnlessCancelled(while: { newBytes == 0 })
-      await streams.waitUnlessCancelled(while: { newBytes < Self.flushThreshold }, atMost: .seconds(1))
+      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes == 0 })
+      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes < Self.flushThreshold }, atMost: .seconds(1))
       if Task.isCancelled { return }
       do throws(JobStoreError) { try await keepOutput(keep) } catch {
         // The final write includes all output anyway; retry in case the store recovers before then.
@@ -203,9 +208,9 @@ actor JobProcess {
   /// Flushes the output that has not been stored yet.
   /// - Parameter keep: stores the pieces; if it throws, the next call passes that output again.
   func keepOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async throws(JobStoreError) {
-    guard newBytes > 0 else { return }
-    let new = newBytes
-    newBytes = 0
+    guard unstoredBytes > 0 else { return }
+    let new = unstoredBytes
+    unstoredBytes = 0
     var next = spool
     do throws(JobStoreError) {
       let pieces = next.next(stdout, stderr)
@@ -213,7 +218,7 @@ actor JobProcess {
       try await keep(pieces)
       spool = next
     } catch {
-      newBytes += new
+      unstoredBytes += new
       throw error
     }
   }
@@ -229,17 +234,17 @@ actor JobProcess {
     child.stdin?.close()
   }
 
-  private func collect(_ stream: PipeStream?, isError: Bool) {
+  private func collect(_ stream: PipeStream?, isStderr: Bool) {
     guard let stream else { return }
     openStreams += 1
     stream.startReading { [unowned self] event in
       self.assumeIsolated { me in
         guard case .bytes(let bytes) = event else { return me.ended(stream) }
-        if isError { me.stderr.append(bytes) } else { me.stdout.append(bytes) }
+        if isStderr { me.stderr.append(bytes) } else { me.stdout.append(bytes) }
         me.outputSignal.signal()
-        let known = me.newBytes
-        me.newBytes += bytes.count
-        if known == 0 || known < Self.flushThreshold && me.newBytes >= Self.flushThreshold { me.streams.resumeAll() }
+        let before = me.unstoredBytes
+        me.unstoredBytes += bytes.count
+        if before == 0 || before < Self.flushThreshold && me.unstoredBytes >= Self.flushThreshold { me.outputWaiters.resumeAll() }
       }
     }
   }
@@ -248,6 +253,6 @@ actor JobProcess {
     guard !stream.isClosed else { return }
     stream.close()
     openStreams -= 1
-    streams.resumeAll()
+    outputWaiters.resumeAll()
   }
 }

@@ -24,12 +24,13 @@ struct LaunchOrder: Sendable {
   var environment: [String] = []
 
   static let version: UInt64 = 3
-  static let headSize = 25 * 8
+  /// The header consists of 25 fields of 64 bits.
+  static let headerSize = 25 * 8
   /// The byte offset of the `LaunchReport` in the header.
   static let reportOffset = 18 * 8
-  private static let unset = UInt64.max
+  private static let unsetLimit = UInt64.max
   /// Added to the node's nice value, so that jobs run at a lower priority.
-  static let priority: UInt64 = 5
+  static let niceIncrement: UInt64 = 5
   /// `oom_score_adj` of a job, unless the node's is higher, so that the OOM killer picks jobs first.
   static let oomScore: UInt64 = 500
 
@@ -40,12 +41,13 @@ struct LaunchOrder: Sendable {
     /// `struct sock_filter`, 8 bytes each.
     var filter: [UInt8]
     var hasNetwork: Bool
-    /// Whether the node is not root and so needs a user namespace for all that.
+    /// Whether the node is not root and so needs a user namespace to build the sandbox.
     var hasUserNamespace: Bool
     /// The size limit for all in-memory files together.
     var memoryBytes: Int
   }
 
+  /// The `FLAG_*` bits of launcher.h.
   private var flags: UInt64 {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
     if reportsStart { flags |= 128 }
@@ -57,13 +59,14 @@ struct LaunchOrder: Sendable {
   /// - Parameter directory: where the job starts, which its sandbox contains.
   /// - Throws: `UVError.invalid` if a string contains a NUL byte, which would split it in two.
   func encoded(in directory: String) throws(UVError) -> [UInt8] {
+    // "w" is `MOUNT_OWN`: the job's directory, writable.
     let mounts = sandbox.map { $0.mounts + ["w\(directory)"] } ?? []
     let filter = sandbox?.filter ?? []
     let groups = [wrapper, wrapperEnvironment, mounts, command, environment]
     guard !groups.joined().contains(where: \.hasZeroByte) else {
       throw UVError(code: UVError.invalid, operation: "run \(command[0])")
     }
-    let size = groups.joined().reduce(Self.headSize + filter.count) { $0 + $1.utf8.count + 1 }
+    let size = groups.joined().reduce(Self.headerSize + filter.count) { $0 + $1.utf8.count + 1 }
     var bytes: [UInt8] = []
     bytes.reserveCapacity(size)
     func append(_ number: UInt64) { withUnsafeBytes(of: number) { bytes.append(contentsOf: $0) } }
@@ -73,14 +76,14 @@ struct LaunchOrder: Sendable {
     append(UInt64(identity?.uid ?? geteuid()))
     append(UInt64(identity?.gid ?? getegid()))
     for limit in [limits.memoryBytes, limits.cpuSeconds, limits.openFiles, limits.processes] {
-      append(limit.map(UInt64.init) ?? Self.unset)
+      append(limit.map(UInt64.init) ?? Self.unsetLimit)
     }
-    append(Self.priority)
+    append(Self.niceIncrement)
     append(Self.oomScore)
     append(UInt64(sandbox?.memoryBytes ?? 0))
     for group in groups { append(UInt64(group.count)) }
     append(UInt64(filter.count / 8))
-    bytes.append(contentsOf: repeatElement(0, count: Self.headSize - bytes.count))
+    bytes.append(contentsOf: repeatElement(0, count: Self.headerSize - bytes.count))
     for string in groups.joined() {
       bytes.append(contentsOf: string.utf8)
       bytes.append(0)

@@ -25,11 +25,13 @@ enum LaunchReport: Hashable, Sendable {
     let numbers = bytes.withUnsafeBytes { bytes in
       (0..<5).map { bytes.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self) }
     }
-    if numbers[0] != 0 {
+    let (failedStep, errorCode) = (numbers[0], numbers[1])
+    let (hasEnded, waitStatus, hasSurvivors) = (numbers[2] != 0, numbers[3], numbers[4] != 0)
+    if failedStep != 0 {
       self = .failed(
-        UVError(errno: Int32(truncatingIfNeeded: numbers[1]), operation: Self.operation(numbers[0], command)))
-    } else if numbers[2] != 0 {
-      self = .ended(ExitStatus(waitStatus: Int32(truncatingIfNeeded: numbers[3])), hasSurvivors: numbers[4] != 0)
+        UVError(errno: Int32(truncatingIfNeeded: errorCode), operation: Self.operation(failedStep, command)))
+    } else if hasEnded {
+      self = .ended(ExitStatus(waitStatus: Int32(truncatingIfNeeded: waitStatus)), hasSurvivors: hasSurvivors)
     } else {
       self = .missing
     }

@@ -12,6 +12,7 @@ public final class Launcher: Sendable {
 
   /// The absolute path, which is appended to an executor's wrapper command.
   let path: String
+  /// An open descriptor of the executable.
   private let program: Int32
   /// A pipe whose write end only the node holds, so that every launcher sees EOF when the node exits.
   private let livenessPipe: (read: Int32, write: Int32)
@@ -72,6 +73,7 @@ public final class Launcher: Sendable {
     order: MemoryFile, id: JobID, directory: String, stdin: ChildProcess.Stream, group: ControlGroups.Group?,
     execPipe: ExecPipe?
   ) -> ChildProcess.Options {
+    // These become descriptors 3 to 7 (launcher.h), so 5 is the launcher itself. -1 stands in for a missing group.
     var inherited = [order.descriptor, livenessPipe.read, program]
     if group != nil || execPipe != nil { inherited.append(group?.descriptor ?? -1) }
     if let execPipe { inherited.append(execPipe.descriptor) }

@@ -3,12 +3,12 @@
 struct OutputCapture {
   /// The first bytes.
   private(set) var head: [UInt8] = []
-  /// The latest bytes after the head. The buffer may exceed `endLimit`, so that it rarely needs compacting.
-  private var rest: [UInt8] = []
+  /// The latest bytes after the head. The buffer may exceed `tailLimit`, so that it rarely needs compacting.
+  private var tailBuffer: [UInt8] = []
   /// The total number of bytes written, including dropped ones.
   private(set) var count = 0
   private let limit: Int
-  private let endLimit: Int
+  private let tailLimit: Int
 
   /// How much of the tail is available for error messages, regardless of the limit.
   private static let explanationBytes = 4096
@@ -16,40 +16,40 @@ struct OutputCapture {
   init(limit: Int) {
     self.limit = limit
     // With a limit below one page, keep only the head.
-    endLimit = limit < 4096 ? 0 : min(limit / 4, 65_536)
+    tailLimit = limit < 4096 ? 0 : min(limit / 4, 65_536)
   }
 
   mutating func append(_ chunk: UnsafeRawBufferPointer) {
     count += chunk.count
-    let first = min(chunk.count, limit - endLimit - head.count)
+    let first = min(chunk.count, limit - tailLimit - head.count)
     head.append(contentsOf: chunk.prefix(first))
     guard first < chunk.count else { return }
-    let capacity = max(endLimit, Self.explanationBytes)
-    rest.append(contentsOf: chunk.dropFirst(first).suffix(capacity))
-    if rest.count > 2 * capacity { rest.removeFirst(rest.count - capacity) }
+    let capacity = max(tailLimit, Self.explanationBytes)
+    tailBuffer.append(contentsOf: chunk.dropFirst(first).suffix(capacity))
+    if tailBuffer.count > 2 * capacity { tailBuffer.removeFirst(tailBuffer.count - capacity) }
   }
 
   /// How many bytes are not kept.
   var dropped: Int { max(0, count - limit) }
   /// The retained tail.
-  var end: ArraySlice<UInt8> { rest.suffix(min(endLimit, count - head.count)) }
+  var end: ArraySlice<UInt8> { tailBuffer.suffix(min(tailLimit, count - head.count)) }
   var bytes: [UInt8] { end.isEmpty ? head : head + end }
 
   /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.
   var text: String {
     guard dropped > 0 else { return String(decoding: bytes, as: UTF8.self) }
-    let first = String(decoding: head.dropLast(Self.incompleteEnd(of: head)), as: UTF8.self)
-    let last = String(decoding: Self.fromCharacter(end), as: UTF8.self)
+    let first = String(decoding: head.dropLast(Self.incompleteSuffixLength(of: head)), as: UTF8.self)
+    let last = String(decoding: Self.droppingPartialCharacter(end), as: UTF8.self)
     return "\(first)\n[output cut: \(dropped) bytes beyond max_output_bytes (\(limit)) were dropped]\n\(last)"
   }
 
   /// Returns at most the last `maximum` bytes as text, trimmed of white space and starting at a character boundary.
   func end(maximum: Int = OutputCapture.explanationBytes) -> String {
-    // `rest` is contiguous with the head as long as nothing was discarded from it.
-    let isWhole = count == head.count + rest.count
-    let last = isWhole ? head.suffix(maximum) + rest : rest[...]
+    // `tailBuffer` is contiguous with the head as long as nothing was discarded from it.
+    let isWhole = count == head.count + tailBuffer.count
+    let last = isWhole ? head.suffix(maximum) + tailBuffer : tailBuffer[...]
     let isCut = last.count > maximum || dropped > 0 || head.count > maximum
-    let part = isCut ? Self.fromCharacter(last.suffix(maximum)) : last.suffix(maximum)
+    let part = isCut ? Self.droppingPartialCharacter(last.suffix(maximum)) : last.suffix(maximum)
     let trimmed = part.drop(while: Self.isSpace)
     let stop = trimmed.lastIndex { !Self.isSpace($0) } ?? trimmed.startIndex - 1
     let text = String(decoding: trimmed[trimmed.startIndex..<stop + 1], as: UTF8.self)
@@ -59,12 +59,12 @@ struct OutputCapture {
   private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
 
   /// Drops leading UTF-8 continuation bytes, of which a character has at most three (RFC 3629).
-  private static func fromCharacter(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+  private static func droppingPartialCharacter(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     bytes.dropFirst(bytes.prefix(3).prefix { $0 & 0xC0 == 0x80 }.count)
   }
 
   /// Returns the length of an incomplete UTF-8 sequence at the end of `bytes`.
-  private static func incompleteEnd(of bytes: [UInt8]) -> Int {
+  private static func incompleteSuffixLength(of bytes: [UInt8]) -> Int {
     for (index, byte) in bytes.suffix(3).reversed().enumerated() where byte & 0xC0 != 0x80 {
       let size = byte < 0xC0 ? 1 : byte < 0xE0 ? 2 : byte < 0xF0 ? 3 : 4
       return size > index + 1 ? index + 1 : 0

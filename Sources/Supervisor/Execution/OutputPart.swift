@@ -52,19 +52,20 @@ public struct OutputPart: Hashable, Sendable {
 extension OutputRequest {
   /// Extracts the requested range from `output`.
   func part(of output: JobOutput, attempt: Int, isFinal: Bool) -> OutputPart {
-    let isNew = self.attempt != 0 && self.attempt != attempt
-    func stream(_ bytes: [UInt8], _ dropped: Int, end: Int, from known: Int?) -> OutputPart.Stream {
-      guard let known else { return OutputPart.Stream() }
+    let isOtherAttempt = self.attempt != 0 && self.attempt != attempt
+    // `bytes` is the stream's head followed by a tail of `end` bytes; `dropped` bytes are missing between the two.
+    func stream(_ bytes: [UInt8], _ dropped: Int, end: Int, from requestedOffset: Int?) -> OutputPart.Stream {
+      guard let requestedOffset else { return OutputPart.Stream() }
       // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
-      let gap = bytes.count - end
-      let place = known <= gap ? known : max(gap, min(known - dropped, bytes.count))
-      let start = tail.map { max(end > 0 ? gap : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isNew ? 0 : place)
-      let stop = min(start + limit, start < gap ? gap : bytes.count)
+      let headLength = bytes.count - end
+      let place = requestedOffset <= headLength ? requestedOffset : max(headLength, min(requestedOffset - dropped, bytes.count))
+      let start = tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isOtherAttempt ? 0 : place)
+      let stop = min(start + limit, start < headLength ? headLength : bytes.count)
       // If the tail was dropped, one last jump of the offset remains to be reported.
-      let skipsGap = start == gap && (end > 0 || isFinal)
+      let skipsDropped = start == headLength && (end > 0 || isFinal)
       return OutputPart.Stream(
-        offset: start > gap || skipsGap ? start + dropped : start, bytes: Array(bytes[start..<stop]),
-        isAtEnd: stop == bytes.count && (dropped == 0 || end > 0 || skipsGap || !isFinal), dropped: dropped)
+        offset: start > headLength || skipsDropped ? start + dropped : start, bytes: Array(bytes[start..<stop]),
+        isAtEnd: stop == bytes.count && (dropped == 0 || end > 0 || skipsDropped || !isFinal), dropped: dropped)
     }
     return OutputPart(
       attempt: attempt, isFinal: isFinal,

@@ -5,16 +5,16 @@ extension ProcessExecutor {
   /// - Parameter variables: the complete environment that the process would get.
   /// - Throws: `SupervisorError.invalidJob` with the field and what it must be.
   func check(_ job: Job, _ variables: [VariableName: String]) throws(SupervisorError) {
-    if configuration.payload == .argument { try Self.check("payload", job.payload, "an argument") }
-    try Self.check("caller_id", job.callerID, "an environment variable", named: Job.callerVariable)
-    try Self.check("context_id", job.contextID, "an environment variable", named: Job.contextVariable)
+    if configuration.payload == .argument { try Self.check("payload", job.payload, passedAs: "an argument") }
+    try Self.check("caller_id", job.callerID, passedAs: "an environment variable", named: Job.callerVariable)
+    try Self.check("context_id", job.contextID, passedAs: "an environment variable", named: Job.contextVariable)
     for (name, value) in job.environment {
       // A peer may still accept names that this node's API rejects.
       let bytes = name.rawValue.utf8
       if bytes.isEmpty || bytes.contains(UInt8(ascii: "=")) || bytes.contains(0) {
         throw .invalidJob(field: "env_vars", reason: "names must not be empty or contain '=' or NUL")
       }
-      try Self.check("env_vars.\(name)", value, "an environment variable", named: name)
+      try Self.check("env_vars.\(name)", value, passedAs: "an environment variable", named: name)
     }
     let words = command(for: job, payloadFile: nil)
     guard words.allSatisfy({ $0.utf8.count < ArgumentLimit.stringBytes }) else {
@@ -23,22 +23,22 @@ extension ProcessExecutor {
         reason: "must be shorter: an argument with it would have more than \(ArgumentLimit.stringBytes - 1) bytes")
     }
     let arguments = words.reduce(0) { $0 + ArgumentLimit.size($1) }
-    let all = variables.reduce(arguments) { $0 + ArgumentLimit.size($1.key.rawValue) + ArgumentLimit.size($1.value) }
+    let total = variables.reduce(arguments) { $0 + ArgumentLimit.size($1.key.rawValue) + ArgumentLimit.size($1.value) }
     let capacity = ArgumentLimit().bytes
-    guard all > capacity else { return }
-    let shares = [
+    guard total > capacity else { return }
+    let bytesByField = [
       ("env_vars", job.environment.values.reduce(0) { $0 + ArgumentLimit.size($1) }),
       ("caller_id", job.callerID.utf8.count), ("context_id", job.contextID.utf8.count),
       ("payload", configuration.payload == .argument ? arguments : 0),
     ]
     throw .invalidJob(
-      field: shares.max { $0.1 < $1.1 }!.0,
+      field: bytesByField.max { $0.1 < $1.1 }!.0,
       reason:
-        "must be smaller: a process can be given \(capacity) bytes of arguments and variables, and these are \(all)")
+        "must be smaller: a process can be given \(capacity) bytes of arguments and variables, and these are \(total)")
   }
 
   private static func check(
-    _ field: String, _ text: String, _ what: String, named name: VariableName? = nil
+    _ field: String, _ text: String, passedAs what: String, named name: VariableName? = nil
   ) throws(SupervisorError) {
     if text.utf8.contains(0) { throw .invalidJob(field: field, reason: "must not contain NUL, it becomes \(what)") }
     // `NAME=`, and the NUL at the end.

@@ -20,10 +20,11 @@ public actor ProcessGuard {
   private var isSweepDue = false
   /// The most recently scheduled scan for orphans. It starts after the previous one has finished.
   private var sweep: Task<Void, Never>?
+  /// Restarts the guard process when it exits.
   private var replacement: Task<Void, Never>?
   private var isClosed = false
   /// Whether this process is a subreaper yet. Until then, its other children cannot be orphans of jobs.
-  private var isAdopting = false
+  private var isSubreaper = false
   /// The deadline for running jobs, if a lease sets one.
   private var killDeadline: ContinuousClock.Instant?
 
@@ -35,10 +36,10 @@ public actor ProcessGuard {
     self.logger = logger
   }
 
-  /// Starts the guard process and adopts orphans from now on.
+  /// Starts the guard process and makes this process the subreaper of orphaned descendants.
   public func start() throws(UVError) {
     loop.adoptOrphans()
-    isAdopting = true
+    isSubreaper = true
     childSignals = try SignalSource(SIGCHLD, on: loop) { [unowned self] in
       self.assumeIsolated { $0.scheduleSweep() }
     }
@@ -155,8 +156,8 @@ public actor ProcessGuard {
   /// Kills and reaps the descendants of killed launchers. They are reparented one generation at a time and may keep
   /// forking, so the scan repeats until none remain, for at most a second.
   func killOrphans() async {
-    guard isAdopting else { return }
-    wakeStopped()
+    guard isSubreaper else { return }
+    resumeStoppedLaunchers()
     let deadline = ContinuousClock.now + .seconds(1)
     var killed: Set<Int32> = []
     while ContinuousClock.now < deadline {
@@ -176,7 +177,7 @@ public actor ProcessGuard {
   }
 
   /// Resumes stopped launchers. A job under the node's user id can stop its launcher, which would then miss its exit.
-  private func wakeStopped() {
+  private func resumeStoppedLaunchers() {
     for pid in launchers {
       var change = siginfo_t()
       if waitid(P_PID, id_t(pid), &change, WSTOPPED | WNOHANG) == 0, change.si_signo != 0 { kill(pid, SIGCONT) }

@@ -4,6 +4,7 @@ import Glibc
 struct ProcessEntry: Hashable, Sendable {
   let pid: Int32
   let parent: Int32
+  /// The ID of its process group.
   let group: Int32
   /// Whether it has ended and waits to be reaped.
   let isZombie: Bool

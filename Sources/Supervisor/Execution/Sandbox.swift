@@ -25,7 +25,7 @@ struct Sandbox: Sendable {
   private static let devices = ["null", "zero", "full", "random", "urandom"].map { "/dev/\($0)" }
 
   /// Mount points that the sandbox provides itself.
-  private static let ownPlaces = ["/", "/dev", "/proc", "/tmp"]
+  private static let ownMountPoints = ["/", "/dev", "/proc", "/tmp"]
 
   /// - Parameter privatePaths: absolute paths that no job may see, such as the node's data directory.
   init(
@@ -38,15 +38,15 @@ struct Sandbox: Sendable {
       guard let real = Self.realPath(path) else {
         throw refusal("cannot let jobs read \(path): \(String(cString: strerror(errno)))")
       }
-      for place in Self.ownPlaces where [path, real].contains(where: { Self.path($0, isIn: place) }) {
+      for place in Self.ownMountPoints where [path, real].contains(where: { Self.path($0, isIn: place) }) {
         throw refusal("cannot let jobs read \(path): a sandbox has its own \(place)")
       }
     }
     // Paths under a system path need no second mount.
-    let further = settings.readablePaths.filter { path in
+    let extraPaths = settings.readablePaths.filter { path in
       !Self.systemPaths.contains { Self.path(path, isIn: $0) }
     }
-    readablePaths = Self.systemPaths.filter { access($0, F_OK) == 0 } + further
+    readablePaths = Self.systemPaths.filter { access($0, F_OK) == 0 } + extraPaths
     // A file that is not there yet has no real path, so both forms count.
     let visible = readablePaths.map { path in (path: path, forms: Set([path, Self.realPath(path) ?? path])) }
     for secret in privatePaths {

@@ -10,8 +10,9 @@ import Glibc
 enum SystemCallFilter {
   /// The compiled filter: `struct sock_filter`, 8 bytes each.
   static func compiled() throws(UVError) -> [UInt8] {
-    // Otherwise libseccomp probes the kernel with seccomp(2), which a systemd unit's filter denies. Everything used
-    // here exists since Linux 4.14, and a sandbox is tested before use.
+    // Without a fixed API level, libseccomp probes the kernel with seccomp(2), which a systemd unit's filter denies.
+    // Everything used here exists since Linux 4.14, and a sandbox is tested before use.
+    // Level 3 stands for the features of that version (seccomp_api_set(3)).
     seccomp_api_set(3)
     guard let context = seccomp_init(hero_allow) else {
       throw UVError(errno: ENOMEM, operation: "make a filter of system calls")
@@ -83,6 +84,7 @@ enum SystemCallFilter {
       "ioperm", "iopl", "vhangup",
     ]
     // The clone(2) flags that create namespaces. CLONE_NEWTIME is omitted: there, its bit is part of the exit signal.
+    // In order: CLONE_NEWNS, NEWCGROUP, NEWUTS, NEWIPC, NEWUSER, NEWPID, NEWNET.
     let namespaces: [UInt64] = [
       0x0002_0000, 0x0200_0000, 0x0400_0000, 0x0800_0000, 0x1000_0000, 0x2000_0000, 0x4000_0000,
     ]
@@ -104,6 +106,7 @@ enum SystemCallFilter {
         Rule(call: call, error: EPERM, arguments: [argument(UInt32(index), UInt64(S_IFMT), is: kind)])
       }
     }
+    // personality(2) changes nothing if its argument is 0xFFFFFFFF.
     let isNotQuery = scmp_arg_cmp(arg: 0, op: SCMP_CMP_NE, datum_a: low32, datum_b: 0)
     return refused.map { Rule(call: $0, error: EPERM) }
       + namespaces.map { Rule(call: "clone", error: EPERM, arguments: [argument(0, $0, is: $0)]) }

@@ -26,12 +26,13 @@ struct TreeRemoval: ~Copyable {
   }
 
   /// The limit on rounds with neither progress nor errors, which happen when names change while they are read.
-  private static var idleRounds: Int { 100 }
+  private static var maximumIdleRounds: Int { 100 }
 
   private let work: WorkDirectory
   private let name: FileName
   private let deadline: ContinuousClock.Instant
   private let entries = EntryBuffer()
+  /// The descriptor of the tree's top directory; -1 until it is opened.
   private var root: Int32 = -1
   /// Directories in the root that are not empty.
   private var pending: [FileName] = []
@@ -59,6 +60,7 @@ struct TreeRemoval: ~Copyable {
     return removal.outcome
   }
 
+  /// - Parameter code: the `errno` value of the first attempt to remove the entry.
   private mutating func run(_ code: Int32) {
     var code = code
     var idle = 0
@@ -71,9 +73,9 @@ struct TreeRemoval: ~Copyable {
       guard code == ENOTEMPTY || code == EEXIST, changes == before else { continue }
       if outcome.refusals > 0 { return }
       idle += 1
-      if idle == Self.idleRounds { break }
+      if idle == Self.maximumIdleRounds { break }
     }
-    if code == 0 || code == ENOENT { outcome.isGone = true } else { refuse(code, []) }
+    if code == 0 || code == ENOENT { outcome.isGone = true } else { recordFailure(code, []) }
   }
 
   /// One round over the tree.
@@ -97,7 +99,7 @@ struct TreeRemoval: ~Copyable {
       case 0: changes += 1
       // A child could not be removed, or the directory was refilled or moved. The next round handles it.
       case ENOENT, ENOTEMPTY, EEXIST: break
-      case let code where outcome.refusals == refusals: refuse(code, [directory])
+      case let code where outcome.refusals == refusals: recordFailure(code, [directory])
       default: break
       }
     }
@@ -105,7 +107,7 @@ struct TreeRemoval: ~Copyable {
   }
 
   /// Removes the entries of an open directory, and adds non-empty subdirectories to `pending`.
-  private mutating func empty(_ directory: Int32, _ place: [FileName]) {
+  private mutating func empty(_ directory: Int32, _ relativePath: [FileName]) {
     while entries.read(directory) {
       while let entry = entries.next() {
         // An attempt looks at all that is left of the tree, so nothing needs to be kept for the next one.
@@ -117,34 +119,34 @@ struct TreeRemoval: ~Copyable {
             pending.append(FileName(copying: entry.name))
             continue
           }
-          code = lift(entry.name, from: directory)
+          code = moveToRoot(entry.name, from: directory)
         }
         switch code {
         case 0: changes += 1
         case ENOENT: break
-        default: refuse(code, place + [FileName(copying: entry.name)])
+        default: recordFailure(code, relativePath + [FileName(copying: entry.name)])
         }
       }
     }
-    if errno != 0 { refuse(errno, place) }
+    if errno != 0 { recordFailure(errno, relativePath) }
   }
 
   /// Renames a directory into the root, where it is pending.
   /// - Returns: 0 on success, otherwise the `errno` value.
-  private mutating func lift(_ name: UnsafePointer<CChar>, from directory: Int32) -> Int32 {
-    let lifted = FileName.random()
-    if renameat(directory, name, root, lifted.bytes) != 0 {
+  private mutating func moveToRoot(_ name: UnsafePointer<CChar>, from directory: Int32) -> Int32 {
+    let newName = FileName.random()
+    if renameat(directory, name, root, newName.bytes) != 0 {
       // The move rewrites the directory's `..`, for which a non-root user needs write permission on it.
       guard errno == EACCES, makeAccessible(name, in: directory) else { return errno }
-      guard renameat(directory, name, root, lifted.bytes) == 0 else { return errno }
+      guard renameat(directory, name, root, newName.bytes) == 0 else { return errno }
     }
-    pending.append(lifted)
+    pending.append(newName)
     return 0
   }
 
   /// Opens a directory in order to empty it. When running as root, also takes ownership of it.
   /// - Returns: a descriptor, or -1. A failure is recorded in `outcome`, unless the directory no longer exists.
-  private mutating func open(_ name: [CChar], in parent: Int32, _ place: [FileName]) -> Int32 {
+  private mutating func open(_ name: [CChar], in parent: Int32, _ relativePath: [FileName]) -> Int32 {
     var descriptor = hero_open_directory(parent, name)
     if descriptor < 0, errno == EACCES, makeAccessible(name, in: parent) {
       descriptor = hero_open_directory(parent, name)
@@ -154,23 +156,24 @@ struct TreeRemoval: ~Copyable {
       // Replaced meanwhile by a file or a link.
       if code == ENOTDIR || code == ELOOP {
         let code = Self.remove(name, in: parent, isDirectory: false)
-        if code == 0 { changes += 1 } else if code != ENOENT { refuse(code, place) }
+        if code == 0 { changes += 1 } else if code != ENOENT { recordFailure(code, relativePath) }
       } else if code != ENOENT {
-        refuse(code, place)
+        recordFailure(code, relativePath)
       }
       return -1
     }
     var file = hero_file()
     let code = hero_describe(descriptor, &file) == 0 ? 0 : errno
+    // Never descend into another mount.
     guard code == 0, work.shares(file) else {
       close(descriptor)
-      refuse(code == 0 ? EBUSY : code, place)
+      recordFailure(code == 0 ? EBUSY : code, relativePath)
       return -1
     }
     // Once root owns the directory, the job's surviving processes cannot refill it, and a sticky bit does not require
     // CAP_FOWNER.
-    let isTaken = geteuid() == 0 && file.owner != 0 && fchown(descriptor, 0, getegid()) == 0
-    if isTaken || file.mode & 0o700 != 0o700 { fchmod(descriptor, 0o700) }
+    let tookOwnership = geteuid() == 0 && file.owner != 0 && fchown(descriptor, 0, getegid()) == 0
+    if tookOwnership || file.mode & 0o700 != 0o700 { fchmod(descriptor, 0o700) }
     return descriptor
   }
 
@@ -197,10 +200,11 @@ struct TreeRemoval: ~Copyable {
     return unlinkat(parent, name, isDirectory ? 0 : AT_REMOVEDIR) == 0 ? 0 : errno
   }
 
-  private mutating func refuse(_ code: Int32, _ place: [FileName]) {
+  /// - Parameter relativePath: the entry's path components below the tree's root; empty for the root itself.
+  private mutating func recordFailure(_ code: Int32, _ relativePath: [FileName]) {
     outcome.refusals += 1
     if outcome.refused == nil {
-      outcome.refused = (([work.path, "\(name)"] + place.map { "\($0)" }).joined(separator: "/"), code)
+      outcome.refused = (([work.path, "\(name)"] + relativePath.map { "\($0)" }).joined(separator: "/"), code)
     }
   }
 }
