@@ -14,7 +14,7 @@ import Testing
       loads.add(one, of: ExactText(caller), within: limit, at: start + time)
     }
     func count(_ jobs: Int, _ bytes: Int, of caller: String = "a", after time: Duration = .zero) {
-      loads.counted(
+      loads.cache(
         CallerLoad(jobs: jobs, bytes: bytes), of: ExactText(caller), before: one, within: limit, took: .milliseconds(1),
         at: start + time)
     }
@@ -34,7 +34,7 @@ import Testing
   @Test func `callers without number take no memory without end`() {
     var loads = CallerLoads()
     for number in 0..<5000 {
-      loads.counted(
+      loads.cache(
         one, of: ExactText("\(number)"), before: one, within: limit, took: .milliseconds(1), at: .now)
     }
     #expect(loads.add(one, of: "4999", within: limit, at: .now) == .accepted)

@@ -165,7 +165,7 @@ struct TreeRemoval: ~Copyable {
     var file = hero_file()
     let code = hero_describe(descriptor, &file) == 0 ? 0 : errno
     // Never descend into another mount.
-    guard code == 0, work.shares(file) else {
+    guard code == 0, work.isOnSameMount(file) else {
       close(descriptor)
       recordFailure(code == 0 ? EBUSY : code, relativePath)
       return -1
@@ -188,7 +188,7 @@ struct TreeRemoval: ~Copyable {
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }
     var file = hero_file()
-    guard hero_describe(descriptor, &file) == 0, work.shares(file) else { return false }
+    guard hero_describe(descriptor, &file) == 0, work.isOnSameMount(file) else { return false }
     return chmod("/proc/self/fd/\(descriptor)", 0o700) == 0
   }
 

@@ -16,13 +16,13 @@ final class WorkDirectory: Sendable {
   ///   belongs to another user.
   init(at path: String) throws(UnusableWorkDirectory) {
     func refusal(_ reason: String) -> UnusableWorkDirectory { UnusableWorkDirectory(path: path, reason: reason) }
-    guard mkdir(path, 0o711) == 0 || errno == EEXIST else { throw refusal("cannot be made: \(Self.text(errno))") }
+    guard mkdir(path, 0o711) == 0 || errno == EEXIST else { throw refusal("cannot be made: \(Self.errorText(errno))") }
     let descriptor = hero_open_directory(AT_FDCWD, path)
     guard descriptor >= 0 else {
       let code = errno
       var status = stat()
       guard lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFDIR else {
-        throw refusal("cannot be opened: \(Self.text(code))")
+        throw refusal("cannot be opened: \(Self.errorText(code))")
       }
       let kind = status.st_mode & S_IFMT == S_IFLNK ? "is a symbolic link" : "is not a directory"
       throw refusal("\(kind); remove it, and the node makes a directory there")
@@ -35,7 +35,7 @@ final class WorkDirectory: Sendable {
       guard file.owner == geteuid() else {
         throw refusal("belongs to uid \(file.owner) and not to the node's own, \(geteuid()); remove it, or chown it")
       }
-      throw refusal("cannot be used: \(Self.text(code))")
+      throw refusal("cannot be used: \(Self.errorText(code))")
     }
     self.path = path
     self.descriptor = descriptor
@@ -46,9 +46,9 @@ final class WorkDirectory: Sendable {
   deinit { close(descriptor) }
 
   /// Whether an open file lies in the same mount.
-  func shares(_ file: hero_file) -> Bool { file.mount == mount && file.device == device }
+  func isOnSameMount(_ file: hero_file) -> Bool { file.mount == mount && file.device == device }
 
-  /// Opens a directory in it.
+  /// Opens a subdirectory.
   /// - Returns: a descriptor, or -1 with `errno`.
   func open(_ name: FileName) -> Int32 { hero_open_directory(descriptor, name.bytes) }
 
@@ -66,7 +66,7 @@ final class WorkDirectory: Sendable {
     return names
   }
 
-  private static func text(_ code: Int32) -> String { String(cString: strerror(code)) }
+  private static func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
 }
 
 /// Why a directory cannot hold the workspaces of a node.

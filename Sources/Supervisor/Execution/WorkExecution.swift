@@ -91,14 +91,14 @@ public actor WorkExecution {
   }
 
   private func run(
-    _ job: Job, by lease: WorkLease, _ executor: ProcessExecutor, in workspace: Workspace, _ file: String?,
+    _ job: Job, by lease: WorkLease, _ executor: ProcessExecutor, in workspace: Workspace, _ payloadFile: String?,
     _ group: ControlGroups.Group?, _ keep: @escaping KeepOutput
   ) async throws(UVError) -> WorkOutcome {
     if let reason = running[lease]?.stopReason { return WorkOutcome(.error(reason)) }
     let readsInput = executor.configuration.payload == .stdin
     let process = try JobProcess(
       executor.order(
-        for: job, payloadFile: file,
+        for: job, payloadFile: payloadFile,
         environment: settings.environment(of: job, executor, runner: lease.runner).map { "\($0.key)=\($0.value)" },
         wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
         groupBoundsProcesses: groups?.boundsProcesses ?? false),
@@ -107,11 +107,11 @@ public actor WorkExecution {
     running[lease]?.process = process
     await processes.add(process.pid)
     if let reason = running[lease]?.stopReason { await process.kill(reason) }
-    let copying = Task(executorPreference: loop) { await process.spoolOutput(keep) }
+    let spooling = Task(executorPreference: loop) { await process.spoolOutput(keep) }
     let ending = await process.run(
       input: readsInput ? Array(job.payload.utf8) : nil,
       timeout: job.timeoutSeconds > 0 ? .milliseconds(Int64((job.timeoutSeconds * 1000).rounded(.up))) : nil)
-    copying.cancel()
+    spooling.cancel()
     await processes.clear(after: process, of: job.id)
     if case .notStarted(let error) = ending { throw error }
     let outcome = await outcome(of: job, ending, process)

@@ -26,6 +26,7 @@ struct Workspace: Sendable {
   private var passesFile: Bool { executor.configuration.payload == .file }
   /// The payload's file, beside the directory and not in it.
   private var payloadName: FileName { FileName("\(name).payload") }
+  /// Its entries in the work directory. `Workspaces.remove` expects the directory last.
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
   /// Creates the resources, in one work item unless the payload is large. Call `remove` afterwards, even on failure.
@@ -59,12 +60,12 @@ struct Workspace: Sendable {
   /// Removes the resources. Returns even if that fails; `Workspaces` retries later.
   func remove(_ group: ControlGroups.Group? = nil) async { await workspaces.remove(names, group) }
 
-  private func makeDirectory(in work: WorkDirectory) throws(UVError) {
-    guard mkdirat(work.descriptor, name.bytes, 0o700) == 0 else {
+  private func makeDirectory(in workDirectory: WorkDirectory) throws(UVError) {
+    guard mkdirat(workDirectory.descriptor, name.bytes, 0o700) == 0 else {
       throw UVError(errno: errno, operation: "mkdir \(path)")
     }
     guard let account = executor.account else { return }
-    let descriptor = work.open(name)
+    let descriptor = workDirectory.open(name)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
     defer { close(descriptor) }
     guard fchown(descriptor, account.uid, account.gid) == 0 else {
@@ -72,10 +73,10 @@ struct Workspace: Sendable {
     }
   }
 
-  private func write(_ payload: String, in work: WorkDirectory) throws(UVError) {
+  private func write(_ payload: String, in workDirectory: WorkDirectory) throws(UVError) {
     let path = "\(workspaces.path)/\(payloadName)"
     let flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC
-    let descriptor = openat(work.descriptor, payloadName.bytes, flags, 0o600)
+    let descriptor = openat(workDirectory.descriptor, payloadName.bytes, flags, 0o600)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
     defer { close(descriptor) }
     try WholeWrite.write(Array(payload.utf8), to: descriptor, "write \(path)")

@@ -16,13 +16,13 @@ public actor Workspaces {
   private let removalTime: Duration
 
   /// Entries of jobs that run, and entries that are being removed.
-  private var held: Set<FileName> = []
+  private var inUse: Set<FileName> = []
   /// Entries that could not be removed, each of which was logged.
   private var stuck: Set<FileName> = []
   /// A job renamed its workspace; it may still be in the work directory.
   private var hasStrays = false
   private var sweep: Task<Void, Never>?
-  private var sweepEnd: ContinuousClock.Instant?
+  private var lastSweepEnd: ContinuousClock.Instant?
   private var isClosed = false
 
   /// The longest that one removal may occupy a pool thread, which other work, including the store's, needs too.
@@ -55,12 +55,12 @@ public actor Workspaces {
   public var notRemoved: Int { stuck.count }
 
   /// Protects a job's entries from the sweep. Call it before creating them.
-  func hold(_ names: [FileName]) { held.formUnion(names) }
+  func hold(_ names: [FileName]) { inUse.formUnion(names) }
 
   /// Removes a job's control group, and its entries: first the payload's file, if it has one, then the directory.
   func remove(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
-    await attempt(names, group)
-    let isRetryDue = sweepEnd.map { ContinuousClock.now - $0 >= retryInterval } ?? true
+    await tryToRemove(names, group)
+    let isRetryDue = lastSweepEnd.map { ContinuousClock.now - $0 >= retryInterval } ?? true
     if isRetryDue && (hasStrays || !stuck.isEmpty) { startSweep() }
   }
 
@@ -79,21 +79,21 @@ public actor Workspaces {
   private func removeUnused() async {
     defer {
       sweep = nil
-      sweepEnd = .now
+      lastSweepEnd = .now
     }
     hasStrays = false
     let directory = directory
     guard let names = try? await loop.blocking({ directory.names() }) else { return }
     // Forget entries that something else has removed.
     stuck.formIntersection(names)
-    for name in names where !held.contains(name) && !isClosed {
-      held.insert(name)
-      await attempt([name])
+    for name in names where !inUse.contains(name) && !isClosed {
+      inUse.insert(name)
+      await tryToRemove([name])
     }
   }
 
-  /// Tries to remove entries, then takes them out of `held`.
-  private func attempt(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
+  /// Tries to remove entries, then takes them out of `inUse`.
+  private func tryToRemove(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
     let directory = directory
     // Fast path: an empty directory takes one system call and needs no time budget.
     let (isGroupGone, outcomes) = await changes.run {
@@ -105,13 +105,13 @@ public actor Workspaces {
     if !isGroupGone { try? await loop.blocking { group?.close() } }
     var rest: [FileName] = []
     for (name, outcome) in zip(names, outcomes) {
-      if outcome.isOutOfTime { rest.append(name) } else { note(name, outcome) }
+      if outcome.isOutOfTime { rest.append(name) } else { recordOutcome(name, outcome) }
     }
-    if !rest.isEmpty { await attempt(inPieces: rest) }
-    held.subtract(names)
+    if !rest.isEmpty { await tryToRemove(inSlices: rest) }
+    inUse.subtract(names)
   }
 
-  private func attempt(inPieces names: [FileName]) async {
+  private func tryToRemove(inSlices names: [FileName]) async {
     let directory = directory
     let deadline = ContinuousClock.now + removalTime
     var rest = names
@@ -131,13 +131,13 @@ public actor Workspaces {
         if outcome.isOutOfTime && !isClosed && ContinuousClock.now < deadline {
           rest.append(name)
         } else {
-          note(name, outcome)
+          recordOutcome(name, outcome)
         }
       }
     } while !rest.isEmpty
   }
 
-  private func note(_ name: FileName, _ outcome: TreeRemoval.Outcome) {
+  private func recordOutcome(_ name: FileName, _ outcome: TreeRemoval.Outcome) {
     if outcome.wasMissing && !stuck.contains(name) { hasStrays = true }
     guard !outcome.isGone else {
       if stuck.remove(name) != nil {

@@ -13,7 +13,8 @@ struct CivilTime: Hashable, Sendable {
 
   /// Returns the days from 1970-01-01 to a date, or `nil` if there is no such date.
   static func day(year: Int64, month: Int64, day: Int64) -> Int64? {
-    // By eras of 400 years that begin on 1 March.
+    // Howard Hinnant's days_from_civil. Years begin on 1 March, an era is 400 years (146,097 days), and 1970-01-01 is
+    // 719,468 days after 0000-03-01.
     let shiftedYear = month <= 2 ? year - 1 : year
     let era = (shiftedYear >= 0 ? shiftedYear : shiftedYear - 399) / 400
     let yearOfEra = shiftedYear - era * 400
@@ -33,7 +34,7 @@ struct CivilTime: Hashable, Sendable {
 
     /// - Parameter day: since 1970-01-01, which was a Thursday.
     init(day: Int64) {
-      // By eras of 400 years that begin on 1 March.
+      // Hinnant's civil_from_days, the inverse of `CivilTime.day(year:month:day:)`.
       let shifted = day + 719_468
       let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
       let dayOfEra = shifted - era * 146_097
@@ -47,8 +48,10 @@ struct CivilTime: Hashable, Sendable {
       self.day = day
     }
 
+    /// Days since 1970-01-01.
     private let day: Int64
 
+    /// Returns the first day of the next month, in days since 1970-01-01.
     static func firstDay(ofMonthAfter date: Date) -> Int64 {
       var day = date.day + Int64(29 - date.dayOfMonth)
       while Date(day: day).month == date.month { day += 1 }

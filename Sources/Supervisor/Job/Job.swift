@@ -1,6 +1,6 @@
 import ExactText
 
-/// What a client asks to be run: the contract's `Job` schema without its two timestamps, which the node sets.
+/// What a client asks to be run: the API's `Job` schema without its two timestamps, which the node sets.
 ///
 /// Two jobs with equal fields are the same job, so creating one again is harmless; the same id with other fields is
 /// a conflict.

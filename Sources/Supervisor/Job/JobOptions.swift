@@ -88,7 +88,7 @@ public struct RetryPolicy: Hashable, Sendable {
 
   /// How long a job waits for its next attempt; `nil` if there is none.
   /// - Parameters:
-  ///   - attempt: the number of the one that has ended.
+  ///   - attempt: the number of the attempt that has ended.
   ///   - fraction: random, from 0 up to 1, for the jitter.
   func pause(after end: RetryCondition, attempt: Int, fraction: Double) -> Duration? {
     guard let conditions, attempt < maxAttempts ?? 1 else { return nil }
@@ -134,7 +134,7 @@ public struct Backoff: Hashable, Sendable {
 
   /// Returns the delay before the next attempt, rounded to milliseconds.
   /// - Parameters:
-  ///   - attempt: the number of the one that has ended, from 1.
+  ///   - attempt: the number of the attempt that has ended, from 1.
   ///   - fraction: random, from 0 up to 1.
   public func pause(after attempt: Int, fraction: Double) -> Duration {
     let growth =
@@ -234,6 +234,7 @@ extension JobOptions {
 }
 
 extension RetryPolicy {
+  /// The fields that are set, as `name=value` entries of `JobOptions.text`.
   var words: [String] {
     var words: [String] = []
     if let maxAttempts { words.append("max_attempts=\(maxAttempts)") }
@@ -245,6 +246,7 @@ extension RetryPolicy {
     return words
   }
 
+  /// Sets the field that one entry of `words` names; ignores unknown names.
   mutating func read(_ name: String, _ value: String) {
     let parts = value.fields(separatedBy: ",")
     switch ExactText(name) {

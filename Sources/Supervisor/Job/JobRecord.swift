@@ -8,7 +8,7 @@ public enum JobStatus: String, Sendable, CaseIterable {
   public var isFinal: Bool { self == .completed || self == .failed || self == .timeout }
 }
 
-/// How a job ended: the contract's `{"success": …}` or `{"error": …}`.
+/// How a job ended: the API's `{"success": …}` or `{"error": …}`.
 public enum JobResult: Hashable, Sendable {
   /// What the job wrote to standard output.
   case success(String)
@@ -150,6 +150,7 @@ public struct JobRecord: Hashable, Sendable {
 extension JobRecord {
   /// An estimate of the record's size in memory and on the wire.
   public var approximateBytes: Int {
+    // 300 bytes stand for the id, names, timestamps and other small fields.
     var bytes = 300 + job.payload.utf8.count + job.callerID.utf8.count + job.contextID.utf8.count
     for (name, value) in job.environment { bytes += name.rawValue.utf8.count + value.utf8.count }
     switch result {

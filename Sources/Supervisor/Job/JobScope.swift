@@ -12,7 +12,7 @@ public struct JobScope: Hashable, Sendable, WireValue {
   /// Creates a scope limited to these runners; `nil` allows all.
   public init(runners: Set<RunnerName>?) { self.runners = runners }
 
-  /// - Throws: `outOfScope`.
+  /// - Throws: `outOfScope` unless the scope includes the job's runner.
   func check(_ job: Job) throws(SupervisorError) {
     if let runners, !runners.contains(job.runner) { throw .outOfScope(job.id) }
   }

@@ -30,9 +30,9 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
   /// - Returns: the number of bytes written, always 24.
   private func write(_ text: UnsafeMutableBufferPointer<UInt8>) -> Int {
     var days = milliseconds / 86_400_000
-    var rest = milliseconds % 86_400_000
-    if rest < 0 {
-      rest += 86_400_000
+    var millisecondOfDay = milliseconds % 86_400_000
+    if millisecondOfDay < 0 {
+      millisecondOfDay += 86_400_000
       days -= 1
     }
     let date = CivilTime.Date(day: days)
@@ -50,13 +50,13 @@ public struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible
     text[7] = UInt8(ascii: "-")
     write(Int64(date.dayOfMonth), at: 8, digits: 2)
     text[10] = UInt8(ascii: "T")
-    write(rest / 3_600_000, at: 11, digits: 2)
+    write(millisecondOfDay / 3_600_000, at: 11, digits: 2)
     text[13] = UInt8(ascii: ":")
-    write(rest / 60_000 % 60, at: 14, digits: 2)
+    write(millisecondOfDay / 60_000 % 60, at: 14, digits: 2)
     text[16] = UInt8(ascii: ":")
-    write(rest / 1000 % 60, at: 17, digits: 2)
+    write(millisecondOfDay / 1000 % 60, at: 17, digits: 2)
     text[19] = UInt8(ascii: ".")
-    write(rest % 1000, at: 20, digits: 3)
+    write(millisecondOfDay % 1000, at: 20, digits: 3)
     text[23] = UInt8(ascii: "Z")
     return 24
   }

@@ -53,11 +53,11 @@ extension LocalJobs {
     switch await runner.queue.blockingKey(of: record.job.id) {
     case .named(let key):
       let limit = record.job.options?.limit
-      let most = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""
-      return "behind others with the key \(key.rawValue), \(limit?.concurrency ?? 1) at a time\(most)"
+      let rateText = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""
+      return "behind others with the key \(key.rawValue), \(limit?.concurrency ?? 1) at a time\(rateText)"
     case .caller:
-      let most = context.settings.maxRunningPerCaller ?? 1
-      return "behind others of its caller_id, \(most) at a time in a queue (jobs.max_running_per_caller)"
+      let maximum = context.settings.maxRunningPerCaller ?? 1
+      return "behind others of its caller_id, \(maximum) at a time in a queue (jobs.max_running_per_caller)"
     case nil: break
     }
     let count = await runner.queue.count(before: record) ?? 0
@@ -80,6 +80,7 @@ extension LocalJobs {
         await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
       ).only(request.filter)
       let remaining = ContinuousClock.now.duration(to: deadline)
+      // `oldest` is set if requested events were pruned, which the caller must learn at once.
       if !page.events.isEmpty || page.oldest != nil || remaining <= .zero && !page.isFull || Task.isCancelled {
         return page
       }

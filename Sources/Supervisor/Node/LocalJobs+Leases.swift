@@ -15,31 +15,32 @@ extension LocalJobs {
   }
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
-    if let state = await work(lease)?.renew(lease) { return state }
+    if let state = await leasedWork(lease)?.renew(lease) { return state }
     try refuseIfAwaitingOwner(try await record(lease.job), lease)
     return .lost
   }
 
+  /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
-    if let isKept = try await work(lease)?.keep(piece, of: lease) { return isKept }
+    if let isKept = try await leasedWork(lease)?.keep(piece, of: lease) { return isKept }
     try refuseIfAwaitingOwner(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
   func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    let wasFirst = await work(lease)?.close(lease, by: .finished(outcome)) == true
+    let didCloseLease = await leasedWork(lease)?.close(lease, by: .finished(outcome)) == true
     let record = try await record(lease.job)
     try refuseIfAwaitingOwner(record, lease)
-    guard wasFirst || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
+    guard didCloseLease || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
   }
 
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
-    if await work(lease)?.close(lease, by: .released) == true { return }
+    if await leasedWork(lease)?.close(lease, by: .released) == true { return }
     try refuseIfAwaitingOwner(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
-  private func work(_ lease: WorkLease) async -> LeasedWork? {
+  private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {
     await context.held.holder(of: lease.job)?.running[lease.job]?.lease
   }
 

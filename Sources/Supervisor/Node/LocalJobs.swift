@@ -132,7 +132,7 @@ actor LocalJobs: NodeActor {
   ) async throws(SupervisorError) -> OutputPart {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     while true {
-      let logged = context.store.logSignal.count
+      let seenLogCount = context.store.logSignal.count
       let record = try await record(id)
       try scope.check(record.job)
       let wanted = request.wanted ?? record.attempt
@@ -147,7 +147,7 @@ actor LocalJobs: NodeActor {
       if let signal {
         await signal.wait(after: seen, atMost: remaining)
       } else {
-        await context.store.logSignal.wait(after: logged, atMost: remaining)
+        await context.store.logSignal.wait(after: seenLogCount, atMost: remaining)
       }
     }
   }
@@ -169,10 +169,10 @@ actor LocalJobs: NodeActor {
       let output = try await storing(await context.store.output(id))
       return (output, signal, seen)
     }
-    let started = runner.processSignal.count
-    guard let process = await runner.process(of: id) else { return (JobOutput(), runner.processSignal, started) }
-    let written = process.outputSignal.count
-    return (await process.output, process.outputSignal, written)
+    let seenProcessCount = runner.processSignal.count
+    guard let process = await runner.process(of: id) else { return (JobOutput(), runner.processSignal, seenProcessCount) }
+    let seenOutputCount = process.outputSignal.count
+    return (await process.output, process.outputSignal, seenOutputCount)
   }
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {

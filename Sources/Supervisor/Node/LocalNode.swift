@@ -119,7 +119,9 @@ actor LocalNode {
   var placementState: PlacementState { PlacementState(hosted: runners.mapValues(\.epoch), removing: removing) }
 
   /// Hosts a runner.
-  /// - Parameter isRead: whether its backlog is loaded; if not, its queue starts no job yet.
+  /// - Parameters:
+  ///   - isOpen: whether it takes jobs at once, unless it is stopped.
+  ///   - isRead: whether its backlog is loaded; if not, its queue starts no job yet.
   @discardableResult
   func add(
     _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isRead: Bool = true
@@ -225,7 +227,7 @@ actor LocalNode {
   func startRunner(_ name: RunnerName) async throws(SupervisorError) -> RegisteredRunner {
     let runner = try runner(name)
     try context.lifecycle.refuseIfStopping()
-    let entry = try await record(runner, isStopped: false)
+    let entry = try await saveRegistration(runner, isStopped: false)
     await runner.startRunner()
     return entry
   }
@@ -236,11 +238,11 @@ actor LocalNode {
     let runner = try runner(name)
     // Stop first, so that it works even if the disk refuses writes; the caller then learns that it was not persisted.
     try await runner.stopRunner(force: force)
-    return try await record(runner, isStopped: true)
+    return try await saveRegistration(runner, isStopped: true)
   }
 
   /// Persists whether a runner is stopped, so that the state survives a restart.
-  private func record(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
+  private func saveRegistration(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
     try await storing(await context.store.save(entry))

@@ -6,6 +6,7 @@ struct NodeServices: Sendable {
   let local: LocalNode
   let view: ClusterView
   let peers: Peers
+  /// Takes requests for a reconciliation; unrelated to the schedules of recurring jobs.
   let schedule: ReconciliationSchedule
 }
 

@@ -19,6 +19,7 @@ final class NodeLifecycle: Sendable {
   var phase: Phase { state.withLock { $0.phase } }
   /// When the node began to take calls; `nil` if it never has.
   var opened: ContinuousClock.Instant? { state.withLock { $0.opened } }
+  /// Whether the node may not run jobs at present, as after losing its lease on a shared store.
   var isSuspended: Bool { state.withLock { $0.suspension != nil } }
 
   func enter(_ phase: Phase) {

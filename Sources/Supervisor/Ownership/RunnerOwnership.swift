@@ -60,7 +60,9 @@ protocol RunnerOwnership: Sendable {
 
 /// The part of `ClusterStatus` that depends on the kind of ownership.
 struct OwnershipStatus {
+  /// The waiting jobs of released runners that are still in this store.
   var jobsToTransfer = 0
+  /// The jobs staged here that await their giver's decision.
   var jobsInDoubt = 0
   var sharedStore: SharedStoreStatus?
 }

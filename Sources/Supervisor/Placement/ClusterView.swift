@@ -39,9 +39,10 @@ final class ClusterView: Sendable {
   func learn(_ demand: NodeDemand, of name: RunnerName, queue: QueueName?) {
     state.withLock { $0.ownership.learn(demand, of: name, queue: queue) }
   }
+  /// Sets the members that report that no peer can call them.
   func setIsolated(_ members: Set<MemberName>) { state.withLock { $0.ownership.isolated = members } }
 
-  /// Forgets members that the cluster has forgotten.
+  /// Forgets all members except these, which the cluster still knows.
   func keep(_ members: [Member]) { state.withLock { $0.ownership.keep(members) } }
 
   /// The membership layer, once the node has begun to join; always `nil` for a standalone node.

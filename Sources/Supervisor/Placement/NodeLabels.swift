@@ -37,7 +37,7 @@ public struct NodeTerm: Hashable, Sendable {
   let value: ExactText?
   let isNegated: Bool
 
-  private static let bytes = 1...64
+  private static let validByteCounts = 1...64
 
   /// Parses a term; returns `nil` if it is malformed. Key and value have 1 to 64 bytes each.
   public init?(_ text: String) {
@@ -51,7 +51,7 @@ public struct NodeTerm: Hashable, Sendable {
       isNegated = true
       key.removeLast()
     }
-    let isKey = key.allSatisfy { byte in
+    let isValidKey = key.allSatisfy { byte in
       switch byte {
       case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "-"), UInt8(ascii: "_"), UInt8(ascii: "."),
         UInt8(ascii: "/"):
@@ -59,9 +59,9 @@ public struct NodeTerm: Hashable, Sendable {
       default: false
       }
     }
-    guard isKey, Self.bytes.contains(key.count) else { return nil }
+    guard isValidKey, Self.validByteCounts.contains(key.count) else { return nil }
     if parts.count == 2 {
-      guard Self.bytes.contains(parts[1].count),
+      guard Self.validByteCounts.contains(parts[1].count),
         parts[1].allSatisfy({ $0 >= 0x20 && $0 != 0x7F && $0 != UInt8(ascii: ",") })
       else { return nil }
     }
@@ -77,8 +77,8 @@ public struct NodeTerm: Hashable, Sendable {
   }
 
   func isMet(by labels: NodeLabels) -> Bool {
-    let isThere = value.map { labels[key] == $0 } ?? (labels[key] != nil)
-    return isThere != isNegated
+    let matches = value.map { labels[key] == $0 } ?? (labels[key] != nil)
+    return matches != isNegated
   }
 }
 

@@ -23,6 +23,7 @@ struct Ownership: Sendable {
   private static let unknownOwnerTimeout = Duration.seconds(10)
   /// Members that report that no peer can call them.
   var isolated: Set<MemberName> = []
+  /// The cache of `names`; `nil` after a claim has changed.
   private var sortedNames: [RunnerName]?
   /// Node labels, and the runners' constraints on them.
   private var labels: [MemberName: NodeLabels] = [:]
@@ -49,9 +50,9 @@ struct Ownership: Sendable {
   mutating func learn(_ claim: RunnerClaim, at now: ContinuousClock.Instant) {
     guard let name = claim.runnerName, (try? QueueName(claim.queue)) != nil else { return }
     sortedNames = nil
-    if let before = claims[name] { count(before, by: -1) }
-    if claim.state != .removed { count(claim, by: 1) }
-    index(claim.state == .removed ? nil : demands[name], of: name, claim.queueName)
+    if let before = claims[name] { adjustRunnerCount(before, by: -1) }
+    if claim.state != .removed { adjustRunnerCount(claim, by: 1) }
+    setQueueDemand(claim.state == .removed ? nil : demands[name], of: name, claim.queueName)
     if claim.state == .removed {
       claims[name] = nil
       removed[name] = claim.epoch
@@ -64,7 +65,7 @@ struct Ownership: Sendable {
     }
   }
 
-  private mutating func count(_ claim: RunnerClaim, by change: Int) {
+  private mutating func adjustRunnerCount(_ claim: RunnerClaim, by change: Int) {
     let queue = claim.queueName
     let count = (runnerCounts[queue]?[claim.owner] ?? 0) + change
     runnerCounts[queue, default: [:]][claim.owner] = count == 0 ? nil : count
@@ -145,10 +146,10 @@ struct Ownership: Sendable {
   mutating func learn(_ demand: NodeDemand, of name: RunnerName, queue: QueueName?) {
     demands[name] = demand.isEmpty ? nil : demand
     guard let queue = claims[name].map(\.queueName) ?? queue else { return }
-    index(demands[name], of: name, queue)
+    setQueueDemand(demands[name], of: name, queue)
   }
 
-  private mutating func index(_ demand: NodeDemand?, of name: RunnerName, _ queue: QueueName) {
+  private mutating func setQueueDemand(_ demand: NodeDemand?, of name: RunnerName, _ queue: QueueName) {
     guard demand != nil || queueDemands[queue] != nil else { return }
     queueDemands[queue, default: [:]][name] = demand
     if queueDemands[queue]!.isEmpty { queueDemands[queue] = nil }
@@ -164,8 +165,8 @@ struct Ownership: Sendable {
     guard let demand = demand(of: queue) else { return nodes }
     let suitable = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
       .map { node, labels in (node, demand.preferred.count { $0.isMet(by: labels) }) }
-    let most = suitable.map(\.1).max()
-    return suitable.filter { $0.1 == most }.map(\.0)
+    let bestScore = suitable.map(\.1).max()
+    return suitable.filter { $0.1 == bestScore }.map(\.0)
   }
 
   /// Local queues whose requirements this node does not meet, each with a node that does.

@@ -22,12 +22,13 @@ extension Backlog {
   struct Start: Hashable, Sendable {
     let ticket: Ticket
     let runner: RunnerName
-    /// The remote worker that executes it; `nil` for the node.
+    /// The `Fetcher.number` of the remote worker that executes it; `nil` for the node.
     var fetcher: UInt64?
   }
 
   /// A remote worker that waits for jobs of a runner.
   struct Fetcher: Hashable, Sendable {
+    /// Identifies the worker's pending fetch call within the queue.
     let number: UInt64
     let runner: RunnerName
     /// The executors that the worker supports; `nil` for any.

@@ -27,11 +27,12 @@ struct Backlog: Sendable {
   private var returning: [JobID: Ticket] = [:]
   /// For each store read in flight, the jobs that were held at any time since it began.
   private var readings: [Int: Set<JobID>] = [:]
+  /// The latest token that `beginReading` returned.
   private var lastReading = 0
   /// Waiting remote workers, in arrival order.
   private var fetchers: [Fetcher] = []
   /// For each transfer, the position up to which all jobs have arrived.
-  private var arrived: [Transfer: Int64] = [:]
+  private var arrivedUpTo: [Transfer: Int64] = [:]
   /// The jobs that each giver last reported as running.
   private var runningAtGivers: [Transfer: Set<JobID>] = [:]
   /// How many jobs may start.
@@ -40,6 +41,7 @@ struct Backlog: Sendable {
   var starts = Starts.all
 
   /// - Parameters:
+  ///   - aging: one in this many starts goes to the oldest job, whatever its priority; 0 disables that.
   ///   - window: how many jobs of a runner are read from the store at a time; `.max` where all are in memory.
   ///   - perCaller: how many jobs of one caller may run at a time; `nil` for no limit.
   init(aging: Int = 0, window: Int = .max, perCaller: Int? = nil) {
@@ -76,7 +78,7 @@ struct Backlog: Sendable {
 
   /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
-    guard ready.isEmpty, isWhole, readings.isEmpty, arrived.isEmpty, starts == .all, mayStart,
+    guard ready.isEmpty, isWhole, readings.isEmpty, arrivedUpTo.isEmpty, starts == .all, mayStart,
       let slots = slots[runner]
     else {
       return false
@@ -111,7 +113,7 @@ struct Backlog: Sendable {
   mutating func remove(_ runner: RunnerName) {
     slots[runner] = nil
     window.remove(runner)
-    arrived = arrived.filter { $0.key.runner != runner }
+    arrivedUpTo = arrivedUpTo.filter { $0.key.runner != runner }
     runningAtGivers = runningAtGivers.filter { $0.key.runner != runner }
   }
 
@@ -136,6 +138,7 @@ struct Backlog: Sendable {
     ready.resetStarvation()
   }
 
+  /// Marks a runner's backlog as loaded.
   mutating func setRead(_ runner: RunnerName) { slots[runner]?.isRead = true }
 
   // MARK: Remote workers
@@ -247,11 +250,11 @@ struct Backlog: Sendable {
     if ready.isEmpty { ready.resetStarvation() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
-    let limit = arrived.values.min() ?? .max
+    let limit = arrivedUpTo.values.min() ?? .max
     for (runner, slots) in slots where slots.takesJobs && slots.free > 0 && slots.opening(at: now) == nil {
       guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
       self.slots[runner]!.executing += 1
-      if let rate = slots.rate { self.slots[runner]!.latest.add(now, by: rate) }
+      if let rate = slots.rate { self.slots[runner]!.recentStarts.add(now, by: rate) }
       held[ticket.id] = Held(runner: runner)
       window.noteRemoved(ticket.id)
       if starts == .one { starts = .none }
@@ -305,7 +308,7 @@ struct Backlog: Sendable {
   /// Returns a job that could not start, or was requeued, to its original position.
   mutating func putBack(_ ticket: Ticket) {
     // The start does not count against rate limits either.
-    if let runner = held[ticket.id]?.runner { slots[runner]?.latest.refundStart() }
+    if let runner = held[ticket.id]?.runner { slots[runner]?.recentStarts.refundStart() }
     ready.refundStart(ticket)
     drop(ticket.id)
     insert(ticket)
@@ -325,20 +328,20 @@ struct Backlog: Sendable {
   // MARK: Transfers
 
   /// Blocks all starts until the giver's first waiting jobs have arrived or the transfer ends.
-  mutating func begin(_ transfer: Transfer) { if arrived[transfer] == nil { arrived[transfer] = .min } }
+  mutating func begin(_ transfer: Transfer) { if arrivedUpTo[transfer] == nil { arrivedUpTo[transfer] = .min } }
 
   /// Records the position of the giver's next waiting job. A requeued job may precede those already received.
   mutating func expect(_ position: Int64, of transfer: Transfer) {
-    arrived[transfer] = min(arrived[transfer] ?? .max, position - 1)
+    arrivedUpTo[transfer] = min(arrivedUpTo[transfer] ?? .max, position - 1)
   }
 
   /// Records that all of the giver's waiting jobs up to this position have arrived.
   mutating func advance(_ transfer: Transfer, to position: Int64) {
-    if let known = arrived[transfer] { arrived[transfer] = max(known, position) }
+    if let known = arrivedUpTo[transfer] { arrivedUpTo[transfer] = max(known, position) }
   }
 
   /// Stops waiting for a transfer that is complete or abandoned.
-  mutating func end(_ transfer: Transfer) { arrived[transfer] = nil }
+  mutating func end(_ transfer: Transfer) { arrivedUpTo[transfer] = nil }
 
   /// Replaces the set of jobs that a giver still runs, which occupy slots here.
   mutating func setRunning(_ jobs: Set<JobID>, at transfer: Transfer) {
@@ -367,6 +370,7 @@ struct Backlog: Sendable {
 
   mutating func cancelPages() { window.cancelReading() }
 
+  /// Completes a page read and inserts its jobs.
   mutating func takePages(_ pages: [RunnerName: BacklogPage]) {
     // The next search sets the flag again if it still finds nothing.
     ready.resetStarvation()
@@ -388,9 +392,9 @@ struct Backlog: Sendable {
   /// Applies a store snapshot for these runners. Ignores running jobs that this queue held at any time since the read
   /// began; any other running job occupies a slot until a later snapshot no longer lists it.
   mutating func apply(_ snapshot: Snapshot, of runners: some Sequence<RunnerName>, since reading: Int) {
-    let ours = readings.removeValue(forKey: reading) ?? []
+    let heldSinceRead = readings.removeValue(forKey: reading) ?? []
     insert(snapshot.waiting)
-    let running = Dictionary(grouping: snapshot.running.filter { !ours.contains($0.id) }, by: \.runner)
+    let running = Dictionary(grouping: snapshot.running.filter { !heldSinceRead.contains($0.id) }, by: \.runner)
     for runner in runners where slots[runner] != nil && slots[runner]!.lastReading < reading {
       let elsewhere = Set((running[runner] ?? []).map(\.id))
       for id in elsewhere { withdraw(id) }

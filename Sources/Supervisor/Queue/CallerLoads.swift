@@ -27,7 +27,7 @@ struct CallerLoads: Sendable {
   private struct Entry {
     var load: CallerLoad
     /// When the entry expires, since other nodes may have accepted jobs meanwhile.
-    let end: ContinuousClock.Instant
+    let expiry: ContinuousClock.Instant
     /// Until then, jobs over the limit are refused without a recount, because the last count left no capacity.
     let refusesUntil: ContinuousClock.Instant
   }
@@ -42,7 +42,7 @@ struct CallerLoads: Sendable {
   mutating func add(_ job: CallerLoad, of caller: ExactText, within limit: CallerLoad, at now: ContinuousClock.Instant)
     -> Verdict
   {
-    guard let entry = entries[caller], now < entry.end else { return .unknown }
+    guard let entry = entries[caller], now < entry.expiry else { return .unknown }
     let sum = entry.load + job
     guard sum.jobs <= limit.jobs, sum.bytes <= limit.bytes else {
       return now < entry.refusesUntil ? .refused : .unknown
@@ -53,17 +53,17 @@ struct CallerLoads: Sendable {
 
   /// Caches the load that the store reported for the admission of `job`.
   /// - Parameter took: the query's duration. The entry, and a refusal, stay valid for at least ten times as long.
-  mutating func counted(
+  mutating func cache(
     _ load: CallerLoad, of caller: ExactText, before job: CallerLoad, within limit: CallerLoad, took: Duration,
     at now: ContinuousClock.Instant
   ) {
-    if entries.count >= Self.maximumEntries { entries = entries.filter { now < $0.value.end } }
+    if entries.count >= Self.maximumEntries { entries = entries.filter { now < $0.value.expiry } }
     if entries.count >= Self.maximumEntries { entries = [:] }
     let sum = load + job
     let hasCapacity = sum.jobs <= limit.jobs && sum.bytes <= limit.bytes
-    let rest = took * 10
+    let recountPause = took * 10
     entries[caller] = Entry(
-      load: load, end: now + max(Self.minimumLifetime, rest), refusesUntil: hasCapacity ? now : now + rest)
+      load: load, expiry: now + max(Self.minimumLifetime, recountPause), refusesUntil: hasCapacity ? now : now + recountPause)
   }
 }
 
@@ -80,19 +80,19 @@ extension RunnerContext {
     guard settings.maxWaitingPerCaller != nil || settings.maxWaitingBytesPerCaller != nil else { return }
     let limit = CallerLoad(
       jobs: settings.maxWaitingPerCaller ?? .max, bytes: settings.maxWaitingBytesPerCaller ?? .max)
-    let (own, caller) = (CallerLoad(jobs: 1, bytes: job.payload.utf8.count), ExactText(job.callerID))
-    var verdict = callers.withLock { $0.add(own, of: caller, within: limit, at: .now) }
+    let (jobLoad, caller) = (CallerLoad(jobs: 1, bytes: job.payload.utf8.count), ExactText(job.callerID))
+    var verdict = callers.withLock { $0.add(jobLoad, of: caller, within: limit, at: .now) }
     if verdict == .unknown {
       let start = ContinuousClock.now
       let load = try await storing(await store.load(of: job.callerID, atMost: limit.jobs))
       verdict = callers.withLock {
-        $0.counted(load, of: caller, before: own, within: limit, took: start.duration(to: .now), at: .now)
-        return $0.add(own, of: caller, within: limit, at: .now)
+        $0.cache(load, of: caller, before: jobLoad, within: limit, took: start.duration(to: .now), at: .now)
+        return $0.add(jobLoad, of: caller, within: limit, at: .now)
       }
     }
     // A retry after a lost response adds no job, so an existing job passes.
     guard verdict != .accepted, (try? await store.record(job.id)) == nil else { return }
-    guard own.bytes <= limit.bytes else {
+    guard jobLoad.bytes <= limit.bytes else {
       throw .invalidJob(
         field: "payload", reason: "must have at most \(limit.bytes) bytes (jobs.max_waiting_bytes_per_caller)")
     }

@@ -13,7 +13,7 @@ actor HeldJobs {
 
   func add(_ id: JobID, _ runner: Runner) { holders[id] = runner }
 
-  /// Ends a runner's hold, unless the job was requeued and another runner holds it by now.
+  /// Forgets that a runner holds a job, unless it was requeued and another runner holds it by now.
   func remove(_ id: JobID, _ runner: Runner) {
     if holders[id] === runner { holders[id] = nil }
   }

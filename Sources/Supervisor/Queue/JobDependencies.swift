@@ -31,6 +31,7 @@ actor JobDependencies {
 
   /// A job that waits for others.
   private struct Waiting {
+    /// Identifies the queue that added the job, for `forget(group:)`.
     let group: ObjectIdentifier
     let handler: @Sendable (Outcome) -> Void
     let runner: RunnerName
@@ -49,16 +50,16 @@ actor JobDependencies {
     /// The runners whose jobs have named it. The first of their pacers to reach it begins the lookup.
     var runners: Set<RunnerName> = []
     var state: State
-    /// The delay before the next lookup; zero when the job was created during this one.
+    /// The delay before the next lookup; zero when the job was created during the current lookup.
     var pause = JobDependencies.shortestPause
     var dependents: Set<JobID> = []
   }
 
   /// One for each runner, so that the jobs of one runner cannot delay those of others.
-  private var lookups: [RunnerName: LookupPacer] = [:]
+  private var pacers: [RunnerName: LookupPacer] = [:]
   private var watches: [JobID: Watch] = [:]
   /// Waits for a job's end.
-  private var end: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
+  private var awaitResult: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
 
   /// A missing dependency is polled, since its creation on another node sends no signal. Each poll costs a call to
   /// every node and the job may never appear, so the interval backs off exponentially.
@@ -67,13 +68,13 @@ actor JobDependencies {
 
   init(loop: EventLoop) { self.loop = loop }
 
-  /// - Parameter end: waits for the end of a job of the cluster.
-  func use(_ end: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) { self.end = end }
+  /// - Parameter awaitResult: waits for the end of a job of the cluster.
+  func use(_ awaitResult: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) { self.awaitResult = awaitResult }
 
   /// Returns a job's unmet dependencies, sorted.
   func missing(for id: JobID) -> [JobID] { (waiting[id]?.missing ?? []).sorted() }
 
-  /// Jobs of this node that wait for one, by id, with their runners.
+  /// Returns the local jobs that wait for job `id`, sorted by their ids.
   /// - Parameter limit: how many at most.
   func dependents(of id: JobID, limit: Int) -> [JobDependent] {
     (watches[id]?.dependents ?? []).sorted().prefix(limit).compactMap { dependent in
@@ -119,16 +120,16 @@ actor JobDependencies {
   private func removeWatch(_ id: JobID) {
     if case .asking(let task) = watches.removeValue(forKey: id)?.state { task.cancel() }
     guard watches.isEmpty else { return }
-    for pacer in lookups.values { pacer.close() }
-    lookups = [:]
+    for pacer in pacers.values { pacer.close() }
+    pacers = [:]
   }
 
   private func pacer(of runner: RunnerName) -> LookupPacer {
-    if let pacer = lookups[runner] { return pacer }
+    if let pacer = pacers[runner] { return pacer }
     let pacer = LookupPacer(on: loop) { [self] id, time in
       assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id) } }
     }
-    lookups[runner] = pacer
+    pacers[runner] = pacer
     return pacer
   }
 
@@ -138,9 +139,9 @@ actor JobDependencies {
 
   private func lookUp(_ id: JobID) async {
     // An error means that the job does not exist yet, or that its node cannot be reached.
-    let result = try? await end?(id)
+    let result = try? await awaitResult?(id)
     guard !Task.isCancelled else { return }
-    if let result, ended(id, result) { return }
+    if let result, applyResult(id, result) { return }
     guard let pause = watches[id]?.pause else { return }
     let next = ContinuousClock.now + pause
     watches[id]!.state = .paused(until: next)
@@ -151,7 +152,7 @@ actor JobDependencies {
 
   /// Applies a dependency's result to its dependents.
   /// - Returns: whether no dependent is left.
-  private func ended(_ id: JobID, _ result: JobResult) -> Bool {
+  private func applyResult(_ id: JobID, _ result: JobResult) -> Bool {
     let isSuccess = if case .success = result { true } else { false }
     for dependent in watches[id]?.dependents ?? [] {
       guard let job = waiting[dependent] else { continue }

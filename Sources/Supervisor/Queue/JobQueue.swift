@@ -35,7 +35,7 @@ public actor JobQueue {
   private(set) var generation: UInt64 = 0
   /// The pending fetch calls of remote workers, with the jobs assigned to each.
   private var fetches: [UInt64: Fetch] = [:]
-  private var lastFetch: UInt64 = 0
+  private var lastFetchNumber: UInt64 = 0
   /// Runners whose jobs remote workers may execute.
   private var leasing: Set<RunnerName> = []
   /// Runners whose requirements this node does not meet. Any one pauses the whole queue, since its runners execute each
@@ -199,6 +199,7 @@ public actor JobQueue {
     let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
     if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
     if runner.settings.workers.includesRemote { leasing.insert(runner.name) } else { leasing.remove(runner.name) }
+    // All runners are affected when either set has become empty or non-empty.
     let concernsAll = leasing.isEmpty == hadLeasing || misplaced.isEmpty == hadMisplaced
     for other in concernsAll ? Array(runners.values) : [runner] { setSlots(of: other) }
     pump()
@@ -256,8 +257,8 @@ public actor JobQueue {
   func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     let signal = ChangeSignal(on: loop)
-    lastFetch += 1
-    let number = lastFetch
+    lastFetchNumber += 1
+    let number = lastFetchNumber
     fetches[number] = Fetch(runner: request.runner, signal: signal)
     backlog.add(
       Backlog.Fetcher(
@@ -304,6 +305,8 @@ public actor JobQueue {
   }
 
   // MARK: Transfers
+
+  // See the methods of `Backlog` with the same names.
 
   func begin(_ transfer: Backlog.Transfer) { backlog.begin(transfer) }
 
@@ -353,7 +356,7 @@ public actor JobQueue {
 
   private func read(behind positions: [RunnerName: Int64], in store: any EmbeddedJobStore) async {
     do throws(JobStoreError) {
-      // Split about one page among all runners.
+      // Split about one page among all runners, but read at least 20 jobs of each.
       backlog.takePages(try await store.backlog(behind: positions, limit: max(Self.page / positions.count, 20)))
       isUnreadable = false
     } catch {
@@ -371,6 +374,7 @@ public actor JobQueue {
 
   // MARK: Reading a shared store
 
+  /// Marks the start of a snapshot read, and returns the token for `apply` or `cancelReading`.
   func beginReading() -> Int { backlog.beginReading() }
 
   func cancelReading(_ reading: Int) { backlog.cancelReading(reading) }

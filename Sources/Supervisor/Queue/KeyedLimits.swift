@@ -28,13 +28,13 @@ struct KeyedLimits: Sendable {
   /// How many jobs of one caller may run at a time; `nil` for no limit.
   let perCaller: Int?
   private var running: [JobID: [Key]] = [:]
-  private var counts: [Key: Int] = [:]
+  private var runningCounts: [Key: Int] = [:]
   /// The held-back tickets, by key and original lane.
   private var aside: [Key: [Backlog.Lane: TicketLane]] = [:]
-  private var latest: [Key: RecentStarts] = [:]
+  private var recentStarts: [Key: RecentStarts] = [:]
   private var openings = Heap<Opening>()
   /// The keys in `openings`, each once.
-  private var opening: Set<Key> = []
+  private var scheduledKeys: Set<Key> = []
 
   init(perCaller: Int? = nil) { self.perCaller = perCaller }
 
@@ -48,11 +48,11 @@ struct KeyedLimits: Sendable {
   }
 
   /// Whether a key is at its concurrency limit.
-  private func isFull(_ bound: Bound) -> Bool { counts[bound.key] ?? 0 >= bound.concurrency }
+  private func isFull(_ bound: Bound) -> Bool { runningCounts[bound.key] ?? 0 >= bound.concurrency }
 
   /// Returns when a key's rate limit allows the next start; `nil` if it does now.
   private func opening(of bound: Bound, at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-    bound.rate.flatMap { latest[bound.key]?.opening(by: $0, at: now) }
+    bound.rate.flatMap { recentStarts[bound.key]?.opening(by: $0, at: now) }
   }
 
   /// Sets aside a job whose turn has come if one of its keys is at its concurrency or rate limit.
@@ -61,7 +61,7 @@ struct KeyedLimits: Sendable {
     for bound in bounds(of: ticket) {
       if !isFull(bound) {
         guard let time = opening(of: bound, at: now) else { continue }
-        open(bound.key, at: time)
+        scheduleOpening(bound.key, at: time)
       }
       aside[bound.key, default: [:]][Backlog.Lane(ticket), default: TicketLane()].insert(ticket)
       return true
@@ -74,17 +74,18 @@ struct KeyedLimits: Sendable {
     bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
   }
 
+  /// Counts a starting job against the limits of its keys.
   mutating func begin(_ ticket: Backlog.Ticket, at now: ContinuousClock.Instant) {
     let bounds = bounds(of: ticket)
     if bounds.isEmpty { return }
     running[ticket.id] = bounds.map(\.key)
     for bound in bounds {
-      counts[bound.key, default: 0] += 1
+      runningCounts[bound.key, default: 0] += 1
       guard let rate = bound.rate else { continue }
       evictExpired(at: now)
-      latest[bound.key, default: RecentStarts()].add(now, by: rate)
+      recentStarts[bound.key, default: RecentStarts()].add(now, by: rate)
       if aside[bound.key] != nil {
-        open(bound.key, at: latest[bound.key]!.opening(by: rate, at: now) ?? now)
+        scheduleOpening(bound.key, at: recentStarts[bound.key]!.opening(by: rate, at: now) ?? now)
       }
     }
   }
@@ -92,14 +93,14 @@ struct KeyedLimits: Sendable {
   /// Refunds the rate limit for a job that could not start.
   mutating func refundStart(_ ticket: Backlog.Ticket) {
     guard running[ticket.id] != nil else { return }
-    for bound in bounds(of: ticket) where bound.rate != nil { latest[bound.key]?.refundStart() }
+    for bound in bounds(of: ticket) where bound.rate != nil { recentStarts[bound.key]?.refundStart() }
   }
 
   /// Releases the capacity of a job that no longer runs.
   /// - Returns: its keys, each of which may now admit another job.
   mutating func end(_ id: JobID) -> [Key] {
     guard let keys = running.removeValue(forKey: id) else { return [] }
-    for key in keys { counts[key] = counts[key].flatMap { $0 > 1 ? $0 - 1 : nil } }
+    for key in keys { runningCounts[key] = runningCounts[key].flatMap { $0 > 1 ? $0 - 1 : nil } }
     return keys
   }
 
@@ -135,19 +136,19 @@ struct KeyedLimits: Sendable {
   /// Removes and returns a key whose rate limit now allows another start.
   mutating func takeOpening(at now: ContinuousClock.Instant) -> Key? {
     guard let first = openings.min, first.at <= now else { return nil }
-    opening.remove(first.key)
+    scheduledKeys.remove(first.key)
     return openings.removeMin().key
   }
 
-  private mutating func open(_ key: Key, at time: ContinuousClock.Instant) {
-    if opening.insert(key).inserted { openings.insert(Opening(at: time, key: key)) }
+  private mutating func scheduleOpening(_ key: Key, at time: ContinuousClock.Instant) {
+    if scheduledKeys.insert(key).inserted { openings.insert(Opening(at: time, key: key)) }
   }
 
   private static let evictionThreshold = 1000
 
   /// Evicts keys with expired rate windows. It scans only when the dictionary is full, to amortize the cost.
   private mutating func evictExpired(at now: ContinuousClock.Instant) {
-    guard latest.count >= Self.evictionThreshold, latest.count == latest.capacity else { return }
-    latest = latest.filter { $0.value.end! > now }
+    guard recentStarts.count >= Self.evictionThreshold, recentStarts.count == recentStarts.capacity else { return }
+    recentStarts = recentStarts.filter { $0.value.end! > now }
   }
 }

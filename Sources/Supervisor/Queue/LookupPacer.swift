@@ -19,7 +19,7 @@ final class LookupPacer {
   /// When the present round ends, and how many lookups it has left.
   private var round = (end: ContinuousClock.now, left: 0)
 
-  /// - Parameter begin: gets the arguments of each `add` in its turn, possibly within that call.
+  /// - Parameter begin: starts a due lookup, given the id and time passed to `add`, which may call it synchronously.
   init(on loop: EventLoop, begin: @escaping (JobID, ContinuousClock.Instant) -> Void) {
     timer = Timer(on: loop)
     self.begin = begin

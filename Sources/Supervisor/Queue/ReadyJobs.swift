@@ -11,6 +11,7 @@ struct ReadyJobs: Sendable {
   private var limits: KeyedLimits
   /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
+  /// How many starts in a row have overtaken the oldest job by priority.
   private var priorityStreak = 0
   /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
   private(set) var isStarved = false
@@ -102,17 +103,17 @@ struct ReadyJobs: Sendable {
     var (first, oldest): (Ticket?, Ticket?)
     for (lane, tickets) in lanes where isAllowed(lane.executor) {
       guard let head = tickets.first, head.position <= limit else { continue }
-      let hasAllBefore = head.position <= window.horizon
-      if hasAllBefore, head.position < oldest?.position ?? .max { oldest = head }
+      let isWithinHorizon = head.position <= window.horizon
+      if isWithinHorizon, head.position < oldest?.position ?? .max { oldest = head }
       // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
-      guard lane.priority > 0 || hasAllBefore && (lane.priority == 0 || window.isComplete) else { continue }
+      guard lane.priority > 0 || isWithinHorizon && (lane.priority == 0 || window.isComplete) else { continue }
       if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
     }
     isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
     guard let first else { return nil }
     // The oldest job may be only in the store, and then has priority 0.
-    let lowest = oldest?.priority ?? (window.isComplete ? first.priority : 0)
-    priorityStreak = first.priority > lowest ? priorityStreak + 1 : 0
+    let oldestPriority = oldest?.priority ?? (window.isComplete ? first.priority : 0)
+    priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
     var taken = first
     if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
     lanes[Lane(taken)]!.removeFirst()

@@ -3,6 +3,7 @@ struct RunnerSlots {
   var concurrency: Int
   /// The executors that the runner may use locally; `nil` for all.
   var executors: Set<ExecutorName>?
+  /// `false` while the runner is stopped, or the node is joining or releasing it.
   var isOpen: Bool
   var isPaused = false
   var workers = RunnerWorkers.local
@@ -12,18 +13,19 @@ struct RunnerSlots {
   var takesJobs: Bool { isOpen && !isPaused }
   /// Whether the runner's backlog has been loaded from the store.
   var isRead: Bool
+  /// The slots in use by jobs that it holds, including those leased to remote workers.
   var executing = 0
   /// Its jobs that run elsewhere.
   var elsewhere: Set<JobID> = []
   /// The number of the latest store read that set `elsewhere`.
   var lastReading = 0
   var rate: StartRate?
-  var latest = RecentStarts()
+  var recentStarts = RecentStarts()
 
   var free: Int { concurrency - executing - elsewhere.count }
   /// Returns when the rate limit allows the next start; `nil` if it does now.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-    rate.flatMap { latest.opening(by: $0, at: now) }
+    rate.flatMap { recentStarts.opening(by: $0, at: now) }
   }
   func mayUse(_ executor: ExecutorName) -> Bool { executors?.contains(executor) ?? true }
   func mayLease(_ executor: ExecutorName) -> Bool { leasedExecutors?.contains(executor) ?? true }

@@ -17,10 +17,10 @@ public actor StartGate {
   /// started earlier.
   private var trials: [QueueName: JobID] = [:]
   private let alarm: Alarm<ContinuousClock.Instant>
-  private var counts: [String: Int] = [:]
+  private var failedStartsByCause: [String: Int] = [:]
   /// When each cause was last logged, and the causes whose recovery has not been logged yet.
   private var lastLogged: [StartHolds.Cause: ContinuousClock.Instant] = [:]
-  private var unfinished: Set<StartHolds.Cause> = []
+  private var awaitingRecovery: Set<StartHolds.Cause> = []
 
   /// The minimum interval between log messages about a recurring shortage.
   private static var logInterval: Duration { .seconds(60) }
@@ -38,7 +38,7 @@ public actor StartGate {
   ///   - reason: a description of the failure.
   ///   - pause: a fixed retry interval; `nil` for exponential backoff.
   func failed(_ queue: JobQueue, _ job: JobID, _ cause: StartHolds.Cause, _ reason: String, pause: Duration? = nil) {
-    counts[cause.name, default: 0] += 1
+    failedStartsByCause[cause.name, default: 0] += 1
     if let trial = trials[queue.name], trial != job { return }
     trials[queue.name] = nil
     let onDrain = handler { $0.forget(queue) }
@@ -89,7 +89,7 @@ public actor StartGate {
   /// Counts by cause: the queues now on hold, and the failed starts since the node started.
   public var statistics: (held: [String: Int], refusals: [String: Int]) {
     let held = Dictionary(grouping: holds.holds.values, by: \.cause.name).mapValues(\.count)
-    return (held, counts)
+    return (held, failedStartsByCause)
   }
 
   /// The number of queues on hold and the causes; `nil` if there are none. Omits paths, because anyone may read it.
@@ -115,8 +115,8 @@ public actor StartGate {
     }
     guard !directives.isEmpty else { return setAlarm() }
     let causes = Set(holds.holds.values.map(\.cause))
-    for cause in unfinished.subtracting(causes) {
-      unfinished.remove(cause)
+    for cause in awaitingRecovery.subtracting(causes) {
+      awaitingRecovery.remove(cause)
       logger.info("queues start jobs again", metadata: ["reason": "\(cause.name)"])
     }
     setAlarm()
@@ -130,7 +130,7 @@ public actor StartGate {
     let now = ContinuousClock.now
     if let last = lastLogged[cause], now - last < Self.logInterval { return }
     lastLogged[cause] = now
-    unfinished.insert(cause)
+    awaitingRecovery.insert(cause)
     logger.error(
       "cannot start a job: its queue is on hold, the job waits and no attempt is counted",
       metadata: [
@@ -145,6 +145,7 @@ extension StartHolds.Cause {
   var name: String {
     switch self {
     case .store: "store"
+    // Only the code's name is read, so no operation is needed.
     case .machine(let code, _): UVError(code: code, operation: "").name
     }
   }

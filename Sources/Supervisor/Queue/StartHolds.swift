@@ -29,13 +29,13 @@ struct StartHolds: Sendable {
     var reason: String
   }
 
-  private struct Lane {
+  private struct WaitList {
     /// The queues that await a trial, next one first.
     var waiting: Deque<QueueName> = []
     /// The queues with a trial in progress.
     var trying: Set<QueueName> = []
     /// How many may try at a time.
-    var width = 1
+    var maximumTrials = 1
     let firstPause: Duration
     let longestPause: Duration
     var pause: Duration
@@ -54,13 +54,13 @@ struct StartHolds: Sendable {
   static let shortestPause: Duration = .milliseconds(100)
 
   private(set) var holds: [QueueName: Hold] = [:]
-  private var lanes: [Cause: Lane] = [:]
+  private var waitLists: [Cause: WaitList] = [:]
 
   var isEmpty: Bool { holds.isEmpty }
 
   /// When `elapsed` is to be called; `nil` for never.
   var due: ContinuousClock.Instant? {
-    lanes.values.filter { $0.trying.isEmpty }.map(\.due).min()
+    waitLists.values.filter { $0.trying.isEmpty }.map(\.due).min()
   }
 
   /// A queue could not start a job.
@@ -76,23 +76,23 @@ struct StartHolds: Sendable {
     holds[queue] = Hold(cause: cause, reason: reason)
     guard let hold, hold.cause == cause else {
       let first = pause ?? Self.firstPause
-      lanes[
+      waitLists[
         cause,
-        default: Lane(
+        default: WaitList(
           firstPause: first, longestPause: pause ?? Self.longestPause, pause: first, due: now + first, lastFailure: now)
       ].waiting.append(queue)
-      return hold.map { leave(queue, $0.cause) } ?? []
+      return hold.map { endTrial(queue, $0.cause) } ?? []
     }
-    var lane = lanes[cause]!
-    lane.trying.remove(queue)
-    lane.waiting.append(queue)
-    lane.width = 1
-    lane.lastFailure = now
-    if lane.trying.isEmpty {
-      lane.pause = min(lane.pause * 2, lane.longestPause)
-      lane.due = now + lane.pause
+    var list = waitLists[cause]!
+    list.trying.remove(queue)
+    list.waiting.append(queue)
+    list.maximumTrials = 1
+    list.lastFailure = now
+    if list.trying.isEmpty {
+      list.pause = min(list.pause * 2, list.longestPause)
+      list.due = now + list.pause
     }
-    lanes[cause] = lane
+    waitLists[cause] = list
     return []
   }
 
@@ -100,21 +100,21 @@ struct StartHolds: Sendable {
   mutating func started(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
     // This limit is enough to clear the longest wait list in a few rounds.
-    lanes[hold.cause]!.width = min(lanes[hold.cause]!.width * 2, 1024)
-    lanes[hold.cause]!.pause = lanes[hold.cause]!.firstPause
-    return [.open(queue)] + leave(queue, hold.cause)
+    waitLists[hold.cause]!.maximumTrials = min(waitLists[hold.cause]!.maximumTrials * 2, 1024)
+    waitLists[hold.cause]!.pause = waitLists[hold.cause]!.firstPause
+    return [.open(queue)] + endTrial(queue, hold.cause)
   }
 
   /// Handles an inconclusive trial: the queue had nothing to start.
   mutating func idle(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
-    return [.open(queue)] + leave(queue, hold.cause)
+    return [.open(queue)] + endTrial(queue, hold.cause)
   }
 
   /// Brings retries forward because a job's process has exited and freed resources.
   mutating func capacityFreed(at now: ContinuousClock.Instant) -> [Directive] {
-    for (cause, lane) in lanes where cause != .store {
-      lanes[cause]!.due = min(lane.due, lane.lastFailure + Self.shortestPause)
+    for (cause, list) in waitLists where cause != .store {
+      waitLists[cause]!.due = min(list.due, list.lastFailure + Self.shortestPause)
     }
     return elapsed(at: now)
   }
@@ -122,7 +122,7 @@ struct StartHolds: Sendable {
   /// Starts the trials that are due.
   mutating func elapsed(at now: ContinuousClock.Instant) -> [Directive] {
     var directives: [Directive] = []
-    for (cause, lane) in lanes where lane.trying.isEmpty && lane.due <= now { directives += next(cause) }
+    for (cause, list) in waitLists where list.trying.isEmpty && list.due <= now { directives += startTrials(cause) }
     return directives
   }
 
@@ -130,28 +130,28 @@ struct StartHolds: Sendable {
   mutating func forget(_ queue: QueueName) -> [Directive] {
     let wasTrying = isTrying(queue)
     guard let hold = holds.removeValue(forKey: queue) else { return [] }
-    if wasTrying { return leave(queue, hold.cause) }
-    lanes[hold.cause]!.waiting.removeAll { $0 == queue }
-    if lanes[hold.cause]!.isEmpty { lanes[hold.cause] = nil }
+    if wasTrying { return endTrial(queue, hold.cause) }
+    waitLists[hold.cause]!.waiting.removeAll { $0 == queue }
+    if waitLists[hold.cause]!.isEmpty { waitLists[hold.cause] = nil }
     return []
   }
 
   private func isTrying(_ queue: QueueName) -> Bool {
-    holds[queue].map { lanes[$0.cause]!.trying.contains(queue) } ?? false
+    holds[queue].map { waitLists[$0.cause]!.trying.contains(queue) } ?? false
   }
 
   /// Ends a queue's trial and lets the next queues take its place.
-  private mutating func leave(_ queue: QueueName, _ cause: Cause) -> [Directive] {
-    lanes[cause]!.trying.remove(queue)
-    guard lanes[cause]!.isEmpty else { return next(cause) }
-    lanes[cause] = nil
+  private mutating func endTrial(_ queue: QueueName, _ cause: Cause) -> [Directive] {
+    waitLists[cause]!.trying.remove(queue)
+    guard waitLists[cause]!.isEmpty else { return startTrials(cause) }
+    waitLists[cause] = nil
     return []
   }
 
-  private mutating func next(_ cause: Cause) -> [Directive] {
+  private mutating func startTrials(_ cause: Cause) -> [Directive] {
     var directives: [Directive] = []
-    while lanes[cause]!.trying.count < lanes[cause]!.width, let queue = lanes[cause]!.waiting.popFirst() {
-      lanes[cause]!.trying.insert(queue)
+    while waitLists[cause]!.trying.count < waitLists[cause]!.maximumTrials, let queue = waitLists[cause]!.waiting.popFirst() {
+      waitLists[cause]!.trying.insert(queue)
       directives.append(.tryOne(queue))
     }
     return directives

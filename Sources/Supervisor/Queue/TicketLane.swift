@@ -34,6 +34,7 @@ struct TicketLane: Sendable {
     guard let last = tickets.last, let first = new.first, last.position >= first.position else {
       return tickets.append(contentsOf: new)
     }
+    // Inserting a few tickets is cheaper than rebuilding the lane.
     guard new.count >= 32 else {
       for ticket in new { insert(ticket) }
       return

@@ -173,6 +173,7 @@ struct LeaseHold: Hashable, Sendable {
 
   mutating func detach() { ending = ending ?? .detached }
 
+  /// Marks the lease as expired if its time has run out.
   mutating func elapse(at now: ContinuousClock.Instant) {
     if ending == nil, now >= end { ending = .expired }
   }

@@ -16,14 +16,14 @@ struct CrashRecovery {
     let waiting = try await storing(await store.countWaiting())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
     let names = Set(running.map(\.job.runner)).union(waiting.keys)
-    var orphans: [JobID] = []
+    var jobsWithoutRunner: [JobID] = []
     for name in names where await local.runners[name] == nil && released[name] == nil {
       if let settings = local.configured[name] {
         // The runner lived here before the node joined a cluster. If another node owns it, its jobs move there later.
         await local.add(settings, isStopped: false, epoch: 1, isOpen: false)
       } else {
-        orphans += running.filter { $0.job.runner == name }.map(\.job.id)
-        orphans += try await storing(await store.waiting(of: name, limit: .max))
+        jobsWithoutRunner += running.filter { $0.job.runner == name }.map(\.job.id)
+        jobsWithoutRunner += try await storing(await store.waiting(of: name, limit: .max))
       }
     }
     let hosted = await local.runners
@@ -42,7 +42,7 @@ struct CrashRecovery {
         try await requeueOrFail(started, by: settings)
       }
     }
-    await context.fail(orphans, "its runner is no longer registered")
+    await context.fail(jobsWithoutRunner, "its runner is no longer registered")
     // The first page of each backlog, in one read. It includes the jobs that were just requeued.
     let positions = hosted.filter { names.contains($0.key) }.mapValues { _ in Int64.min }
     for (name, page) in try await storing(await store.backlog(behind: positions, limit: JobQueue.page)) {
@@ -52,7 +52,7 @@ struct CrashRecovery {
     if count > 0 {
       context.logger.info(
         "unfinished jobs recovered",
-        metadata: ["jobs": "\(count)", "failed": "\(orphans.count)", "runners": "\(hosted.count)"])
+        metadata: ["jobs": "\(count)", "failed": "\(jobsWithoutRunner.count)", "runners": "\(hosted.count)"])
     }
     return Array(released.values)
   }

@@ -70,6 +70,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
     // End transfers before saving ownership, so that a transfer's last write cannot come after it.
+    // `returned` has the runners that come back while this node is still transferring their jobs away.
     var returned: [RunnerName: ReleasedRunner] = [:]
     for entry in entries { returned[entry.name] = await giver.cancel(entry.name) }
     do throws(SupervisorError) {

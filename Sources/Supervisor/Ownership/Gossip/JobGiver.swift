@@ -42,6 +42,7 @@ actor JobGiver: NodeActor {
   /// The limit on the output that moves with a job, not counting its last attempt.
   private static var movedOutputBytes: Int { 1 << 20 }
 
+  /// The registrations of the released runners.
   var entries: [RunnerName: RegisteredRunner] { released.mapValues(\.entry) }
   func newOwner(of name: RunnerName) -> NodeName? { released[name]?.newOwner }
   func receiver(of id: JobID) -> NodeName? { outgoing.receiver(of: id) }
@@ -141,7 +142,7 @@ actor JobGiver: NodeActor {
           if released[name]?.entry == former.entry { released[name]!.isRecorded = true }
           continue
         }
-        let change = changeCount
+        let seenChangeCount = changeCount
         let isWriting = await former.runner?.activity.isWriting == true
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
         let hasBacklog = isWriting || hasWaiting
@@ -150,10 +151,10 @@ actor JobGiver: NodeActor {
         changes.resumeAll()
         if !hasBacklog, await context.held.jobs(of: name).isEmpty {
           // A call that found the runner may just have written a job.
-          guard changeCount == change else { continue }
+          guard changeCount == seenChangeCount else { continue }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
             // `TransferRetries` asks the other nodes.
-            await changes.waitUnlessCancelled(while: { changeCount == change })
+            await changes.waitUnlessCancelled(while: { changeCount == seenChangeCount })
             continue
           }
           (released[name], progress[name]) = (nil, nil)
@@ -195,7 +196,7 @@ actor JobGiver: NodeActor {
     try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
-      let change = changeCount
+      let seenChangeCount = changeCount
       guard let former = released[request.runner] else {
         guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
         return .empty
@@ -224,7 +225,7 @@ actor JobGiver: NodeActor {
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
           pieces: await pieces(of: records))
       }
-      guard await changes.waitUnlessCancelled(while: { changeCount == change }) else {
+      guard await changes.waitUnlessCancelled(while: { changeCount == seenChangeCount }) else {
         throw .store(.cancelled)
       }
     }
@@ -247,6 +248,7 @@ actor JobGiver: NodeActor {
     .nodeUnavailable(node, "it does not yet know the new owner of runner \(name)")
   }
 
+  /// Takes one batch of these jobs out of the queue and returns their records. Stops at a job that a runner holds.
   private func firstRecords(of ids: [JobID], _ former: ReleasedRunner) async -> [JobRecord] {
     var records: [JobRecord] = []
     var bytes = 0
@@ -290,6 +292,7 @@ actor JobGiver: NodeActor {
     return ids.map { outgoing.isMoved($0)! }
   }
 
+  /// Tries to commit one move, and records whether it succeeded.
   private func decide(_ id: TransferID, _ offer: OutgoingTransfers.Offer) async {
     let job = MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)
     let isMoved = (try? await store.move(job, from: offer.status, attempt: offer.attempt)) != nil

@@ -13,6 +13,7 @@ actor JobReceiver: NodeActor {
   private let retries: TransferRetries
   private let tasks: BackgroundTasks
   private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
+  /// Calls that wait for a pull to end.
   private let pullEnds: Waiters
 
   init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver) {
@@ -83,12 +84,13 @@ actor JobReceiver: NodeActor {
     let (giver, queue) = (transfer.giver, runner.queue)
     var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = Duration.milliseconds(20)
+    // While calls fail: when local jobs stop waiting for the giver.
     var deadline: ContinuousClock.Instant?
     while await local.runners[runner.name] === runner, !Task.isCancelled {
       do throws(SupervisorError) {
-        let asked = request
+        let sentRequest = request
         let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
-          try await $0.release(asked)
+          try await $0.release(sentRequest)
         }
         (request.acknowledged, request.refused, request.known) = ([], [], nil)
         deadline = nil

@@ -102,7 +102,7 @@ struct OutgoingTransfers: Sendable {
     let attempt: Int
   }
 
-  /// What is to be done about a claim.
+  /// The response to a receiver's request for an offered job; unrelated to the claim of a runner.
   enum Claim: Hashable, Sendable {
     /// Write the decision if the job is still as it was offered, then call `decided`.
     case decide(Offer)
@@ -122,6 +122,7 @@ struct OutgoingTransfers: Sendable {
   private var states: [TransferID: State] = [:]
   /// The open offer of each job.
   private var open: [JobID: TransferID] = [:]
+  /// For each moved job, its latest receiver and the number of its unacknowledged moves.
   private var receivers: [JobID: (receiver: NodeName, transfers: Int)] = [:]
 
   /// - Parameter moved: the unacknowledged moves found in the store at startup.

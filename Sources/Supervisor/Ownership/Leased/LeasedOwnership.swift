@@ -23,7 +23,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
-  private static var interval: Duration { .seconds(3) }
+  private static var pollInterval: Duration { .seconds(3) }
 
   // MARK: Lifecycle
 
@@ -33,7 +33,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     await local.killOrphans([])
     try await storing(await shared.begin())
     context.tasks.start { [context, schedule] in
-      while (try? await context.loop.sleep(for: Self.interval)) != nil { schedule.request() }
+      while (try? await context.loop.sleep(for: Self.pollInterval)) != nil { schedule.request() }
     }
   }
 
@@ -118,16 +118,16 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {
     let owned = try await storing(await shared.claim(entries, consented: former != nil))
-    var fresh: [RunnerName] = []
+    var newlyHosted: [RunnerName] = []
     for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
       // Another node may have owned the runner in the meantime without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
       released[entry.name] = nil
-      fresh.append(entry.name)
+      newlyHosted.append(entry.name)
       let settings = local.settings(for: entry.name, queue: entry.queue)
       await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isRead: false)
     }
-    await backlogs.reload(fresh)
+    await backlogs.reload(newlyHosted)
     if owned.count < entries.count { try await learnOwners() }
     return owned
   }
@@ -144,6 +144,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   func waitForTransfers(of names: [RunnerName]) {}
 
+  /// Remembers a released runner until its running jobs have finished.
   private func track(_ runner: Runner, owner: NodeName, epoch: UInt64) {
     released[runner.name] = (runner, owner, epoch)
     tasks.start { await self.forgetWhenIdle(runner) }

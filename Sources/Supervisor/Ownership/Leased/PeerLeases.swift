@@ -20,9 +20,10 @@ actor PeerLeases: NodeActor {
   // MARK: This node's lease
 
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
+  /// - Parameter session: the store's id for the process whose lease is meant (`PeerLease.session`).
   func leaseState(_ session: Int64) async -> LeaseState {
     guard session == shared.session else { return .unknown }
-    // Order matters: a renewal sent after this first check carries a different heartbeat than the peer has read.
+    // Order matters: a renewal sent after this first check carries a different beat than the peer has read.
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await context.held.runners where await !runner.isQuiescent { return .inForce }
     return .over

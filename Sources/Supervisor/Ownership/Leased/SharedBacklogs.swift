@@ -14,7 +14,7 @@ actor SharedBacklogs: NodeActor {
   }
 
   /// The number of waiting jobs per store read.
-  private static var page: Int { 2000 }
+  private static var pageSize: Int { 2000 }
 
   /// Reloads the jobs of those named runners that this node hosts; of all hosted runners if `names` is `nil`.
   func reload(_ names: [RunnerName]?) async {
@@ -38,10 +38,10 @@ actor SharedBacklogs: NodeActor {
       names.formUnion(await queue.unread)
       elsewhere.merge(await queue.elsewhere) { $1 }
     }
-    if !elsewhere.isEmpty, let now = try? await shared.backlog(of: Array(elsewhere.keys), limit: 1) {
-      let running = Set(now.running.map(\.id))
+    if !elsewhere.isEmpty, let stored = try? await shared.backlog(of: Array(elsewhere.keys), limit: 1) {
+      let running = Set(stored.running.map(\.id))
       for (runner, jobs) in elsewhere where !jobs.isSubset(of: running) { names.insert(runner) }
-      for job in now.running where job.isLost || isAbandoned(job) { names.insert(job.runner) }
+      for job in stored.running where job.isLost || isAbandoned(job) { names.insert(job.runner) }
     }
     for job in check.first where await isAnyUnknown([job]) { names.insert(job.runner) }
     if !names.isEmpty { await reload(Array(names)) }
@@ -49,20 +49,21 @@ actor SharedBacklogs: NodeActor {
 
   /// Holds back a runner's jobs after `position` until `insert` brings those that other nodes have enqueued there.
   nonisolated func expectJobs(of name: RunnerName, after position: Int64) {
-    queue(of: name)?.assumeIsolated { $0.expect(position + 1, of: arrival(of: name)) }
+    queue(of: name)?.assumeIsolated { $0.expect(position + 1, of: transferFromStore(of: name)) }
   }
 
+  /// Enqueues jobs that `expectJobs` announced; `isLast` lets the jobs behind them start again.
   nonisolated func insert(_ jobs: [WaitingJob], of name: RunnerName, isLast: Bool) {
     queue(of: name)?.assumeIsolated { queue in
       for job in jobs { queue.enqueue(Backlog.Ticket(job)) }
-      if isLast { queue.end(arrival(of: name)) }
+      if isLast { queue.end(transferFromStore(of: name)) }
     }
   }
 
   private nonisolated func queue(of name: RunnerName) -> JobQueue? { local.assumeIsolated { $0.runners[name]?.queue } }
 
   /// No node transfers jobs to itself, so its own name stands for the store.
-  private nonisolated func arrival(of name: RunnerName) -> Backlog.Transfer {
+  private nonisolated func transferFromStore(of name: RunnerName) -> Backlog.Transfer {
     Backlog.Transfer(runner: name, giver: node)
   }
 
@@ -87,12 +88,12 @@ actor SharedBacklogs: NodeActor {
       found = try await readAfterRecovery(runners.map(\.settings))
       waiting = found.waiting
       // A runner whose backlog is loaded needs only the requeued jobs, which are at the front.
-      let areNew = await areUnread(readings.map(\.queue))
-      var page = found.waiting.count
-      while page == Self.page, let last = waiting.last {
-        if !areNew, await !isAnyUnknown(waiting.suffix(page)) { break }
-        let next = try await storing(await shared.waiting(names, after: last.position, limit: Self.page))
-        page = next.count
+      let isFirstLoad = await isAnyUnloaded(readings.map(\.queue))
+      var lastPageCount = found.waiting.count
+      while lastPageCount == Self.pageSize, let last = waiting.last {
+        if !isFirstLoad, await !isAnyUnknown(waiting.suffix(lastPageCount)) { break }
+        let next = try await storing(await shared.waiting(names, after: last.position, limit: Self.pageSize))
+        lastPageCount = next.count
         waiting += next
       }
     } catch {
@@ -111,7 +112,7 @@ actor SharedBacklogs: NodeActor {
     }
   }
 
-  private func areUnread(_ queues: [JobQueue]) async -> Bool {
+  private func isAnyUnloaded(_ queues: [JobQueue]) async -> Bool {
     for queue in queues where await !queue.unread.isEmpty { return true }
     return false
   }
@@ -133,7 +134,7 @@ actor SharedBacklogs: NodeActor {
     let names = settings.map(\.name)
     var attempts = 0
     while true {
-      let found = try await storing(await shared.backlog(of: names, limit: Self.page))
+      let found = try await storing(await shared.backlog(of: names, limit: Self.pageSize))
       let unheld = found.running.filter(isAbandoned)
       let lost = found.running.filter(\.isLost)
       await adoptLeased((unheld + lost).filter(\.isLeased))
