@@ -35,7 +35,7 @@ extension SupervisorAPI {
         while let update = try await mapErrors({ () async throws(SupervisorError) in try await feed.next() }) {
           switch update {
           case .event(let event): return .event(event)
-          case .output(let part): if let event = outputs.next(after: part) { return event }
+          case .output(let part): if let event = outputs.next(adding: part) { return event }
           }
         }
         return nil
@@ -87,6 +87,7 @@ private actor EventFeed {
     let page = try await mapErrors { () async throws(SupervisorError) in
       try await registry.events(after: cursor, filter, limit: limit, waiting: time)
     }
+    // `oldest` is set only if events after the cursor were already purged.
     if let oldest = page.oldest { throw .cursorExpired(oldest) }
     return page
   }
@@ -106,7 +107,7 @@ private final class PendingOutput: Sendable {
     }
   }
 
-  func next(after part: OutputPart) -> JSON? {
+  func next(adding part: OutputPart) -> JSON? {
     events.withLock { events in
       for (name, stream) in [("stdout", part.stdout), ("stderr", part.stderr)] where !stream.bytes.isEmpty {
         let text = String(validating: stream.bytes, as: UTF8.self)

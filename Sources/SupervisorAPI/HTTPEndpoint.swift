@@ -11,6 +11,7 @@ public struct HTTPEndpoint: Sendable {
   private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
   private let metrics: Metrics
+  /// The serialized OpenRPC document.
   private let document: [UInt8]
   private let dashboard = DashboardPages()
   /// Records unauthorized requests for the metrics.
@@ -52,7 +53,7 @@ public struct HTTPEndpoint: Sendable {
     case (.post, "/"), (.post, "/rpc"): await rpc(request)
     case (.get, "/health"), (.head, "/health"): .text("alive\n")
     case (.get, "/ready"), (.head, "/ready"): await readiness()
-    case (.get, "/metrics"), (.head, "/metrics"): await exposition(request)
+    case (.get, "/metrics"), (.head, "/metrics"): await metricsResponse(request)
     case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(document)
     case (.get, "/"), (.head, "/"): dashboard.answer(to: request, members: members) ?? Self.notFound
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
@@ -99,6 +100,7 @@ public struct HTTPEndpoint: Sendable {
   /// Whether the body has a content coding, such as compression (RFC 9110, section 8.4).
   private static func isEncoded(_ request: HTTPRequest) -> Bool {
     guard let coding = request.headers["content-encoding"] else { return false }
+    // Setting bit 0x20 lowercases an ASCII letter.
     return !coding.utf8.isEmpty && !coding.utf8.lazy.map({ $0 | 0x20 }).elementsEqual("identity".utf8)
   }
 
@@ -135,7 +137,7 @@ public struct HTTPEndpoint: Sendable {
     return response
   }
 
-  private func exposition(_ request: HTTPRequest) async -> HTTPResponse {
+  private func metricsResponse(_ request: HTTPRequest) async -> HTTPResponse {
     let call = APICall(request)
     do throws(JSONRPCError) { try authenticator.admitToMetrics(call) } catch {
       metrics.count(method: nil, code: error.code)
@@ -150,6 +152,7 @@ public struct HTTPEndpoint: Sendable {
 
   /// Returns the key in `Authorization: Bearer KEY` (RFC 6750, section 2.1). The scheme is case-insensitive.
   static func bearer(_ headers: HTTPHeaders) -> String? {
+    // "Bearer" and a space (0x20) take 7 bytes. Setting bit 0x20 lowercases an ASCII letter.
     guard let value = headers["authorization"]?.utf8, value.count > 7,
       value.prefix(6).lazy.map({ $0 | 0x20 }).elementsEqual("bearer".utf8), value.dropFirst(6).first == 0x20
     else { return nil }

@@ -2,7 +2,7 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// Parses and encodes jobs in the contract's JSON format.
+// Parses and encodes jobs in the JSON format of the API contract, `openrpc.json`.
 
 extension Params {
   /// Parses a required field as a validated name, such as a `JobID`.
@@ -25,7 +25,7 @@ extension Params {
     _ = try string("updated_at")
     let executor: ExecutorName = try name("executor")
     return Job(
-      id: try name("id"), callerID: try label("caller_id"), contextID: try label("context_id"),
+      id: try name("id"), callerID: try stringWithoutNUL("caller_id"), contextID: try stringWithoutNUL("context_id"),
       payload: try payload(for: executor), runner: try name("runner"), executor: executor,
       timeoutSeconds: try timeout(), environment: try environment(), options: try jobOptions())
   }
@@ -41,7 +41,7 @@ extension Params {
   }
 
   /// Parses a string without NUL, which neither a process environment nor a store column can hold.
-  private func label(_ name: String) throws(JSONRPCError) -> String {
+  private func stringWithoutNUL(_ name: String) throws(JSONRPCError) -> String {
     let text = try string(name)
     if text.utf8.contains(0) { throw invalid(name, expected: "a string without NUL") }
     return text

@@ -14,10 +14,11 @@ actor JobListing {
   private var query: JobQuery
   /// The members that supply the list; `nil` until the first page.
   private var nodes: [NodeName]?
+  /// The byte to write before the next job: "[" for the first, then ",".
   private var separator = UInt8(ascii: "[")
   private var isComplete = false
 
-  /// - Throws: -32009 if the memory for a page cannot be reserved.
+  /// - Throws: -32009 (unavailable) if the memory for a page cannot be reserved.
   init(_ registry: RunnerRegistry, _ call: APICall, of grant: Grant) throws(JSONRPCError) {
     self.registry = registry
     self.call = call
@@ -30,8 +31,8 @@ actor JobListing {
   /// The next piece of the list as JSON text; `nil` after the last.
   func next() async throws(JSONRPCError) -> [UInt8]? {
     guard !isComplete else { return nil }
-    let (asked, nodes) = (query, self.nodes)
-    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(asked, of: nodes) }
+    let (pageQuery, nodes) = (query, self.nodes)
+    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(pageQuery, of: nodes) }
     if nodes == nil {
       call.add(unreachable: page.unreachable)
       self.nodes = page.nodes
@@ -57,7 +58,7 @@ actor JobListing {
 extension APICall {
   /// Reserves the bytes by which a page exceeds `reservation`, as it may because it holds at least one job of any size.
   /// - Returns: the number of bytes that the caller must release.
-  /// - Throws: -32009 if the budget is exhausted.
+  /// - Throws: -32009 (unavailable) if the memory budget is exhausted.
   func reserveExcess(of page: RunnerRegistry.Page, over reservation: Int) throws(JSONRPCError) -> Int {
     let excess = max(0, page.jobs.reduce(0) { $0 + $1.approximateBytes } - reservation)
     try reserve(excess)

@@ -42,6 +42,7 @@ extension Params {
 
   private func uniqueKey() throws(JSONRPCError) -> UniqueKey {
     try refuseOthers(than: ["key", "while", "for"])
+    // At most one year.
     let seconds = try number("for", in: 0...31_536_000, default: 0)
     var expected: String { "a list of \(JobStatus.allCases.map(\.rawValue).joined(separator: ", "))" }
     let states = try list("while", count: 1...Int.max, expected: expected) {
@@ -133,6 +134,7 @@ extension StartRate {
 }
 
 extension RetryPolicy {
+  /// The settings that were set, as members of a JSON object.
   var members: [(key: String, value: JSON)] {
     var object = JSONObject()
     if let maxAttempts { object["max_attempts"] = .int(Int64(maxAttempts)) }

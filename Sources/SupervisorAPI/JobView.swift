@@ -62,6 +62,7 @@ struct JobView: Sendable {
       omitted.append(.string(field.rawValue))
       return true
     }
+    // Reopen the object by removing its closing brace.
     bytes.removeLast()
     bytes.append(contentsOf: #","omitted":"#.utf8)
     JSON.array(omitted).write(into: &bytes)

@@ -27,9 +27,9 @@ extension SupervisorAPI {
     try authenticator.recheck(params, call)
     let part = isStdout ? answer.stdout : answer.stderr
     let (data, encoding, count) = Self.encoded(part.bytes[...], mayEndEarly: !answer.isFinal || !part.isAtEnd)
-    let isWhole = part.isAtEnd && count == part.bytes.count
+    let hasConsumedAll = part.isAtEnd && count == part.bytes.count
     return [
-      "data": .string(data), "offset": .int(Int64(part.offset + count)), "eof": .bool(answer.isFinal && isWhole),
+      "data": .string(data), "offset": .int(Int64(part.offset + count)), "eof": .bool(answer.isFinal && hasConsumedAll),
       "dropped": .int(Int64(part.dropped)), "encoding": .string(encoding),
       "attempt": .int(Int64(answer.attempt)),
     ]
@@ -40,6 +40,7 @@ extension SupervisorAPI {
   /// - Returns: the data, the name of its encoding, and the number of bytes consumed.
   private static func encoded(_ part: ArraySlice<UInt8>, mayEndEarly: Bool) -> (String, String, Int) {
     var text = part
+    // A UTF-8 character has at most 4 bytes, so try dropping up to 3.
     for _ in 0..<4 {
       if let string = String(validating: text, as: UTF8.self), !text.isEmpty || part.isEmpty {
         return (string, "utf-8", text.count)

@@ -4,6 +4,7 @@ import Supervisor
 public struct MemberSite: Hashable, Sendable {
   /// `name:port`
   let host: String
+  /// Whether the API uses TLS.
   let isSecure: Bool
 
   /// - Parameter address: the advertised address, `host:port` or `https://host:port`.

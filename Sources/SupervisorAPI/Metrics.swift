@@ -162,20 +162,21 @@ public final class Metrics: Sendable {
 
   private static func text(_ family: Family) -> String {
     var text = "# HELP \(family.name) \(family.help)\n# TYPE \(family.name) \(family.type)\n"
-    func add(_ suffix: String, _ labels: Labels, _ value: Double) {
+    func add(suffix: String, _ labels: Labels, _ value: Double) {
       let pairs = labels.map { "\($0.0)=\"\(escaped($0.1))\"" }.joined(separator: ",")
       text += "\(family.name)\(suffix)\(pairs.isEmpty ? "" : "{\(pairs)}") \(number(value))\n"
     }
-    for (labels, value) in family.samples { add("", labels, value) }
+    for (labels, value) in family.samples { add(suffix: "", labels, value) }
     for (labels, reading) in family.histograms {
-      for (bound, count) in reading.upTo { add("_bucket", labels + [("le", number(bound))], Double(count)) }
-      add("_bucket", labels + [("le", "+Inf")], Double(reading.count))
-      add("_sum", labels, reading.sum)
-      add("_count", labels, Double(reading.count))
+      for (bound, count) in reading.upTo { add(suffix: "_bucket", labels + [("le", number(bound))], Double(count)) }
+      add(suffix: "_bucket", labels + [("le", "+Inf")], Double(reading.count))
+      add(suffix: "_sum", labels, reading.sum)
+      add(suffix: "_count", labels, Double(reading.count))
     }
     return text
   }
 
+  /// Formats a value, without a fraction if it is whole and small enough for a `Double` to hold exactly.
   private static func number(_ value: Double) -> String {
     value == value.rounded() && abs(value) < 1e15 ? String(Int64(value)) : String(value)
   }

@@ -5,7 +5,7 @@ import Supervisor
 // Parsers for the kinds of parameter that several methods share. A missing or null field gives `nil` or the default.
 
 extension Params {
-  /// Returns error -32602 for the field `name`.
+  /// Returns error -32602 (invalid params) for the field `name`.
   func invalid(_ name: String, expected: String, got value: JSON? = .none) -> JSONRPCError {
     .invalidParams(field: field(name), expected: expected, got: value)
   }

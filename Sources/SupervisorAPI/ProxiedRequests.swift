@@ -7,6 +7,7 @@ import Synchronization
 final class ProxiedRequests: Sendable {
   private struct State {
     var count = 0
+    /// The rejections that went unlogged since the last log line.
     var omitted = 0
     var nextLogTime = ContinuousClock.now
   }
@@ -18,6 +19,7 @@ final class ProxiedRequests: Sendable {
 
   var count: Int { state.withLock { $0.count } }
 
+  /// Counts a rejected request, and logs it unless another was logged within the last minute.
   /// - Parameter field: the header that revealed the proxy.
   func refused(_ call: APICall, field: String) {
     let omitted: Int? = state.withLock { state in

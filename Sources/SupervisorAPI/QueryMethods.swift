@@ -36,20 +36,20 @@ extension SupervisorAPI {
     let limit = maximumResponseBytes - 1
     bytes.append(contentsOf: #"{"jobs":["#.utf8)
     let start = bytes.count
-    var ends: [Int] = []
+    var jobEndOffsets: [Int] = []
     for record in page.jobs {
-      if !ends.isEmpty { bytes.append(UInt8(ascii: ",")) }
+      if !jobEndOffsets.isEmpty { bytes.append(UInt8(ascii: ",")) }
       view.write(record, into: &bytes)
-      ends.append(bytes.count)
+      jobEndOffsets.append(bytes.count)
       if bytes.count > limit { break }
     }
     while true {
-      let next = page.cursor(after: ends.count).map(JSON.string) ?? .null
+      let next = page.cursor(after: jobEndOffsets.count).map(JSON.string) ?? .null
       let tail = Array(#"],"next":\#(next.text)}"#.utf8)
-      if bytes.count + tail.count <= limit || ends.isEmpty { return bytes.append(contentsOf: tail) }
-      ends.removeLast()
-      bytes.removeSubrange((ends.last ?? start)...)
-      if ends.isEmpty {
+      if bytes.count + tail.count <= limit || jobEndOffsets.isEmpty { return bytes.append(contentsOf: tail) }
+      jobEndOffsets.removeLast()
+      bytes.removeSubrange((jobEndOffsets.last ?? start)...)
+      if jobEndOffsets.isEmpty {
         view.writeShortened(page.jobs[0], into: &bytes)
         return bytes.append(contentsOf: tail)
       }

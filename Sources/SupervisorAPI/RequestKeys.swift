@@ -34,11 +34,11 @@ public struct RequestKeys: KeyJudge {
 
   /// Authenticates a large JSON-RPC body whose sender has not yet presented a valid key.
   func judge(_ text: [UInt8], _ call: APICall) -> KeyJudgement {
-    var wrong: [Authenticator.KeyState] = []
-    if let bearer = call.bearer { wrong.append(authenticator.keyState(of: bearer)) }
+    var wrongKeys: [Authenticator.KeyState] = []
+    if let bearer = call.bearer { wrongKeys.append(authenticator.keyState(of: bearer)) }
     let scan = SecretScan(text, maximumKeys: maximumBatch) { key in
       let keyState = authenticator.keyState(of: key)
-      if !keyState.isValid { wrong.append(keyState) }
+      if !keyState.isValid { wrongKeys.append(keyState) }
       return keyState.isValid
     }
     switch scan.finding {
@@ -48,9 +48,9 @@ public struct RequestKeys: KeyJudge {
       guard let error = authenticator.refusal(of: call, withoutKey: Authenticator.missingKey) else {
         return .needsNoKey
       }
-      audit?.refused("a large request", key: wrong.last, call.client)
-      guard let last = wrong.last else { return refuse(error, scan) }
-      let reasons = wrong.reduce(into: [:]) { $0[$1.reason, default: 0] += 1 }
+      audit?.refused("a large request", key: wrongKeys.last, call.client)
+      guard let last = wrongKeys.last else { return refuse(error, scan) }
+      let reasons = wrongKeys.reduce(into: [:]) { $0[$1.reason, default: 0] += 1 }
       let pause = authenticator.guesses.pause(for: call.client, reasons: reasons)
       return refuse(.unauthorized(last.message), scan, after: pause)
     }

@@ -4,6 +4,7 @@ import Supervisor
 /// summed in a sample without a runner label.
 struct RunnerFamilies {
   private let all: [RunnerStatus]
+  /// The runners that get samples of their own.
   private let named: ArraySlice<RunnerStatus>
   private let others: ArraySlice<RunnerStatus>
 
@@ -17,13 +18,13 @@ struct RunnerFamilies {
   }
 
   var families: [Metrics.Family] {
-    let ends: [(String, (EndedJobs) -> Int)] = [
+    let countsByStatus: [(String, (EndedJobs) -> Int)] = [
       ("completed", { $0.completed }), ("failed", { $0.failed }), ("timeout", { $0.timeout }),
     ]
     var ended: [Metrics.Sample] = named.flatMap { status in
-      ends.map { name, count in ([("runner", status.name.rawValue), ("status", name)], Double(count(status.ended))) }
+      countsByStatus.map { name, count in ([("runner", status.name.rawValue), ("status", name)], Double(count(status.ended))) }
     }
-    for (name, count) in ends where !others.isEmpty {
+    for (name, count) in countsByStatus where !others.isEmpty {
       ended.append(([("status", name)], Double(others.reduce(0) { $0 + count($1.ended) })))
     }
     // Runners that share a queue report the same backlog, so count each queue once.

@@ -5,9 +5,9 @@ import Supervisor
 
 extension SupervisorAPI {
   /// How many of the newest jobs are searched.
-  private static let logJobs = 100
+  private static let maximumLogJobs = 100
   /// The search stops after reading this many bytes.
-  private static let logBytes = 8 << 20
+  private static let maximumLogBytes = 8 << 20
 
   func runnerLogs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let grant = try authenticator.admit(.jobReading, params, call)
@@ -22,19 +22,19 @@ extension SupervisorAPI {
     try call.reserve(reservation)
     defer { call.release(reservation) }
 
-    var query = JobQuery(limit: Self.logJobs, maximumBytes: JobListing.pageBytes, parts: [])
+    var query = JobQuery(limit: Self.maximumLogJobs, maximumBytes: JobListing.pageBytes, parts: [])
     query.runner = name
     let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
     call.add(unreachable: page.unreachable)
     var lines: [JSON] = []
-    var read = 0
-    for job in page.jobs where job.attempt > 0 && lines.count < count && read < Self.logBytes {
+    var bytesRead = 0
+    for job in page.jobs where job.attempt > 0 && lines.count < count && bytesRead < Self.maximumLogBytes {
       var written: [JSON] = []
       for level in LogLine.Level.allCases {
         do throws(SupervisorError) {
           let (last, bytes) = try await lastLines(count - lines.count, of: job, level, grant.jobs)
           written += last.map { $0.json(of: job, level) }
-          read += bytes
+          bytesRead += bytes
         } catch {
           switch error {
           // It was deleted meanwhile, or another runner's job has its id.
@@ -58,7 +58,7 @@ extension SupervisorAPI {
     request.tail = count
     var lines: [LogLine] = []
     var line = LogLine()
-    var read = 0
+    var bytesRead = 0
     while true {
       let part = try await registry.output(job.job.id, of: scope, request)
       let stream = level == .info ? part.stdout : part.stderr
@@ -69,14 +69,14 @@ extension SupervisorAPI {
         }
         line.append(piece.element)
       }
-      read += stream.bytes.count
-      guard !stream.isAtEnd, !stream.bytes.isEmpty, read < Self.logBytes else { break }
+      bytesRead += stream.bytes.count
+      guard !stream.isAtEnd, !stream.bytes.isEmpty, bytesRead < Self.maximumLogBytes else { break }
       request.tail = nil
       let next = stream.offset + stream.bytes.count
       if level == .info { request.stdout = next } else { request.stderr = next }
     }
     if line.length > 0 { lines.append(line) }
-    return (lines.suffix(count), read)
+    return (lines.suffix(count), bytesRead)
   }
 }
 
@@ -88,17 +88,18 @@ private struct LogLine {
   /// The maximum number of bytes kept per line.
   static let limit = 4096
 
-  private var start: [UInt8] = []
+  private var keptBytes: [UInt8] = []
+  /// The length of the line in bytes before truncation.
   private(set) var length = 0
 
   mutating func append(_ bytes: ArraySlice<UInt8>) {
-    start += bytes.prefix(Self.limit - start.count)
+    keptBytes += bytes.prefix(Self.limit - keptBytes.count)
     length += bytes.count
   }
 
   func json(of job: JobRecord, _ level: Level) -> JSON {
-    var text = String(decoding: start, as: UTF8.self)
-    if length > start.count { text += "… (\(length) bytes)" }
+    var text = String(decoding: keptBytes, as: UTF8.self)
+    if length > keptBytes.count { text += "… (\(length) bytes)" }
     return [
       "timestamp": .time(job.startedAt ?? job.updatedAt), "level": .string(level.rawValue), "message": .string(text),
       "job_id": .string(job.job.id.rawValue), "attempt": .int(Int64(job.attempt)),

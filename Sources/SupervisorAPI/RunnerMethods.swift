@@ -67,12 +67,12 @@ extension SupervisorAPI {
       },
       "start_all": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit([.register], params, call)
-        return await forAll(grant) { (name) throws(SupervisorError) in try await registry.start(name) }
+        return await forEachRunner(grant) { (name) throws(SupervisorError) in try await registry.start(name) }
       },
       "stop_all": Method(parameters: ["force"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit([.register], params, call)
         let force = try params.bool("force", default: false)
-        return await forAll(grant) { (name) throws(SupervisorError) in try await registry.stop(name, force: force) }
+        return await forEachRunner(grant) { (name) throws(SupervisorError) in try await registry.stop(name, force: force) }
       },
     ]
   }
@@ -106,7 +106,7 @@ extension SupervisorAPI {
   }
 
   /// Runs `body` concurrently for every runner that the key may access. Returns `[[name, "success" or the error]…]`.
-  private func forAll(
+  private func forEachRunner(
     _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(SupervisorError) -> Void
   ) async -> JSON {
     let names = await registry.list.filter(grant.allows)

@@ -105,6 +105,7 @@ extension Params {
       case "executors": overrides.executors = try executorNames()
       case "on_node_loss": overrides.onNodeLoss = try choice(name, expected: #""requeue" or "fail""#)
       case "default_timeout_seconds":
+        // At most one year.
         overrides.defaultTimeoutSeconds = optional(name) == nil ? nil : try number(name, in: 0...31_536_000, default: 0)
       case "workers": overrides.workers = try choice(name, expected: #""local", "remote" or "both""#)
       case "lease_seconds": overrides.leaseSeconds = try optionalInt(name, in: JobLease.lengths)
@@ -119,6 +120,7 @@ extension Params {
     return overrides
   }
 
+  /// Parses the conditions on node labels in the field `require` or `prefer`.
   private func nodeTerms(_ name: String) throws(JSONRPCError) -> [NodeTerm]? {
     let expected = "a list of at most 8 labels such as \"gpu\", \"!spot\", \"arch=arm64\" or \"zone!=east\""
     return try list(name, count: 0...8, expected: expected) { $0.stringValue.flatMap { NodeTerm($0) } }

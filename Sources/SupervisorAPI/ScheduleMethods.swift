@@ -89,7 +89,7 @@ extension SupervisorAPI {
     throw .conflict("The id \"\(job.id)\" is reserved for a schedule", data: ["job": .string(job.id.rawValue)])
   }
 
-  /// Checks the key and returns the schedule's name. Rejects parameters other than `secret`, `name` and `fields`.
+  /// Checks the key and returns the schedule's name. Rejects parameters not in `fields`, except `secret` and `name`.
   private func authorizeChange(
     _ params: Params, _ call: APICall, fields: [String] = []
   ) throws(JSONRPCError) -> (Grant, ScheduleName) {
@@ -149,7 +149,7 @@ extension Schedule {
   /// The fields that a call may set besides `name` and `job`.
   static let fields = ["cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up"]
 
-  /// - Throws: -32602 if the schedule and its job do not fit in a record.
+  /// - Throws: -32602 (invalid params) if the schedule and its job do not fit in a record.
   fileprivate func checkedBody() throws(JSONRPCError) -> [UInt8] {
     let body = body
     guard body.count <= Record.maximumBodyBytes else {
@@ -189,6 +189,7 @@ extension Params {
       }
       return .every(seconds: try int("every_seconds", in: Schedule.intervals, default: 1))
     }
+    // Start from the existing expression and zone, since a call may change only one of them.
     var (known, knownZone): (CronExpression?, String) = (nil, "UTC")
     if case .cron(let expression, let zone)? = present { (known, knownZone) = (expression, zone) }
     if let present, cron == nil, zone == nil { return present }
@@ -212,6 +213,7 @@ extension Params {
     }
     try refuseOthers(than: allowed + options)
     var job = object
+    // `asJob` requires the two timestamps but ignores their values.
     let defaults: JSONObject = [
       "id": .string(name.rawValue), "executor": "shell", "timeout": 0, "env_vars": [:],
       "caller_id": .string("schedule:\(name)"), "context_id": "", "created_at": "", "updated_at": "",
@@ -234,6 +236,7 @@ extension JSON {
     object["overlap"] = .string(schedule.overlap.rawValue)
     object["catch_up"] = .string(schedule.catchUp.rawValue)
     object["paused"] = .bool(schedule.isPaused)
+    // Show the next three firings.
     var next: [JSON] = []
     var time = Timestamp.now.milliseconds / 1000
     while next.count < 3, !schedule.isPaused, let following = schedule.next(after: time) {

@@ -12,6 +12,7 @@ public struct SupervisorAPI: Sendable {
   let maximumResponseBytes: Int
   /// The OpenRPC document, serialized: the parsed tree would take ten times the memory.
   private let document: [UInt8]
+  /// Keeps the replicated records: keys, schedules and runner settings.
   let records: RecordKeeper?
   let audit: AuditTrail?
   let logger: Logger

@@ -7,6 +7,7 @@ import Supervisor
 // Methods for remote workers, which fetch a runner's jobs, renew their leases, and report the results.
 
 extension SupervisorAPI {
+  /// The most leases that one `work.renew` call may name.
   private static let maximumLeases = 1000
 
   var workMethods: [String: Method<APICall>] {
@@ -95,13 +96,13 @@ extension Params {
 
   fileprivate func outputPiece() throws(JSONRPCError) -> OutputPiece {
     let encoding = try optionalString("encoding") ?? "utf-8"
-    let isEncoded = encoding.isExactly("base64")
-    guard isEncoded || encoding.isExactly("utf-8") else {
+    let isBase64 = encoding.isExactly("base64")
+    guard isBase64 || encoding.isExactly("utf-8") else {
       throw invalid("encoding", expected: "\"utf-8\" or \"base64\"")
     }
     func bytes(_ name: String) throws(JSONRPCError) -> [UInt8] {
       let text = try optionalString(name) ?? ""
-      guard isEncoded else { return Array(text.utf8) }
+      guard isBase64 else { return Array(text.utf8) }
       guard let data = Data(base64Encoded: text) else { throw invalid(name, expected: "base64 (RFC 4648, section 4)") }
       return Array(data)
     }

@@ -59,6 +59,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     let slash = rest.firstIndex(of: "/") ?? rest.endIndex
     let path = slash == rest.endIndex ? "/" : String(rest[slash...])
     let authority = rest[..<slash]
+    // Only printable ASCII other than the space is allowed.
     guard path.utf8.allSatisfy({ $0 > 32 && $0 < 127 }) else {
       throw EndpointError(text: text, reason: "the path has a character that must be percent-encoded")
     }

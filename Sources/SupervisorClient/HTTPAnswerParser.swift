@@ -24,7 +24,9 @@ final class HTTPAnswerParser {
   private var body: [UInt8] = []
   /// The current header name, lowercased and truncated to what is needed to recognize `Hero-Unreachable`.
   private var fieldName: [UInt8] = []
+  /// Whether the last fragment belonged to a header value, so that the next name fragment starts a new header.
   private var isFieldValue = false
+  /// The value of `Hero-Unreachable` read so far.
   private var unreachable: [UInt8] = []
   private var keepsAlive = true
   private var isInBody = false
@@ -69,6 +71,7 @@ final class HTTPAnswerParser {
     }
   }
 
+  /// Returns the response just parsed and resets for the next; `nil` for an interim (1xx) response.
   private func complete() -> HTTPAnswer? {
     let status = Int(raw.pointee.status_code)
     isInBody = false
@@ -83,6 +86,7 @@ final class HTTPAnswerParser {
   }
 
   private func reason(_ code: llhttp_errno_t) -> String {
+    // `onBody` returns this code when the body exceeds the limit.
     if code == HPE_USER { return "its answer is larger than \(maxBodyBytes) bytes" }
     return raw.pointee.reason.map { String(cString: $0) } ?? "it does not speak HTTP"
   }

@@ -22,7 +22,7 @@ actor HTTPClientConnection {
   /// The outcome of the request in flight.
   private var outcome: Promise<Result<HTTPAnswer, HTTPClientFailure>>?
   /// A response that arrived before any request: a node at its connection limit rejects without reading.
-  private var early: HTTPAnswer?
+  private var unsolicitedAnswer: HTTPAnswer?
   private var receivedBytes = 0
   /// A progress counter that grows as bytes are sent or received.
   var movedBytes: Int { receivedBytes - stream.queuedBytes }
@@ -46,9 +46,9 @@ actor HTTPClientConnection {
   func exchange(
     _ request: [UInt8], timeout: Duration?, idleTimeout: Duration? = nil
   ) async -> Result<HTTPAnswer, HTTPClientFailure> {
-    if let early {
-      self.early = nil
-      return .success(early)
+    if let unsolicitedAnswer {
+      self.unsolicitedAnswer = nil
+      return .success(unsolicitedAnswer)
     }
     guard isUsable else { return .failure(.lost(reason: "the node closed it")) }
     if Task.isCancelled { return .failure(.cancelled) }
@@ -57,13 +57,13 @@ actor HTTPClientConnection {
     let deadline = timeout.map { SuspendingClock.now + $0 }
     stream.write(request)
     while true {
-      let moved = movedBytes
-      let rest = deadline.map { SuspendingClock.now.duration(to: $0) }
-      let time = [rest, idleTimeout].compactMap(\.self).min()
+      let bytesBeforeWait = movedBytes
+      let timeLeft = deadline.map { SuspendingClock.now.duration(to: $0) }
+      let time = [timeLeft, idleTimeout].compactMap(\.self).min()
       if let outcome = await outcome.valueUnlessCancelled(atMost: time) { return outcome }
       if Task.isCancelled { return failed(.cancelled) }
       if let deadline, SuspendingClock.now >= deadline { return failed(.timedOut) }
-      if idleTimeout != nil, movedBytes == moved { return failed(.silent) }
+      if idleTimeout != nil, movedBytes == bytesBeforeWait { return failed(.silent) }
     }
   }
 
@@ -83,10 +83,10 @@ actor HTTPClientConnection {
     switch event {
     case .bytes(let bytes):
       receivedBytes += bytes.count
-      take(parser.parse(bytes))
+      handle(parser.parse(bytes))
     case .end:
       isUsable = false
-      take(parser.end())
+      handle(parser.end())
       fail(.lost(reason: "the node closed it"))
     case .failed(let error):
       if let refusal = (stream as? TLSStream)?.failure, refusal.isRefusedCertificate {
@@ -97,13 +97,13 @@ actor HTTPClientConnection {
     }
   }
 
-  private func take(_ step: HTTPAnswerParser.Step) {
+  private func handle(_ step: HTTPAnswerParser.Step) {
     switch step {
     case .needsMore: return
     case .malformed(let reason): fail(.malformed(reason: reason))
     case .answer(let answer):
       if outcome == nil {
-        early = answer
+        unsolicitedAnswer = answer
         isUsable = false
       } else {
         finish(.success(answer))

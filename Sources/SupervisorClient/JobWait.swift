@@ -19,9 +19,11 @@ struct JobWait: Sendable {
   private static let maximumRounds = 10
 
   let job: String
+  /// The number of endpoints that the client has.
   private let endpoints: Int
   /// Whether the call was one that creates the job.
-  private let creates: Bool
+  private let createsJob: Bool
+  /// The method of the latest request: `job.run` or `job.result`.
   private var method: String
   /// Whether a node may have started the job. If so, the wait continues while nodes are unreachable or unavailable.
   private var mayHaveBegun = false
@@ -29,9 +31,11 @@ struct JobWait: Sendable {
   private var hasSeenJob = false
   /// The error that rejected `job.run`, reported if no node turns out to have the job.
   private var refusal: ClientError?
+  /// How often a rejected `job.run` proved to have created no job. The wait fails when this reaches `endpoints`.
   private var refusals = 0
-  private var rounds = 0
-  /// How many times `job.run` failed with -32005 without stating an outcome.
+  /// The consecutive rounds in which no node responded.
+  private var silentRounds = 0
+  /// How many times `job.run` failed with `ErrorCode.unreachable` without stating an outcome.
   private var runsWithUnknownOutcome = 0
   private var hasReportedUnreachable = false
   /// The first loss of a node. It is reported as a notice, and becomes the error if all nodes stay unreachable.
@@ -41,7 +45,7 @@ struct JobWait: Sendable {
     self.method = method
     self.job = job
     self.endpoints = endpoints
-    creates = method == Self.run
+    createsJob = method == Self.run
   }
 
   /// Records that a node has reported the job.
@@ -56,11 +60,11 @@ struct JobWait: Sendable {
       return afterSilentRound(error)
     case _ where error.isLoss:
       // A request that stayed open this long had reached a live node, so reset the count.
-      if time >= Self.pause * Self.maximumRounds { rounds = 0 }
+      if time >= Self.pause * Self.maximumRounds { silentRounds = 0 }
       (mayHaveBegun, refusal) = (true, nil)
       return afterSilentRound(error)
     case .rpc(code: ErrorCode.unreachable, let message, let data) where data?["outcome"] == "unknown":
-      (mayHaveBegun, refusal, rounds) = (true, nil, 0)
+      (mayHaveBegun, refusal, silentRounds) = (true, nil, 0)
       return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unreachable, let message, let data)
     where method == Self.run && data?["outcome"] != "not_done":
@@ -73,17 +77,17 @@ struct JobWait: Sendable {
     case .rpc(code: ErrorCode.unreachable, let message, let data) where method == Self.result && mayHaveBegun:
       // If the error names the job, it exists and is waiting for its runner's new owner.
       if data?["job"] != nil { sawJob() }
-      rounds = 0
+      silentRounds = 0
       return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unavailable, _, _), .httpStatus(_, status: 503, _):
-      rounds = 0
+      silentRounds = 0
       if method == Self.run {
         // The node may have accepted the job before it began to shut down.
         (refusal, mayHaveBegun) = (error, true)
-        return again()
+        return askForResult()
       }
-      return mayHaveBegun ? again(after: Self.pause) : .fail(error)
-    case .rpc(code: ErrorCode.notFound, _, _) where method == Self.result && creates && !hasSeenJob:
+      return mayHaveBegun ? askForResult(after: Self.pause) : .fail(error)
+    case .rpc(code: ErrorCode.notFound, _, _) where method == Self.result && createsJob && !hasSeenJob:
       // No reachable node has the job, and no unreachable node can have it.
       if let refusal {
         refusals += 1
@@ -98,19 +102,19 @@ struct JobWait: Sendable {
 
   private mutating func afterUnreachableJob(_ reason: String) -> Step {
     defer { hasReportedUnreachable = true }
-    return again(after: Self.pause, hasReportedUnreachable ? nil : .jobUnreachable(job: job, reason: reason))
+    return askForResult(after: Self.pause, hasReportedUnreachable ? nil : .jobUnreachable(job: job, reason: reason))
   }
 
   /// Handles a round in which no node responded. Only the first loss produces a notice.
   private mutating func afterSilentRound(_ error: ClientError) -> Step {
-    rounds += 1
-    guard rounds <= Self.maximumRounds else { return .fail(loss ?? error) }
-    guard loss == nil else { return again(after: Self.pause) }
+    silentRounds += 1
+    guard silentRounds <= Self.maximumRounds else { return .fail(loss ?? error) }
+    guard loss == nil else { return askForResult(after: Self.pause) }
     loss = error
-    return again(.waitResumed(job: job, reason: "\(error)"))
+    return askForResult(.waitResumed(job: job, reason: "\(error)"))
   }
 
-  private mutating func again(after pause: Duration = .zero, _ notice: ClientNotice? = nil) -> Step {
+  private mutating func askForResult(after pause: Duration = .zero, _ notice: ClientNotice? = nil) -> Step {
     method = Self.result
     return .ask(Self.result, after: pause, notice)
   }
@@ -128,6 +132,6 @@ extension JobWait {
 }
 
 extension JSON {
-  /// The object with the fields of a call, in whichever of the three forms these `params` have it.
+  /// The object with the fields of a call, whether `params` is `{"params": fields}`, `[…, fields]` or the fields.
   var callFields: JSON { self["params"] ?? arrayValue?.last ?? self }
 }

@@ -34,7 +34,7 @@ actor NodeTransport {
   /// Exposes a request's current endpoint and progress to the task that monitors it.
   final class Tracker: Sendable {
     private let attempt = Mutex<(number: Int, progress: Progress)?>(nil)
-    /// The number of the endpoint that was asked last.
+    /// The index of the endpoint that was asked last.
     var current: Int? { attempt.withLock { $0?.number } }
     /// A progress counter that grows as bytes are sent to or received from that endpoint.
     var movedBytes: Int { get async { await attempt.withLock { $0?.progress }?.movedBytes ?? 0 } }
@@ -48,8 +48,10 @@ actor NodeTransport {
   private let limits: SupervisorClient.Limits
   /// The TLS context. If none was given, the default one is created on first use.
   private var tls: TLSContext?
+  /// The idle connections to each endpoint.
   private var pool: [Endpoint: [HTTPClientConnection]] = [:]
-  private var open: [ObjectIdentifier: HTTPClientConnection] = [:]
+  private var openConnections: [ObjectIdentifier: HTTPClientConnection] = [:]
+  /// The index of the endpoint that requests try first.
   private var preferred = 0
   private var isClosed = false
   private let onNotice: @Sendable (ClientNotice) -> Void
@@ -88,9 +90,10 @@ actor NodeTransport {
     let deadline = request.timeout.map { SuspendingClock.now + $0 }
     let result = await withTaskGroup(of: Event<Answer>.self) { group -> Result<Answer, ClientError> in
       defer { group.cancelAll() }
+      // `latest` is the index in `order` of the endpoint asked last; -1 before the first.
       var (failures, latest, inFlight) = (Failures(), -1, 0)
-      var (begun, hasReportedSilence) = (SuspendingClock.now, false)
-      func reportSilence(_ hasNext: Bool) {
+      var (latestStartTime, hasReportedSilence) = (SuspendingClock.now, false)
+      func reportSilence(hasNext: Bool) {
         guard !hasReportedSilence else { return }
         hasReportedSilence = true
         onNotice(
@@ -101,13 +104,13 @@ actor NodeTransport {
       func askNext() {
         latest += 1
         inFlight += 1
-        (begun, hasReportedSilence) = (.now, false)
+        (latestStartTime, hasReportedSilence) = (.now, false)
         let (position, number, progress) = (latest, order[latest], Progress())
         request.tracker?.move(to: number, progress)
         group.addTask {
           do throws(ClientError) {
-            let rest = deadline.map { SuspendingClock.now.duration(to: $0) }
-            let answer = try await self.send(request, within: rest, to: self.endpoints[number], progress)
+            let timeLeft = deadline.map { SuspendingClock.now.duration(to: $0) }
+            let answer = try await self.send(request, within: timeLeft, to: self.endpoints[number], progress)
             return .ended(position, .success(try read(answer, self.endpoints[number])))
           } catch {
             return .ended(position, .failure(error))
@@ -140,14 +143,14 @@ actor NodeTransport {
           let hasTime = deadline.map { SuspendingClock.now < $0 } ?? true
           if position == latest, latest + 1 < order.count, hasTime {
             // On an overloaded machine the connect timeout may arrive before the `silent` event.
-            if case .cannotConnect = error, begun.duration(to: .now) >= limits.connectTimeout { reportSilence(true) }
+            if case .cannotConnect = error, latestStartTime.duration(to: .now) >= limits.connectTimeout { reportSilence(hasNext: true) }
             askNext()
           }
           if inFlight == 0 { return .failure(failures.summary) }
         case .silent(let position):
           guard position == latest else { break }
           let hasNext = request.isSafe && latest + 1 < order.count
-          reportSilence(hasNext)
+          reportSilence(hasNext: hasNext)
           if hasNext { askNext() }
         case .responsive: break
         }
@@ -161,6 +164,7 @@ actor NodeTransport {
     /// The attempt at this position in the endpoint order has ended.
     case ended(Int, Result<Answer, ClientError>)
     case silent(Int)
+    /// The check for silence ended without finding any.
     case responsive
   }
 
@@ -177,27 +181,27 @@ actor NodeTransport {
   ///   - expectsSilence: if true, only checks that the connection was established.
   ///   - wait: the additional silence to allow for a long poll.
   private func isSilent(_ progress: Progress, expectsSilence: Bool, _ wait: Duration) async -> Bool {
-    var (seen, wasConnected) = (await progress.movedBytes, progress.isConnected)
+    var (previousBytes, wasConnected) = (await progress.movedBytes, progress.isConnected)
     while (try? await loop.sleep(for: limits.hedgeDelay + (wasConnected ? wait : .zero))) != nil {
       if expectsSilence { return !progress.isConnected }
       let moved = await progress.movedBytes
       // The wait begins when there is a connection.
       let mayWait = wait > .zero && !wasConnected && progress.isConnected
-      if moved == seen, !mayWait { return true }
-      (seen, wasConnected) = (moved, progress.isConnected)
+      if moved == previousBytes, !mayWait { return true }
+      (previousBytes, wasConnected) = (moved, progress.isConnected)
     }
     return false
   }
 
   /// Why the endpoints that were asked have not answered.
   private struct Failures {
-    private var refusals: [String] = []
+    private var connectFailures: [String] = []
     private var failure: ClientError?
 
     mutating func add(_ error: ClientError) {
       switch error {
-      case .cannotConnect(let endpoint, let reason): refusals.append("\(endpoint): \(reason)")
-      case .notSecured(let endpoint, let reason): refusals.append("\(endpoint): \(reason)")
+      case .cannotConnect(let endpoint, let reason): connectFailures.append("\(endpoint): \(reason)")
+      case .notSecured(let endpoint, let reason): connectFailures.append("\(endpoint): \(reason)")
       default: break
       }
       if Self.rank(error) >= failure.map(Self.rank) ?? 0 { failure = error }
@@ -215,8 +219,8 @@ actor NodeTransport {
     }
 
     var summary: ClientError {
-      if case .cannotConnect(let endpoint, let reason)? = failure, refusals.count > 1 {
-        let others = refusals.dropLast().joined(separator: "; ")
+      if case .cannotConnect(let endpoint, let reason)? = failure, connectFailures.count > 1 {
+        let others = connectFailures.dropLast().joined(separator: "; ")
         return .cannotConnect(endpoint: endpoint, reason: "\(reason) (tried before: \(others))")
       }
       return failure ?? .cancelled
@@ -227,8 +231,8 @@ actor NodeTransport {
   func close() async {
     isClosed = true
     pool = [:]
-    let connections = open.values
-    open = [:]
+    let connections = openConnections.values
+    openConnections = [:]
     for connection in connections { await connection.close() }
   }
 
@@ -242,7 +246,7 @@ actor NodeTransport {
     if await connection.isUsable, !isClosed {
       pool[endpoint, default: []].append(connection)
     } else {
-      open[ObjectIdentifier(connection)] = nil
+      openConnections[ObjectIdentifier(connection)] = nil
       await connection.close()
     }
     switch outcome {
@@ -261,7 +265,7 @@ actor NodeTransport {
   ) async throws(ClientError) -> HTTPClientConnection {
     while let idle = pool[endpoint]?.popLast() {
       if await idle.isUsable { return idle }
-      open[ObjectIdentifier(idle)] = nil
+      openConnections[ObjectIdentifier(idle)] = nil
       await idle.close()
     }
     let time = min(timeout ?? limits.connectTimeout, limits.connectTimeout)
@@ -271,7 +275,7 @@ actor NodeTransport {
       throw .cancelled
     }
     let connection = HTTPClientConnection(stream, on: loop, maxAnswerBytes: limits.maxAnswerBytes)
-    open[ObjectIdentifier(connection)] = connection
+    openConnections[ObjectIdentifier(connection)] = connection
     await connection.start()
     return connection
   }

@@ -48,6 +48,7 @@ enum RPCAnswer {
     }
   }
 
+  /// Builds the error for an unexpected HTTP status. Its reason is the body's leading printable ASCII, up to 200 bytes.
   static func status(_ answer: HTTPAnswer, _ endpoint: Endpoint) -> ClientError {
     let line = answer.body.prefix { $0 >= 32 && $0 < 127 }.prefix(200)
     return .httpStatus(endpoint: endpoint, status: answer.status, reason: String(decoding: line, as: UTF8.self))

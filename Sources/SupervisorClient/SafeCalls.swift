@@ -19,9 +19,9 @@ enum SafeCalls {
     /// The call identifies what it creates, so a retry finds it and returns the same result.
     case idempotent
     /// A retry could do harm, or could fail although the first attempt succeeded.
-    case once
+    case notIdempotent
 
-    var isSafe: Bool { self != .once }
+    var isSafe: Bool { self != .notIdempotent }
   }
 
   private static let methods: [String: RetrySafety] = [
@@ -41,25 +41,25 @@ enum SafeCalls {
     "register_runner": .idempotent,  // Repeating it with the same name and queue changes nothing.
 
     // A new owner may not know that the job is already running, so `JobWait` looks it up by id instead.
-    "job.run": .once,
+    "job.run": .notIdempotent,
     // Refused the second time, since the job has ended.
-    "job.stop": .once,
+    "job.stop": .notIdempotent,
     // A repeat would start a third attempt if the second has already ended.
-    "job.retry": .once,
+    "job.retry": .notIdempotent,
     // Other jobs may match the filter by then.
-    "jobs.stop": .once, "jobs.retry": .once, "jobs.delete": .once,
+    "jobs.stop": .notIdempotent, "jobs.retry": .notIdempotent, "jobs.delete": .notIdempotent,
     // A retry could delete another job that has reused the id.
-    "job.delete": .once,
+    "job.delete": .notIdempotent,
     // A retry could remove another runner that has reused the name.
-    "remove_runner": .once,
+    "remove_runner": .notIdempotent,
     // The second time could undo what someone else did meanwhile; a stop may have waited for hours.
-    "start_runner": .once, "stop_runner": .once, "start_all": .once, "stop_all": .once,
-    "node.drain": .once, "runner.move": .once, "runner.update": .once, "runner.pause": .once, "runner.resume": .once,
-    "schedule.update": .once, "schedule.pause": .once, "schedule.resume": .once, "schedule.delete": .once,
+    "start_runner": .notIdempotent, "stop_runner": .notIdempotent, "start_all": .notIdempotent, "stop_all": .notIdempotent,
+    "node.drain": .notIdempotent, "runner.move": .notIdempotent, "runner.update": .notIdempotent, "runner.pause": .notIdempotent, "runner.resume": .notIdempotent,
+    "schedule.update": .notIdempotent, "schedule.pause": .notIdempotent, "schedule.resume": .notIdempotent, "schedule.delete": .notIdempotent,
     // A repeated create is rejected; a repeated trigger creates another job.
-    "schedule.create": .once, "schedule.trigger": .once,
+    "schedule.create": .notIdempotent, "schedule.trigger": .notIdempotent,
     // Refused the second time, since the node is forgotten.
-    "cluster.forget": .once,
+    "cluster.forget": .notIdempotent,
     // Ending or renewing a lease twice is harmless. If a fetch response is lost, its jobs come back when their leases
     // expire.
     "work.fetch": .idempotent, "work.renew": .idempotent, "work.finish": .idempotent,
@@ -67,14 +67,14 @@ enum SafeCalls {
     // Pieces are numbered, so duplicates are detected.
     "work.output": .idempotent,
     // A retry is rejected, and the secret in the first response is lost.
-    "key.create": .once,
+    "key.create": .notIdempotent,
     // Over HTTP they are refused.
-    "events.subscribe": .once, "events.unsubscribe": .once, "job.subscribe": .once, "job.unsubscribe": .once,
-    "cluster.subscribe": .once, "cluster.unsubscribe": .once,
+    "events.subscribe": .notIdempotent, "events.unsubscribe": .notIdempotent, "job.subscribe": .notIdempotent, "job.unsubscribe": .notIdempotent,
+    "cluster.subscribe": .notIdempotent, "cluster.unsubscribe": .notIdempotent,
     // Another key may have reused the name.
-    "key.revoke": .once,
+    "key.revoke": .notIdempotent,
     // It applies only to the node that receives it.
-    "store.confirm_clock": .once,
+    "store.confirm_clock": .notIdempotent,
   ]
 
   /// The methods that wait for jobs to end.

@@ -10,10 +10,10 @@ extension SupervisorClient {
   func answer(
     waitingFor job: String, _ method: String, _ params: JSON, secret: String?, timeout: Duration?
   ) async throws(ClientError) -> Answer {
-    let byID: JSON = .object(
+    let statusParams: JSON = .object(
       JSONObject(members: [("job_id", .string(job))] + (secret.map { [("secret", .string($0))] } ?? [])))
     // A bounded wait stays bounded at the next node.
-    var retryParams = byID.objectValue ?? [:]
+    var retryParams = statusParams.objectValue ?? [:]
     retryParams["wait_seconds"] = params.callFields["wait_seconds"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
     var wait = JobWait(method, job: job, endpoints: transport.endpointCount)
@@ -23,9 +23,9 @@ extension SupervisorClient {
       let failure: ClientError
       let start = SuspendingClock.now
       do throws(ClientError) {
-        let rest = deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) }
+        let timeLeft = deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) }
         return try await monitoredCall(
-          next, next == method ? params : .object(retryParams), status: byID, state, timeout: rest)
+          next, next == method ? params : .object(retryParams), status: statusParams, state, timeout: timeLeft)
       } catch { failure = error }
       if state.hasJob { wait.sawJob() }
       if case .rpc(code: ErrorCode.unavailable, _, _) = failure { state.isRefused.store(true, ordering: .relaxed) }
@@ -101,18 +101,18 @@ extension SupervisorClient {
       pause = limits.waitCheck
       guard let index = tracker.current else { continue }
       let (start, moved) = (SuspendingClock.now, await tracker.movedBytes)
-      async let own = view(params, state) { $0.only = index }
+      async let own = queryJobStatus(params, state) { $0.only = index }
       async let other = jobStatus(params, state, besides: index)
-      let (here, there) = (await own, await other)
+      let (ownResult, otherResult) = (await own, await other)
       if Task.isCancelled { return false }
-      switch (here, there) {
+      switch (ownResult, otherResult) {
       case (.silent, .silent):
         if !hasNotified { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
         hasNotified = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
       case (.silent, _), (.ended, _), (_, .ended):
         // A check that timed out has shown already that nothing arrives.
-        if here == .silent, .now - start >= .seconds(1), tracker.current == index, await tracker.movedBytes == moved {
+        if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index, await tracker.movedBytes == moved {
           return true
         }
         if await isStalled(tracker, at: index) { return true }
@@ -134,17 +134,18 @@ extension SupervisorClient {
     return false
   }
 
-  private enum JobView: Sendable { case silent, unfinished, ended }
+  private enum StatusCheckResult: Sendable { case silent, unfinished, ended }
 
-  private func jobStatus(_ params: JSON, _ state: WaitState, besides index: Int) async -> JobView {
+  /// Queries the job's status, starting at the endpoint after `index`; `.silent` if there is no other endpoint.
+  private func jobStatus(_ params: JSON, _ state: WaitState, besides index: Int) async -> StatusCheckResult {
     guard transport.endpointCount > 1 else { return .silent }
-    return await view(params, state) { $0.first = index + 1 }
+    return await queryJobStatus(params, state) { $0.first = index + 1 }
   }
 
   /// Queries the job's status. An error response, such as "not found", still shows that the node is alive.
-  private func view(
+  private func queryJobStatus(
     _ params: JSON, _ state: WaitState, _ change: (inout NodeTransport.Request) -> Void
-  ) async -> JobView {
+  ) async -> StatusCheckResult {
     do throws(ClientError) {
       let answer = try await plainAnswer(to: "job.status", params, timeout: limits.checkTime, change)
       guard case .string(let status)? = answer.result["status"] else { return .unfinished }

@@ -77,7 +77,7 @@ public actor SupervisorClient {
   ///
   /// If connecting or the TLS handshake fails, the client tries the next endpoint at once. Only idempotent methods
   /// (`SafeCalls`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
-  /// unavailable (-32005, -32009, status 503), or a proxy fails (502, 504). They are also sent to the next endpoint
+  /// unavailable (JSON-RPC -32005, -32009, HTTP 503), or a proxy fails (502, 504). They also go to the next endpoint
   /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once.
   ///
   /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`). A `wait_seconds`

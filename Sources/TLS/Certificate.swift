@@ -28,8 +28,8 @@ struct Certificate: Sendable {
 
   /// `DNS:node-1.example, IP Address:10.0.0.1`; empty without a subjectAltName.
   var alternativeNames: String {
-    let place = X509_get_ext_by_NID(raw, NID_subject_alt_name, -1)
-    guard place >= 0, let entry = X509_get_ext(raw, place) else { return "" }
+    let extensionIndex = X509_get_ext_by_NID(raw, NID_subject_alt_name, -1)
+    guard extensionIndex >= 0, let entry = X509_get_ext(raw, extensionIndex) else { return "" }
     return printableText(bytesWritten { X509V3_EXT_print($0, entry, 0, 0) })
   }
 

@@ -40,7 +40,7 @@ public struct CertificateAuthority: Sendable {
   ///   - days: how long it is valid.
   public init(named name: String, days: Int) {
     let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
-    let certificate = Self.draft(subject: name, key: key, seconds: days * Self.secondsPerDay)
+    let certificate = Self.unsignedCertificate(subject: name, key: key, seconds: days * Self.secondsPerDay)
     X509_set_issuer_name(certificate.raw, X509_get_subject_name(certificate.raw))
     Self.add(
       [
@@ -85,7 +85,7 @@ public struct CertificateAuthority: Sendable {
   /// Like `issue(_:for:days:)`, with the validity period in seconds.
   public func issue(_ name: String, for purpose: Purpose, seconds: Int) throws(Refusal) -> Issued {
     let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
-    let certificate = Self.draft(subject: name, key: key, seconds: seconds)
+    let certificate = Self.unsignedCertificate(subject: name, key: key, seconds: seconds)
     guard notAfter > Int64(time(nil)) else { throw Refusal(description: "the authority itself has expired") }
     if certificate.notAfter > notAfter {
       X509_set1_notAfter(certificate.raw, X509_get0_notAfter(self.certificate.raw))
@@ -118,14 +118,15 @@ public struct CertificateAuthority: Sendable {
     guard (1...253).contains(name.utf8.count) else { return false }
     let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
     let allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_".utf8
-    return labels.enumerated().allSatisfy { place, label in
-      if place == 0, labels.count > 2, label.elementsEqual("*".utf8) { return true }
+    return labels.enumerated().allSatisfy { index, label in
+      if index == 0, labels.count > 2, label.elementsEqual("*".utf8) { return true }
       return (1...63).contains(label.count) && label.allSatisfy { allowed.contains($0) }
     }
   }
 
-  private static func draft(subject: String, key: Owned, seconds: Int) -> Certificate {
+  private static func unsignedCertificate(subject: String, key: Owned, seconds: Int) -> Certificate {
     let certificate = Certificate(owning: X509_new())
+    // Versions are encoded from 0, so this is X.509 v3.
     X509_set_version(certificate.raw, 2)
     let number = Owned(BN_new()) { BN_free($0) }
     // 127 random bits, never 0.
@@ -133,6 +134,7 @@ public struct CertificateAuthority: Sendable {
     BN_to_ASN1_INTEGER(number.raw, X509_get_serialNumber(certificate.raw))
     X509_gmtime_adj(X509_getm_notBefore(certificate.raw), -clockSkew)
     X509_gmtime_adj(X509_getm_notAfter(certificate.raw), seconds)
+    // `MBSTRING_FLAG` equals `MBSTRING_UTF8`; -1 and 0 append the entry as a new component of the name.
     X509_NAME_add_entry_by_txt(
       X509_get_subject_name(certificate.raw), "CN", MBSTRING_FLAG, Array(subject.utf8), Int32(subject.utf8.count), -1, 0
     )
@@ -140,6 +142,7 @@ public struct CertificateAuthority: Sendable {
     return certificate
   }
 
+  /// Adds X.509 extensions, each an OpenSSL NID with a value as in x509v3_config(5). Returns `false` if one is invalid.
   @discardableResult
   private static func add(_ entries: [(Int32, String)], to certificate: Certificate, issuer: Certificate) -> Bool {
     var context = X509V3_CTX()
@@ -164,6 +167,7 @@ public struct CertificateAuthority: Sendable {
   private static func serial(of certificate: Certificate) -> String {
     let number = Owned(ASN1_INTEGER_to_BN(X509_get0_serialNumber(certificate.raw), nil)) { BN_free($0) }
     let digits = BN_bn2hex(number.raw)
+    // This is the macro `OPENSSL_free`; the other arguments are a source file and line for debugging.
     defer { CRYPTO_free(digits, "", 0) }
     return digits.map { String(cString: $0) } ?? ""
   }
@@ -180,6 +184,7 @@ public struct CertificateAuthority: Sendable {
     adding serials: [String] = [], to previous: [UInt8]? = nil
   ) throws(InvalidPEM) -> (pem: [UInt8], added: Int) {
     let list = try Self.copy(of: previous)
+    // Versions are encoded from 0, so this is a v2 list.
     X509_CRL_set_version(list.raw, 1)
     X509_CRL_set_issuer_name(list.raw, X509_get_subject_name(certificate.raw))
     let now = ASN1_TIME_set(nil, time(nil))
@@ -207,7 +212,7 @@ public struct CertificateAuthority: Sendable {
     return Owned(list) { X509_CRL_free($0) }
   }
 
-  /// Increments the CRL number (RFC 5280, section 5.2.3).
+  /// Increments the CRL number (RFC 5280, section 5.2.3) and adds the authority key identifier if it is missing.
   private func renumber(_ list: Owned) {
     var number: Int64 = 0
     if let raw = X509_CRL_get_ext_d2i(list.raw, NID_crl_number, nil, nil) {
@@ -227,6 +232,7 @@ public struct CertificateAuthority: Sendable {
     X509_EXTENSION_free(entry)
   }
 
+  /// Adds a serial number to the list. Returns `false` if it is malformed or already listed.
   private static func revoke(
     _ serial: String, in list: Owned, at now: UnsafeMutablePointer<ASN1_TIME>?
   ) -> Bool {

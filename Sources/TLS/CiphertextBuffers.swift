@@ -5,11 +5,11 @@ import COpenSSL
 /// Input is borrowed for the duration of one call. Unlike OpenSSL's memory BIO, this does not buffer input that is
 /// consumed immediately, and keeps at most a small output buffer while idle.
 final class CiphertextBuffers {
-  /// Valid while `lend` runs.
+  /// The unread part of the borrowed input; valid only while `lend` runs.
   private var lent = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Input left unread because the reader paused.
   private var kept: [UInt8] = []
-  private var keptStart = 0
+  private var keptReadOffset = 0
   /// Ciphertext waiting to be sent.
   private var output: [UInt8] = []
 
@@ -17,9 +17,9 @@ final class CiphertextBuffers {
   var keptBytes: Int { kept.count }
 
   /// Whether all input has been read.
-  var isEmpty: Bool { lent.isEmpty && keptStart == kept.count }
+  var isEmpty: Bool { lent.isEmpty && keptReadOffset == kept.count }
 
-  /// Makes the BIO of one connection, which must not outlive this object.
+  /// Makes the BIO (OpenSSL's I/O stream) of one connection, which must not outlive this object.
   func makeBIO() -> OpaquePointer {
     guard let bio = BIO_new(Self.method) else { preconditionFailure("OpenSSL is out of memory") }
     BIO_set_data(bio, Unmanaged.passUnretained(self).toOpaque())
@@ -33,7 +33,7 @@ final class CiphertextBuffers {
     body()
     if !lent.isEmpty {
       kept = Array(lent)
-      keptStart = 0
+      keptReadOffset = 0
       lent = UnsafeRawBufferPointer(start: nil, count: 0)
     }
   }
@@ -45,11 +45,11 @@ final class CiphertextBuffers {
     guard count > 0 else { return 0 }
     write(output)
     // Reuse a small buffer, unless the writer still references it.
-    output.removeAll(keepingCapacity: output.capacity <= Self.keptOutputBytes)
+    output.removeAll(keepingCapacity: output.capacity <= Self.maximumIdleOutputCapacity)
     return count
   }
 
-  private static let keptOutputBytes = 4096
+  private static let maximumIdleOutputCapacity = 4096
 
   /// Reserves output capacity for `count` plaintext bytes. Each 16 KiB record adds 22 bytes (RFC 8446, section 5.2), or
   /// a few more in TLS 1.2.
@@ -85,15 +85,15 @@ final class CiphertextBuffers {
   }
 
   private func read(into target: UnsafeMutableRawBufferPointer) -> Int {
-    if keptStart < kept.count {
-      let count = min(target.count, kept.count - keptStart)
+    if keptReadOffset < kept.count {
+      let count = min(target.count, kept.count - keptReadOffset)
       kept.withUnsafeBytes {
-        target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[keptStart..<keptStart + count]))
+        target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[keptReadOffset..<keptReadOffset + count]))
       }
-      keptStart += count
-      if keptStart == kept.count {
+      keptReadOffset += count
+      if keptReadOffset == kept.count {
         kept = []
-        keptStart = 0
+        keptReadOffset = 0
       }
       return count
     }

@@ -21,6 +21,7 @@ final class Owned: @unchecked Sendable {
 /// Calls `body` with a memory BIO that reads from `bytes`.
 func withReader<Result>(of bytes: [UInt8], _ body: (OpaquePointer) -> Result) -> Result {
   bytes.withUnsafeBytes { raw in
+    // OpenSSL rejects a null pointer even for no bytes, so an empty array gets a dummy address that is never read.
     let bio = Owned(BIO_new_mem_buf(raw.baseAddress ?? UnsafeRawPointer(bitPattern: 1), Int32(raw.count))) {
       BIO_free($0)
     }

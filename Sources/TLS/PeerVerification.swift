@@ -4,7 +4,7 @@ import COpenSSL
 ///
 /// OpenSSL discards a rejected certificate, but an operator needs its names, so they are captured during verification.
 final class PeerVerification {
-  /// On a client, the name or address that the server's certificate must match.
+  /// On a client, the name or address that the server's certificate must match; empty if none is checked.
   let wanted: String
   /// The first verification failure.
   private(set) var distrust: TLSError.Distrust?
@@ -15,6 +15,7 @@ final class PeerVerification {
 
   /// Makes this object available to the callbacks of a connection, which must not outlive it.
   func attach(to ssl: OpaquePointer) {
+    // Slot 0 is reserved for the application's data.
     SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque())
   }
 
@@ -27,11 +28,11 @@ final class PeerVerification {
     let verdict = RevocationLists.ignoreDates(verdict, context)
     guard verdict == 0, let ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx())
     else { return verdict }
-    PeerVerification.of(OpaquePointer(ssl))?.refused(context)
+    PeerVerification.of(OpaquePointer(ssl))?.recordFailure(context)
     return verdict
   }
 
-  private func refused(_ context: OpaquePointer?) {
+  private func recordFailure(_ context: OpaquePointer?) {
     guard distrust == nil else { return }
     let certificate = X509_STORE_CTX_get_current_cert(context).map { raw in
       X509_up_ref(raw)

@@ -18,6 +18,7 @@ public struct PreSharedKey: Sendable {
 
   /// The only cipher suite for pre-shared keys, since each key is bound to one hash algorithm.
   static let suiteName = "TLS_AES_256_GCM_SHA384"
+  /// The wire code of `suiteName` (RFC 8446, appendix B.4).
   private static let suite: [UInt8] = [0x13, 0x02]
 
   /// Wraps the key in an `SSL_SESSION`, which is how OpenSSL represents pre-shared keys.
@@ -46,7 +47,7 @@ public struct PreSharedKey: Sendable {
     return session!.pointee == nil ? 0 : 1
   }
 
-  /// SSL_CTX_set_psk_use_session_callback(3).
+  /// The callback for SSL_CTX_set_psk_use_session_callback(3), which offers the client's key.
   static let use: SSL_psk_use_session_cb_func = { ssl, _, identity, count, session in
     guard let ssl, let context = TLSContext.of(ssl), let key = context.keys.first,
       let made = key.session(for: ssl), let verification = PeerVerification.of(ssl)

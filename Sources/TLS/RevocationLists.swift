@@ -32,11 +32,11 @@ public final class RevocationLists: Sendable {
   /// Returns whether any list revokes this serial number.
   /// - Parameter serial: in hexadecimal digits.
   public func contains(_ serial: String) -> Bool {
-    let isIn = withSerialNumber(serial) { number in
+    let isRevoked = withSerialNumber(serial) { number in
       var found: OpaquePointer?
       return lists.contains { X509_CRL_get0_by_serial($0.raw, &found, number) == 1 }
     }
-    return isIn ?? false
+    return isRevoked ?? false
   }
 
   /// Returns a warning if a list is stale or not yet valid at `now`, in seconds since 1970; otherwise `nil`.
@@ -50,8 +50,8 @@ public final class RevocationLists: Sendable {
 
   /// A verification callback (X509_STORE_CTX_set_verify_cb(3)) that ignores errors about a list's dates.
   static func ignoreDates(_ verdict: Int32, _ context: OpaquePointer?) -> Int32 {
-    let dates = [X509_V_ERR_CRL_HAS_EXPIRED, X509_V_ERR_CRL_NOT_YET_VALID]
-    guard verdict == 0, dates.contains(X509_STORE_CTX_get_error(context)) else { return verdict }
+    let dateErrors = [X509_V_ERR_CRL_HAS_EXPIRED, X509_V_ERR_CRL_NOT_YET_VALID]
+    guard verdict == 0, dateErrors.contains(X509_STORE_CTX_get_error(context)) else { return verdict }
     X509_STORE_CTX_set_error(context, X509_V_OK)
     return 1
   }

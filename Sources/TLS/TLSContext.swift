@@ -115,13 +115,14 @@ public final class TLSContext: @unchecked Sendable {
     self.identity = .allocate(capacity: identity.count)
     _ = self.identity.initialize(from: identity)
     // Set these explicitly, so that nothing depends on the system's openssl.cnf.
-    let lowest = self.isForPeers ? TLS1_3_VERSION : TLS1_2_VERSION
-    let suites = keys.isEmpty ? Self.suitesOf13 : PreSharedKey.suiteName
+    let minimumVersion = self.isForPeers ? TLS1_3_VERSION : TLS1_2_VERSION
+    let suites = keys.isEmpty ? Self.tls13CipherSuites : PreSharedKey.suiteName
     let isReady =
-      hero_ssl_set_versions(raw, lowest, TLS1_3_VERSION) == 1
-      && SSL_CTX_set_cipher_list(raw, Self.suitesOf12) == 1 && SSL_CTX_set_ciphersuites(raw, suites) == 1
+      hero_ssl_set_versions(raw, minimumVersion, TLS1_3_VERSION) == 1
+      && SSL_CTX_set_cipher_list(raw, Self.tls12CipherSuites) == 1 && SSL_CTX_set_ciphersuites(raw, suites) == 1
       && hero_ssl_set_groups(raw, "X25519:P-256:P-384") == 1
     precondition(isReady, "OpenSSL lacks a required TLS feature: \(OpenSSLErrors.take().text)")
+    // Level 2 requires 112 bits of security, such as RSA keys of 2048 bits.
     SSL_CTX_set_security_level(raw, 2)
     hero_ssl_harden(raw)
     // Peer links are few and busy, so they keep their buffers.
@@ -144,10 +145,10 @@ public final class TLSContext: @unchecked Sendable {
     identity.deallocate()
   }
 
-  private static let suitesOf12 =
+  private static let tls12CipherSuites =
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
     + "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"
-  private static let suitesOf13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+  private static let tls13CipherSuites = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
   private func use(_ identity: TLSIdentity) throws(InvalidPEM) {
     let chain = identity.intermediates()

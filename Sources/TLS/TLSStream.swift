@@ -44,7 +44,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// Wraps an accepted connection as the server. Call `handshake` next.
   public convenience init(accepting tcp: TCPStream, _ context: TLSContext) {
     precondition(context.isServer, "a server needs a server's context")
-    self.init(tcp, context, wanted: "")
+    self.init(tcp, context, expectedHost: "")
     SSL_set_accept_state(ssl)
   }
 
@@ -53,7 +53,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   public convenience init(connecting tcp: TCPStream, to host: String, _ context: TLSContext) {
     precondition(!context.isServer, "a client needs a client's context")
     let name = host.last == "." ? String(host.dropLast()) : host
-    self.init(tcp, context, wanted: name)
+    self.init(tcp, context, expectedHost: name)
     SSL_set_connect_state(ssl)
     // A certificate has no zone (`fe80::1%eth0`). What OpenSSL does not take as an address is verified as a name.
     let address = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "%") }, as: UTF8.self)
@@ -69,16 +69,17 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// Wraps a connection as the client of a peer link. With certificates, the caller must check the server's name.
   public convenience init(connecting tcp: TCPStream, _ context: TLSContext) {
     precondition(!context.isServer && context.isForPeers, "only a peer link may skip host name verification")
-    self.init(tcp, context, wanted: "")
+    self.init(tcp, context, expectedHost: "")
     SSL_set_connect_state(ssl)
   }
 
-  private init(_ tcp: TCPStream, _ context: TLSContext, wanted: String) {
+  /// - Parameter expectedHost: the host to name in a certificate mismatch error; empty if no host is verified.
+  private init(_ tcp: TCPStream, _ context: TLSContext, expectedHost: String) {
     guard let ssl = SSL_new(context.raw) else { preconditionFailure("OpenSSL is out of memory") }
     self.tcp = tcp
     self.context = context
     self.ssl = ssl
-    verification = PeerVerification(wanted: wanted)
+    verification = PeerVerification(wanted: expectedHost)
     let bio = ciphertext.makeBIO()
     SSL_set_bio(ssl, bio, bio)
     verification.attach(to: ssl)
@@ -96,20 +97,20 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     onHandshake = done
     tcp.startReading { [self] in received($0) }
     // A server waits for the client's first bytes, because OpenSSL allocates about 40 KiB on the first step.
-    if !context.isServer { advance() }
+    if !context.isServer { advanceHandshake() }
   }
 
-  private func advance() {
+  private func advanceHandshake() {
     OpenSSLErrors.clear()
     let result = SSL_do_handshake(ssl)
     flush()
     guard result != 1 else {
       isOpen = true
       tcp.stopReading()
-      let isAwaited = isReading
+      let wasReadRequested = isReading
       endHandshake(nil)
       // Honor a `startReading` call made during the handshake.
-      if isAwaited { tcp.loop.execute { self.resumeReading() } }
+      if wasReadRequested { tcp.loop.execute { self.resumeReading() } }
       return
     }
     if SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ { fail(TLSError(.take(), verification)) }
@@ -127,14 +128,14 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// The peer's certificate; `nil` before the handshake completes, after a failure, or if it presented none.
   public var peerCertificate: PeerCertificate? { isOpen ? PeerCertificate(of: ssl) : nil }
 
-  /// Whether the session of an earlier connection was resumed.
+  /// Whether the session of an earlier connection was resumed. OpenSSL also counts a pre-shared key as resumption.
   public var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
   // MARK: Reading
 
   private func received(_ event: ByteStream.ReadEvent) {
     switch event {
-    case .bytes(let bytes): ciphertext.lend(bytes) { if onHandshake != nil { advance() } else { decrypt() } }
+    case .bytes(let bytes): ciphertext.lend(bytes) { if onHandshake != nil { advanceHandshake() } else { decrypt() } }
     case .end: if !peerEnded { fail(.truncated) }
     case .failed(let error): fail(.transport(error))
     }

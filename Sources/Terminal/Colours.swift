@@ -3,6 +3,7 @@ import Glibc
 /// Colours states in tables: red for failed, yellow for needing attention, green for healthy. Applies only on a
 /// terminal, and honours `NO_COLOR` (no-color.org).
 package enum Colours {
+  /// The ANSI colour code for each state: 31 is red, 33 yellow, 32 green.
   private static let codes: [(code: Int, words: [String])] = [
     (31, ["failed", "timeout", "unavailable"]),
     (33, ["suspect", "stopped", "stopping", "paused", "expired", "revoked"]),
@@ -19,11 +20,11 @@ package enum Colours {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     for (index, line) in lines.enumerated() where !line.isEmpty {
       var cells = line.split(separator: "  ", omittingEmptySubsequences: false).map(String.init)
-      for (place, cell) in cells.enumerated() {
+      for (column, cell) in cells.enumerated() {
         // Odd padding leaves one leading space; a comma separates the state from its details.
         let word = cell.drop { $0 == " " }.prefix { $0 != "," }
         guard let (code, _) = codes.first(where: { $0.words.contains(String(word)) }) else { continue }
-        cells[place].replaceSubrange(word.startIndex..<word.endIndex, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")
+        cells[column].replaceSubrange(word.startIndex..<word.endIndex, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")
       }
       lines[index] = cells.joined(separator: "  ")
     }

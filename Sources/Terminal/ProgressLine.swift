@@ -35,8 +35,8 @@ package struct ProgressLine: ~Copyable {
   package static func elapsed(_ duration: Duration) -> String {
     let (seconds, attoseconds) = duration.components
     if seconds < 60 { return "\(seconds).\(attoseconds / 100_000_000_000_000_000) s" }
-    func two(_ number: Int64) -> String { number < 10 ? "0\(number)" : "\(number)" }
-    if seconds < 3600 { return "\(seconds / 60) min \(two(seconds % 60)) s" }
-    return "\(seconds / 3600) h \(two(seconds / 60 % 60)) min"
+    func twoDigits(_ number: Int64) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    if seconds < 3600 { return "\(seconds / 60) min \(twoDigits(seconds % 60)) s" }
+    return "\(seconds / 3600) h \(twoDigits(seconds / 60 % 60)) min"
   }
 }

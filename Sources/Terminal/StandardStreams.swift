@@ -34,6 +34,7 @@ package enum StandardStreams {
           if errno != EPIPE {
             StandardStreams.error("hero-supervisor: cannot write standard output: \(errorText(errno))\n")
           }
+          // 141 is 128 + SIGPIPE, the status that a shell reports for that signal.
           exit(errno == EPIPE ? 141 : 1)
         }
       }

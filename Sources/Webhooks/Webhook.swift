@@ -54,8 +54,8 @@ struct WebhookMessage: Sendable {
     let signed = Array("\(id).\(time).".utf8) + body
     var digest = [UInt8](repeating: 0, count: Int(EVP_MAX_MD_SIZE))
     var count: UInt32 = 0
-    let isDone = HMAC(EVP_sha256(), key, Int32(key.count), signed, signed.count, &digest, &count)
-    precondition(isDone != nil, "HMAC-SHA-256 failed")
+    let digestPointer = HMAC(EVP_sha256(), key, Int32(key.count), signed, signed.count, &digest, &count)
+    precondition(digestPointer != nil, "HMAC-SHA-256 failed")
     return SupervisorAPI.base64(digest[..<Int(count)])
   }
 
@@ -67,6 +67,7 @@ struct WebhookMessage: Sendable {
     var key = [UInt8](repeating: 0, count: encoded.count / 4 * 3 + 3)
     let count = EVP_DecodeBlock(&key, encoded, Int32(encoded.count))
     guard count > 0 else { return text }
+    // OpenSSL counts one zero byte for each "=" of padding.
     return Array(key.prefix(Int(count) - encoded.suffix(2).count { $0 == UInt8(ascii: "=") }))
   }
 }

@@ -38,6 +38,7 @@ actor WebhookSender {
   private var isStopping = false
   /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
+  /// Counts of delivered messages, failed attempts, and messages dropped after `maximumAttempts`.
   private var (delivered, failures, givenUp) = (0, 0, 0)
   /// Signaled when a delivery succeeds or is abandoned.
   private let changes: Waiters
@@ -76,7 +77,7 @@ actor WebhookSender {
     var place = start.map(LogPlace.after) ?? .end
     while !Task.isCancelled {
       await changes.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
-      let seen = store.logSignal.count
+      let signalCountBeforeRead = store.logSignal.count
       let page: LogPage
       do throws(JobStoreError) { page = try await store.log(of: node, from: place, limit: Self.pageSize) } catch {
         try? await loop.sleep(for: .seconds(1))
@@ -87,12 +88,12 @@ actor WebhookSender {
           "events were deleted before their delivery to a webhook; raise retention.events")
         position = oldest
       } else {
-        if place != .end { for event in page.events where hook.filter.matches(event) { begin(event) } }
+        if place != .end { for event in page.events where hook.filter.matches(event) { enqueueDelivery(event) } }
         position = page.last
       }
       place = .after(position)
       await reportCheckpoint()
-      if !page.isFull, page.oldest == nil { await store.logSignal.wait(after: seen, atMost: .seconds(60)) }
+      if !page.isFull, page.oldest == nil { await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60)) }
     }
   }
 
@@ -100,12 +101,12 @@ actor WebhookSender {
   func stop() async {
     await changes.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
     isStopping = true
-    let rest = Array(tasks.values)
-    for task in rest { task.cancel() }
-    for task in rest { await task.value }
+    let remainingTasks = Array(tasks.values)
+    for task in remainingTasks { task.cancel() }
+    for task in remainingTasks { await task.value }
   }
 
-  private func begin(_ event: LoggedEvent) {
+  private func enqueueDelivery(_ event: LoggedEvent) {
     let data = JSON.event(event)
     let body: JSON = ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
     // The id includes the time because positions restart at 1 in a recreated log.

@@ -20,7 +20,7 @@ public actor Webhooks {
   private var senders: [(sender: WebhookSender, task: Task<Void, Never>)] = []
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
   private var checkpoints: JSONObject = [:]
-  private var writer: Task<Void, Never>?
+  private var pendingSave: Task<Void, Never>?
 
   /// Creates the service, which is idle until `start`.
   /// - Parameter path: the checkpoint file.
@@ -39,12 +39,12 @@ public actor Webhooks {
       throw Unavailable(reason: Self.text(error))
     }
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
-    let known = Self.read(path)
+    let savedCheckpoints = Self.read(path)
     for hook in hooks {
       let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] position in
         await self.setCheckpoint(position, of: hook.name)
       }
-      var start = known[hook.name]?.integerValue
+      var start = savedCheckpoints[hook.name]?.integerValue
       if let page = try? await store.log(of: node, from: .end, limit: 1), start ?? .max > page.last {
         if start != nil {
           logger.warning(
@@ -70,8 +70,8 @@ public actor Webhooks {
         }
       }
     }
-    writer?.cancel()
-    await writer?.value
+    pendingSave?.cancel()
+    await pendingSave?.value
   }
 
   /// Each webhook's delivery counts and latest error, in configuration order.
@@ -106,23 +106,23 @@ public actor Webhooks {
   private func setCheckpoint(_ position: Int64, of name: String) {
     guard checkpoints[name] != .int(position) else { return }
     checkpoints[name] = .int(position)
-    if writer == nil { writer = Task(executorPreference: loop) { await self.write() } }
+    if pendingSave == nil { pendingSave = Task(executorPreference: loop) { await self.saveAfterDelay() } }
   }
 
   /// Saves the checkpoints after a second. A crash in between only causes duplicate deliveries.
-  private func write() async {
+  private func saveAfterDelay() async {
     try? await loop.sleep(for: .seconds(1))
-    writer = nil
+    pendingSave = nil
     await save()
   }
 
   private func save() async {
     let (text, path) = (JSON.object(checkpoints).text, path)
-    let problem = try? await loop.blocking { Self.write(text, to: path) }
-    if let problem, problem != 0 {
+    let errorNumber = try? await loop.blocking { Self.write(text, to: path) }
+    if let errorNumber, errorNumber != 0 {
       logger.warning(
         "cannot save the webhook checkpoints; a restart will repeat deliveries",
-        metadata: ["path": "\(path)", "reason": "\(String(cString: strerror(problem)))"])
+        metadata: ["path": "\(path)", "reason": "\(String(cString: strerror(errorNumber)))"])
     }
   }
 
@@ -132,6 +132,7 @@ public actor Webhooks {
   }
 
   private static func read(_ path: String) -> JSONObject {
+    // The mode "e" sets close-on-exec, so that jobs do not inherit the descriptor.
     guard let file = fopen(path, "re") else { return [:] }
     defer { fclose(file) }
     var bytes = [UInt8](repeating: 0, count: 1 << 16)
@@ -142,10 +143,10 @@ public actor Webhooks {
   /// Replaces the file atomically.
   /// - Returns: 0 on success, otherwise `errno`.
   private static func write(_ text: String, to path: String) -> Int32 {
-    let part = path + ".part"
-    guard let file = fopen(part, "we") else { return errno }
+    let temporaryPath = path + ".part"
+    guard let file = fopen(temporaryPath, "we") else { return errno }
     let isWritten = fputs(text, file) >= 0
-    guard fclose(file) == 0, isWritten, rename(part, path) == 0 else { return errno }
+    guard fclose(file) == 0, isWritten, rename(temporaryPath, path) == 0 else { return errno }
     return 0
   }
 }

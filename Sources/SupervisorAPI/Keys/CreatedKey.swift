@@ -85,8 +85,9 @@ extension CreatedKey {
     scopes = Set(Scope.allCases.filter { bits & $0.bit != 0 })
     guard !scopes.isEmpty, scopes.reduce(0, { $0 | $1.bit }) == bits else { return nil }
     func time(_ offset: Int) -> Int64 { body[offset..<offset + 8].reduce(0) { $0 << 8 | Int64($1) } }
+    // The fixed part ends with the creation time (8 bytes), the expiry (8) and the count of runners (1).
     let (made, end) = (time(Self.fixedBytes - 17), time(Self.fixedBytes - 9))
-    guard Self.dates.contains(made), Self.dates.contains(end) else { return nil }
+    guard Self.validMilliseconds.contains(made), Self.validMilliseconds.contains(end) else { return nil }
     createdAt = Timestamp(milliseconds: made)
     expiresAt = end == 0 ? nil : Timestamp(milliseconds: end)
     var rest = body[Self.fixedBytes...]
@@ -110,10 +111,11 @@ extension CreatedKey {
   }
 
   /// From 1970 to the year 9999, in milliseconds.
-  private static let dates: ClosedRange<Int64> = 0...253_402_300_799_999
+  private static let validMilliseconds: ClosedRange<Int64> = 0...253_402_300_799_999
 }
 
 extension Scope {
+  /// This scope's flag in the scopes byte of a key's record.
   fileprivate var bit: UInt8 {
     switch self {
     case .admin: 1

@@ -10,21 +10,25 @@ public final class GuessDelay: Sendable {
   /// The time between two rejections for an address that has used up its burst.
   fileprivate static let interval = Duration.seconds(3)
   /// The maximum delay, which a client that guesses on many connections at once incurs on each.
-  private static let longest = Duration.seconds(30)
+  private static let maximumDelay = Duration.seconds(30)
   /// How many addresses are tracked, at a few dozen bytes each. Further addresses share one entry.
   static let maximumAddresses = 10_000
 
   /// The origin of a guess. An IPv6 /64 counts as one host (RFC 4291, section 2.5.4).
   enum Source: Hashable {
     case ip([UInt8])
+    /// A client of the unix socket, by uid.
     case user(UInt32)
+    /// The shared entry of all sources beyond `maximumAddresses`.
     case overflow
   }
 
   fileprivate struct State {
-    /// The theoretical arrival time of each source (GCRA).
+    /// When each source has its full burst again: the "theoretical arrival time" of the generic cell rate algorithm.
     var arrivalTimes: [Source: ContinuousClock.Instant] = [:]
+    /// The number of invalid keys presented, by reason.
     var refused: [String: Int] = [:]
+    /// The number of responses that were delayed.
     var delayed = 0
     var nextEviction = ContinuousClock.now
   }
@@ -59,8 +63,8 @@ public final class GuessDelay: Sendable {
       state.refused.merge(reasons, uniquingKeysWith: +)
       let entry = state.entry(of: source, at: now)
       let arrival = max(state.arrivalTimes[entry] ?? now, now) + Self.interval * count
-      state.arrivalTimes[entry] = min(arrival, now + Self.interval * burst + Self.longest)
-      let pause = min(arrival - now - Self.interval * burst, Self.longest)
+      state.arrivalTimes[entry] = min(arrival, now + Self.interval * burst + Self.maximumDelay)
+      let pause = min(arrival - now - Self.interval * burst, Self.maximumDelay)
       if pause > .zero { state.delayed += 1 }
       return max(pause, .zero)
     }

@@ -77,6 +77,7 @@ extension SupervisorAPI {
             + "their names can be forgotten",
           data: ["limit": .int(Int64(Self.maximumKeyRecords))])
       }
+      // `state` is a verb here: it sets the record's body.
       return .state(body: key.body)
     }
   }

@@ -10,20 +10,22 @@ actor RPCSession {
   /// wait for jobs block the connection.
   private static let slotTimeout = Duration.seconds(1)
   /// The bytes reserved per in-flight message, in addition to what its methods reserve.
-  private static let costOfCall = 8192
+  private static let reservedBytesPerMessage = 8192
 
   private let service: RPCWebSockets
   nonisolated var unownedExecutor: UnownedSerialExecutor { service.loop.asUnownedSerialExecutor() }
   private let connection: WebSocketConnection
   /// The request that opened the connection, for its client and origin.
   private let opening: HTTPRequest
+  /// The key presented when the connection was opened, if any.
   private let bearer: String?
   private let subscriptions: Subscriptions
+  /// The number of messages being handled, each of which occupies a slot.
   private var running = 0
   /// Whether a message timed out waiting for a slot, and no slot has been freed since.
   private var isStuck = false
   private let slots: Waiters
-  private var messages: UInt64 = 0
+  private var lastMessageNumber: UInt64 = 0
 
   init(_ service: RPCWebSockets, _ connection: WebSocketConnection, opening: HTTPRequest, bearer: String?) {
     self.service = service
@@ -62,7 +64,7 @@ actor RPCSession {
       return false
     }
     // One message may always run, even if the budget is exhausted.
-    guard running == 0 || capacity.take(Self.costOfCall) else { return false }
+    guard running == 0 || capacity.take(Self.reservedBytesPerMessage) else { return false }
     running += 1
     return true
   }
@@ -74,6 +76,7 @@ actor RPCSession {
   }
 
   private func refuse(_ message: WebSocketMessage) async {
+    // The scan only serves to find the request id, so it accepts no key.
     let scan = SecretScan(message.bytes) { _ in false }
     if !scan.isNotification {
       let error = JSONRPCError.unavailable(
@@ -86,8 +89,8 @@ actor RPCSession {
   // MARK: Answers
 
   private func answer(_ message: WebSocketMessage) async {
-    messages += 1
-    let opener = Subscriptions.Opener(subscriptions, message: messages)
+    lastMessageNumber += 1
+    let opener = Subscriptions.Opener(subscriptions, message: lastMessageNumber)
     let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
     if await authenticate(message, call) {
       let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity)
@@ -117,6 +120,7 @@ actor RPCSession {
     }
   }
 
+  /// Adapts the streamed remainder of a JSON-RPC response to the type that the connection sends.
   private static func rest(_ rest: Answer.Rest) -> HTTPResponse.Rest {
     HTTPResponse.Rest(end: rest.end) { try await rest.next() }
   }

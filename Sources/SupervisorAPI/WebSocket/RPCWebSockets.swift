@@ -58,6 +58,7 @@ struct SubprotocolOffers {
   init(_ headers: HTTPHeaders) {
     for value in headers.values("sec-websocket-protocol") {
       for element in value.utf8.split(separator: UInt8(ascii: ",")) {
+        // Drop spaces and tabs.
         let name = element.filter { $0 != 0x20 && $0 != 0x09 }
         if name.elementsEqual(Self.rpc.utf8) { hasRPC = true }
         if name.starts(with: Self.keyPrefix.utf8) {

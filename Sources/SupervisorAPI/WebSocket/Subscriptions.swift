@@ -26,6 +26,7 @@ public actor Subscriptions {
   static let maximumCount = 64
 
   private struct Subscription {
+    /// The method name of its notifications, such as `job.event`.
     let event: String
     let source: Source
     /// The number of the message that subscribed. No event is sent before its response gives the client the id.
@@ -37,7 +38,7 @@ public actor Subscriptions {
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let send: @Sendable ([UInt8]) async -> Bool
   private var subscriptions: [ExactText: Subscription] = [:]
-  private var lastNumber: UInt64 = 0
+  private var lastSubscriptionID: UInt64 = 0
   private var isEnded = false
 
   /// - Parameters:
@@ -108,8 +109,8 @@ public actor Subscriptions {
         "Not possible: a connection has at most \(Self.maximumCount) subscriptions",
         data: ["limit": .int(Int64(Self.maximumCount))])
     }
-    lastNumber += 1
-    let id = String(lastNumber)
+    lastSubscriptionID += 1
+    let id = String(lastSubscriptionID)
     subscriptions[ExactText(id)] = Subscription(event: event, source: source, message: message)
     return id
   }
@@ -124,7 +125,7 @@ public actor Subscriptions {
   /// Starts the subscriptions that the calls of one message have made. To be called once the message's answer was sent.
   func begin(_ opener: Opener) {
     for (id, subscription) in subscriptions where subscription.message == opener.message && subscription.task == nil {
-      subscriptions[id]!.task = Task(executorPreference: loop) { [self] in await follow(id, subscription) }
+      subscriptions[id]!.task = Task(executorPreference: loop) { [self] in await forwardEvents(id, subscription) }
     }
   }
 
@@ -137,7 +138,7 @@ public actor Subscriptions {
     for task in tasks { await task.value }
   }
 
-  private func follow(_ id: ExactText, _ subscription: Subscription) async {
+  private func forwardEvents(_ id: ExactText, _ subscription: Subscription) async {
     do throws(JSONRPCError) {
       while let event = try await subscription.source(), subscriptions[id] != nil {
         guard await send(Self.notification(subscription.event, id, "result", event)) else { break }
@@ -155,7 +156,7 @@ public actor Subscriptions {
 }
 
 extension APICall {
-  /// - Throws: -32003 for a call over plain HTTP, which cannot deliver notifications.
+  /// - Throws: -32003 (wrong state) for a call over plain HTTP, which cannot deliver notifications.
   fileprivate func requireSubscriptions() throws(JSONRPCError) -> Subscriptions.Opener {
     if let subscriptions { return subscriptions }
     let reason = "a subscription needs a WebSocket (docs/protocol.md)"
