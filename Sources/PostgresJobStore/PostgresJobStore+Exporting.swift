@@ -39,6 +39,6 @@ extension PostgresJobStore {
       last = part == .inLine ? [row.int(18)!] : [row.time(10)!, row.int(19)!]
     }
     let found = rows.first.map { Int($0.int(JobColumns.count + 4)!) } ?? 0
-    return ExportPage(jobs, of: part, isWhole: jobs.count == found && found <= limit, lastPlace: last)
+    return ExportPage(jobs, of: part, isLastOfPart: jobs.count == found && found <= limit, lastPlace: last)
   }
 }

@@ -62,7 +62,7 @@ extension SQLiteJobStore {
       let outputs = try database.cachedStatement(sql: JobRow.output(of: "?"))
       while let row = try rows.next() {
         if jobs.count == limit || bytes > maximumBytes {
-          return ExportPage(jobs, of: part, isWhole: false, lastPlace: last)
+          return ExportPage(jobs, of: part, isLastOfPart: false, lastPlace: last)
         }
         let record = try JobRow.record(row)
         var output: JobOutput?
@@ -74,7 +74,7 @@ extension SQLiteJobStore {
         jobs.append(ExportedJob(record: record, output: output))
         bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
       }
-      return ExportPage(jobs, of: part, isWhole: true, lastPlace: last)
+      return ExportPage(jobs, of: part, isLastOfPart: true, lastPlace: last)
     }
   }
 }

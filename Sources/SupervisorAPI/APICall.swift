@@ -11,6 +11,7 @@ public final class APICall: Sendable {
   public let bearer: String?
   /// The client that sent the request.
   public let client: HTTPPeer
+  /// Where the request came from, such as this machine or a proxy; decides whether it may do without a key.
   let origin: RequestOrigin
   /// The budget from which methods reserve memory.
   let capacity: BudgetShare?
@@ -51,7 +52,7 @@ public final class APICall: Sendable {
   }
 
   /// Reserves memory for data that is about to be read.
-  /// - Throws: -32009 if the budget is exhausted.
+  /// - Throws: `unavailable` (-32009) if the budget is exhausted.
   func reserve(_ bytes: Int) throws(JSONRPCError) {
     if let capacity, !capacity.take(bytes) { throw .budgetExhausted }
   }
@@ -89,10 +90,10 @@ public final class APICall: Sendable {
   var noteHeaders: [(String, String)] {
     guard let notes = notes.withLock({ $0 }) else { return [] }
     return [("Hero-Unreachable", notes.unreachable.sorted().map(\.rawValue)), ("Hero-Ignored", notes.ignored)]
-      .compactMap { header, names in names.isEmpty ? nil : (header, names.map(Self.encoded).joined(separator: ", ")) }
+      .compactMap { header, names in names.isEmpty ? nil : (header, names.map(Self.percentEncoded).joined(separator: ", ")) }
   }
 
-  private static func encoded(_ name: String) -> String {
+  private static func percentEncoded(_ name: String) -> String {
     String(
       decoding: name.utf8.flatMap { byte -> [UInt8] in
         let isPlain = byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: ",") && byte != UInt8(ascii: "%")

@@ -44,14 +44,14 @@ extension JSONRPCError {
     }
   }
 
-  /// Builds error -32602 from a reason that continues the field's name, such as "must not be empty".
+  /// Builds `invalidParams` (-32602) from a reason that continues the field's name, such as "must not be empty".
   static func invalidField(_ field: String, _ reason: String) -> JSONRPCError {
     JSONRPCError(
       code: ErrorCode.invalidParams, message: "Invalid params: \(field) \(reason)",
       data: ["field": .string(field), "expected": .string(reason)])
   }
 
-  /// Builds error -32005.
+  /// Builds the error for nodes that cannot be reached (-32005).
   /// - Parameters:
   ///   - outcome: `not_done` or `unknown`, for a call that was routed to a single node.
   ///   - job: a job that exists but is currently unreachable.

@@ -44,6 +44,7 @@ public struct AuditEntry: Hashable, Sendable {
 /// Reports every mutating call, and every call whose key was rejected, to the audit log.
 public struct AuditTrail: Sendable {
   private let hasOnlyLocalKey: Bool
+  /// Returns whether to record a method's changes.
   private let keeps: @Sendable (_ method: String) -> Bool
   private let record: @Sendable (AuditEntry) -> Void
 
@@ -63,7 +64,7 @@ public struct AuditTrail: Sendable {
 
   /// For each mutating method, the JSON path and kind of every parameter that names a subject. Methods not listed count
   /// as read-only.
-  private static let changes: [String: [(path: [String], kind: String)]] = [
+  private static let subjectsByMethod: [String: [(path: [String], kind: String)]] = [
     "register_runner": [(["name"], "runner"), (["queue"], "queue")],
     "remove_runner": [(["actor_id"], "runner")], "start_runner": [(["actor_id"], "runner")],
     "stop_runner": [(["actor_id"], "runner")], "start_all": [], "stop_all": [],
@@ -75,7 +76,7 @@ public struct AuditTrail: Sendable {
     "cluster.forget": [(["node"], "node")], "store.confirm_clock": [],
     "runner.update": [(["name"], "runner")], "runner.pause": [(["name"], "runner")],
     "runner.resume": [(["name"], "runner")], "jobs.submit": [(["jobs"], "jobs")], "jobs.start": [(["ids"], "jobs")],
-    "jobs.stop": byFilter, "jobs.retry": byFilter, "jobs.delete": byFilter,
+    "jobs.stop": filterSubjects, "jobs.retry": filterSubjects, "jobs.delete": filterSubjects,
     "work.fetch": [(["runner"], "runner"), (["worker"], "worker")], "work.finish": [(["lease"], "job")],
     "work.release": [(["lease"], "job")],
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
@@ -84,7 +85,7 @@ public struct AuditTrail: Sendable {
     "key.create": [(["name"], "named")], "key.revoke": [(["name"], "named")],
   ]
 
-  private static let byFilter: [(path: [String], kind: String)] =
+  private static let filterSubjects: [(path: [String], kind: String)] =
     Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
 
   /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
@@ -93,7 +94,7 @@ public struct AuditTrail: Sendable {
 
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
-    let recordsChanges = Self.changes[name] != nil && keeps(name)
+    let recordsChanges = Self.subjectsByMethod[name] != nil && keeps(name)
     return method.witnessed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
         emit(.refusal, name, params, call, keys, code: error?.code)
@@ -122,7 +123,7 @@ public struct AuditTrail: Sendable {
   private func emit(
     _ kind: AuditEntry.Kind, _ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator, code: Int?
   ) {
-    let subjects = (Self.changes[method] ?? []).compactMap { place in
+    let subjects = (Self.subjectsByMethod[method] ?? []).compactMap { place in
       Self.text(at: place.path[...], in: params.object).map { AuditEntry.Subject(kind: place.kind, name: $0) }
     }
     let key = name(of: Authenticator.presentedKey(params.object["secret"]?.stringValue, call).map(keys.keyState))

@@ -35,8 +35,10 @@ public struct Authenticator: Sendable {
   private let keys: [(scope: Scope, secret: [UInt8])]
   /// The keys created at run time.
   private let created: KeyDirectory
-  private let decision: OpenMethods
+  private let configuredOpenMethods: OpenMethods
+  /// Counts keyless requests that were refused because they came through a proxy.
   private let proxied: ProxiedRequests
+  /// Counts wrong keys and delays the responses to addresses that send many.
   let guesses: GuessDelay
   private let rates: CallRates<KeyState.Label>?
   /// Rate limits per `caller_id`, keyed by its hash because the id may be long.
@@ -60,14 +62,14 @@ public struct Authenticator: Sendable {
     self.keys = keys.map { ($0.scope, Array($0.secret.utf8)) }
     self.created = created
     self.guesses = guesses
-    decision = openMethods
+    configuredOpenMethods = openMethods
     proxied = ProxiedRequests(logger: logger)
   }
 
   /// Who may currently call the methods that have no secret in the contract. A key created at run time ends keyless
   /// local access, just as a configured key does.
   public var openMethods: OpenMethods {
-    decision == .toThisMachine && created.hasEverHadKeys ? .closed(reason: "a key was created") : decision
+    configuredOpenMethods == .toThisMachine && created.hasEverHadKeys ? .closed(reason: "a key was created") : configuredOpenMethods
   }
 
   /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.
@@ -97,13 +99,13 @@ public struct Authenticator: Sendable {
   }
 
   /// Counts a call that creates these jobs, once for each of their callers.
-  /// - Throws: -32009 if one of them is over its rate. The call then counts for none of them.
+  /// - Throws: `unavailable` (-32009) if one of them is over its rate. The call then counts for none of them.
   func countCall(creating jobs: some Sequence<Job>) throws(JSONRPCError) {
     try callerRates?.take(from: Set(jobs.lazy.map { ExactText($0.callerID).hashValue }))
   }
 
   /// Checks the key of a call again after it has waited.
-  /// - Throws: -32001 if the key has been revoked or has expired meanwhile.
+  /// - Throws: `unauthorized` (-32001) if the key has been revoked or has expired meanwhile.
   func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
     guard created.hasEverHadKeys, let given = Self.presentedKey(try params.optionalString("secret"), call) else {
       return
@@ -126,7 +128,7 @@ public struct Authenticator: Sendable {
   }
 
   /// Identifies the caller.
-  /// - Throws: -32001 if the key is invalid, or is missing but required.
+  /// - Throws: `unauthorized` (-32001) if the key is invalid, or is missing but required.
   func holder(secret: String?, _ call: APICall) throws(JSONRPCError) -> Holder {
     let grant = try admit(Scope.allCases, secret: secret, call)
     guard let given = Self.presentedKey(secret, call), case .valid(let scopes, _, let label) = keyState(of: given)

@@ -6,7 +6,7 @@ import Supervisor
 extension SupervisorAPI {
   /// The result of a job, if it ends in time.
   /// - Parameter seconds: how long to wait at most; `nil` for no limit.
-  /// - Throws: -32011 with the job's state on timeout. The job keeps running.
+  /// - Throws: `notFinished` (-32011) with the job's state on timeout. The job keeps running.
   func result(_ id: JobID, _ grant: Grant, within seconds: Int64?) async throws(JSONRPCError) -> JobResult {
     let scope = grant.jobs
     func result() async throws(JSONRPCError) -> JobResult {

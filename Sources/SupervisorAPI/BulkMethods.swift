@@ -35,10 +35,10 @@ extension SupervisorAPI {
           audit?.refusedInPart("jobs.submit", params, call, authenticator)
         }
         try authenticator.countCall(creating: jobs)
-        let (accepted, isWhole) = (jobs, jobs.count == elements.count)
+        let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await attributed(to: grant) {
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
-          guard isWhole else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
+          guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
         }
         for (index, (job, error)) in zip(indices, zip(jobs, errors)) {
@@ -62,14 +62,14 @@ extension SupervisorAPI {
         return .array(zip(ids, errors).map { .outcome($0, $1) })
       },
       // Stop queued jobs first, so that none of them starts in a slot that a stopped job frees.
-      "jobs.stop": filterMethod([.queued, .running], of: [.created, .queued, .running]) {
+      "jobs.stop": filterMethod(defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running]) {
         (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
-      "jobs.retry": filterMethod([.failed, .timeout], of: [.completed, .failed, .timeout], enqueues: true) {
+      "jobs.retry": filterMethod(defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout], enqueues: true) {
         (id, scope) async throws(SupervisorError) in try await registry.retry(id, of: scope)
       },
       "jobs.delete": filterMethod(
-        [.completed, .failed, .timeout], of: [.created, .completed, .failed, .timeout]
+        defaultStatuses: [.completed, .failed, .timeout], allowed: [.created, .completed, .failed, .timeout]
       ) { (id, scope) async throws(SupervisorError) in
         // The job may have been retried since it was selected.
         let status = try await registry.summary(id).status
@@ -98,11 +98,11 @@ extension SupervisorAPI {
 
   /// Builds a method that applies `act` to all jobs that match a filter.
   /// - Parameters:
-  ///   - usual: the states to select, in processing order, if the filter names none.
+  ///   - defaultStatuses: the states to select, in processing order, if the filter names none.
   ///   - possible: the states that a filter may name.
-  ///   - enqueues: whether `act` enqueues jobs, which a bound key may do only for its own caller.
+  ///   - enqueues: whether `act` enqueues jobs, which a key bound to a `caller_id` may do only for that caller.
   private func filterMethod(
-    _ usual: [JobStatus], of possible: [JobStatus], enqueues: Bool = false,
+    defaultStatuses: [JobStatus], allowed possible: [JobStatus], enqueues: Bool = false,
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -124,7 +124,7 @@ extension SupervisorAPI {
       // A job that starts during the search can appear under two states.
       var seen: Set<JobID> = []
       var isComplete = true
-      for status in query.status.map({ [$0] }) ?? usual {
+      for status in query.status.map({ [$0] }) ?? defaultStatuses {
         (query.status, query.cursor) = (status, nil)
         repeat {
           let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
@@ -137,7 +137,7 @@ extension SupervisorAPI {
       ids = Array(ids.prefix(Self.maximumJobs))
       let chosen = isDryRun ? [] : ids
       let errors = await attributed(to: grant) {
-        await registry.each(chosen) { (id) async throws(SupervisorError) in try await act(id, grant.jobs) }
+        await registry.forEachJob(chosen) { (id) async throws(SupervisorError) in try await act(id, grant.jobs) }
       }
       var refused: [JSON] = []
       for case (let id, let error?) in zip(ids, errors) { refused.append(.outcome(id, JSONRPCError(error))) }

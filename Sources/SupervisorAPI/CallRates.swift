@@ -27,10 +27,10 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
   }
 
   /// Takes one token from the bucket of each of these distinct clients, or none at all.
-  /// - Throws: -32009, with the time until every bucket has a token, if one is empty.
+  /// - Throws: `unavailable` (-32009), with the time until every bucket has a token, if one is empty.
   func take(from clients: some Collection<Client>) throws(JSONRPCError) {
     let time = now()
-    let missing = allowances.withLock { allowances -> Double in
+    let missingTokens = allowances.withLock { allowances -> Double in
       let fewest = clients.reduce(perSecond) { min($0, tokens(in: allowances[$1], at: time)) }
       guard fewest >= 1 else { return 1 - fewest }
       for client in clients {
@@ -44,8 +44,8 @@ final class CallRates<Client: Hashable & Sendable>: Sendable {
       }
       return 0
     }
-    guard missing > 0 else { return }
-    throw .unavailable(refusal, retryAfterMilliseconds: max(1, Int(missing / perSecond * 1000)))
+    guard missingTokens > 0 else { return }
+    throw .unavailable(refusal, retryAfterMilliseconds: max(1, Int(missingTokens / perSecond * 1000)))
   }
 
   private func tokens(in allowance: Allowance?, at time: ContinuousClock.Instant) -> Double {

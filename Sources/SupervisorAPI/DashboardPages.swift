@@ -21,6 +21,7 @@ struct DashboardPages: Sendable {
   /// - Parameter members: returns the members to which the page may fail over.
   func answer(to request: HTTPRequest, members: () -> [MemberSite]) -> HTTPResponse? {
     guard var response = answers[ExactText(request.path)] else { return nil }
+    // Only the page itself, at "/", connects to members.
     if request.path.utf8.count == 1 { response.contentSecurityPolicy = Self.policy(members()) }
     guard let tag = response.entityTag, let known = request.headers["if-none-match"],
       known.utf8.firstRange(of: tag.utf8) != nil
@@ -33,6 +34,7 @@ struct DashboardPages: Sendable {
 
   private static func answer(_ file: Dashboard.File) -> HTTPResponse {
     var response = HTTPResponse.bytes(file.bytes, contentType: file.contentType)
+    // 15 bytes encode to Base64 without padding.
     response.entityTag = "\"\(SupervisorAPI.base64(SHA256.digest(file.bytes)[..<15]))\""
     response.contentSecurityPolicy = policy([])
     return response

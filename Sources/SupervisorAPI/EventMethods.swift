@@ -29,6 +29,7 @@ extension SupervisorAPI {
         let limit = Int(try params.int("limit", in: 1...1000, default: 100))
         let cursor = try params.optionalString("after")
         let time = Duration.seconds(try params.int("wait_seconds", in: 0...60, default: 0))
+        // Budget an estimated 1 KiB of memory per event.
         let reservation = limit * 1024
         try call.reserve(reservation)
         defer { call.release(reservation) }

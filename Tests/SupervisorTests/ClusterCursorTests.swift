@@ -7,10 +7,10 @@ struct ClusterCursorTests {
     let (a, b) = (NodeName(trusted: "a"), NodeName(trusted: "b"))
     var (cursor, other) = (try ClusterCursor(nil), try ClusterCursor(nil))
     (cursor[a], other[a], other[b]) = ("10", "9", "3")
-    #expect(!cursor.reaches(other))
+    #expect(!cursor.isAtOrPast(other))
     cursor.advance(to: other)
     let parsed = try ClusterCursor(cursor.text)
-    #expect(parsed.reaches(other))
+    #expect(parsed.isAtOrPast(other))
     #expect([parsed[a], parsed[b]] == ["10", "3"])
   }
 

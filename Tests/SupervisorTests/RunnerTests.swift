@@ -110,7 +110,7 @@ struct RunnerTests {
       #expect(record.status == .queued && record.attempt == 0)
       #expect(await store.steps == ["enqueue a", "start a", "put back a"])
       // What is stopped later fails, and is not queued again.
-      #expect(await !runner.handsBack)
+      #expect(await !runner.requeuesOnStop)
     }
   }
 

@@ -50,7 +50,7 @@ actor EventWatches {
   ) async -> Update? {
     let key = request.wireBytes
     // Join only a watch that is not ahead of the caller, which would otherwise miss the events in between.
-    let running = joinable[key].flatMap { positions.reaches(watches[$0]!.positions) ? $0 : nil }
+    let running = joinable[key].flatMap { positions.isAtOrPast(watches[$0]!.positions) ? $0 : nil }
     let watchID = running ?? begin(request, from: positions, key, search)
     watches[watchID]!.waiterCount += 1
     await watches[watchID]!.ended.waitUnlessCancelled(while: { watches[watchID]!.isRunning }, atMost: time)

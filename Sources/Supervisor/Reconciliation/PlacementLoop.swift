@@ -11,7 +11,7 @@ actor PlacementLoop: NodeActor {
   private let ownership: any RunnerOwnership
   private let hosting: RunnerHosting
   private var task: Task<Void, Never>?
-  private let started = ContinuousClock.now
+  private let startedAt = ContinuousClock.now
   /// The members that this node knew right after joining.
   private var membersAtJoin: Set<MemberName> = []
   /// Set once the wait for configured runners to be placed has timed out.
@@ -138,11 +138,12 @@ actor PlacementLoop: NodeActor {
     }
   }
 
+  /// Computes the actions that bring the runners to the nodes that should own them.
   private func placements() async -> [PlacementAction] {
     var state = PlacementState(configured: local.configured.mapValues(\.queue))
     // Nodes that start at about the same time share the configured runners, whichever came first. After that, runners
     // stay with their owner. Members' start times are not compared, because clocks differ.
-    if started.duration(to: .now) < Self.rebalanceWindow {
+    if startedAt.duration(to: .now) < Self.rebalanceWindow {
       state.newcomers = Set(view.ownership.members.keys).subtracting(membersAtJoin)
     }
     if !unplaced.isEmpty { state.candidates = await ownership.candidates() }
@@ -178,14 +179,14 @@ actor PlacementLoop: NodeActor {
       // An owner may have returned since the runners were chosen.
       try await hostInBatches(entries) { view.ownership.isOrphan($0.name) }
       let adopted = entries.filter { view.claim(of: $0.name)?.owner == node.member }
-      if !adopted.isEmpty { report("runners adopted", adopted, count: adopted.count) }
+      if !adopted.isEmpty { reportAdoption("runners adopted", adopted, count: adopted.count) }
     case .vacant(adopted: let count):
       try await hostInBatches(entries) { _ in true }
-      report("runners taken over", entries, count: count)
+      reportAdoption("runners taken over", entries, count: count)
     }
   }
 
-  private func report(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
+  private func reportAdoption(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
     context.measurements.adopted(count)
     context.logger.notice(
       message, metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
@@ -197,8 +198,8 @@ actor PlacementLoop: NodeActor {
   ) async throws(SupervisorError) {
     var rest = Dictionary(entries.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     while !rest.isEmpty {
-      let asked = wanted.keys.compactMap { rest[$0] }
-      let batch = asked.isEmpty ? Array(rest.values.prefix(Self.batchSize)) : asked
+      let awaited = wanted.keys.compactMap { rest[$0] }
+      let batch = awaited.isEmpty ? Array(rest.values.prefix(Self.batchSize)) : awaited
       for entry in batch { rest[entry.name] = nil }
       try await hosting.host(batch.filter(isStillDue))
       for entry in batch { wanted[entry.name] = nil }
@@ -214,7 +215,7 @@ actor PlacementLoop: NodeActor {
       // The expected owner changes once the previous owner's death is known.
       wanted.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
-    context.tasks.start { try? await self.peers.ask(successor, within: .seconds(1), "") { try await $0.want(name) } }
+    context.tasks.start { try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.want(name) } }
   }
 
   /// Undoes `want`. Call it on the loop.

@@ -7,11 +7,13 @@ extension RunnerRegistry {
   /// The limits of one batch: the number of jobs and their payload bytes.
   private static var batchJobs: Int { 1000 }
   private static var batchBytes: Int { 4 << 20 }
+  /// An estimate of a job's encoded size without its payload.
+  private static var overheadBytesPerJob: Int { 500 }
   /// The maximum number of concurrent single calls.
   private static var maximumConcurrentCalls: Int { 256 }
 
   /// The operation to apply to each job.
-  private enum Step { case create, createAndStart, start }
+  private enum BulkOperation { case create, createAndStart, start }
 
   /// Creates jobs and, if `starts` is set, enqueues them in order.
   /// - Returns: one entry per job: its error, or `nil` on success.
@@ -19,14 +21,15 @@ extension RunnerRegistry {
     await carryOut(starts ? .createAndStart : .create, with: jobs)
   }
 
-  private func carryOut(_ step: Step, with jobs: [Job]) async -> [SupervisorError?] {
+  private func carryOut(_ operation: BulkOperation, with jobs: [Job]) async -> [SupervisorError?] {
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
     var indices: [NodeName: [Int]] = [:]
+    // The indices of the jobs that need single calls.
     var rest: [Int] = []
-    let blocked = step == .start ? [] : await blockedByCycle(jobs)
+    let blocked = operation == .start ? [] : await blockedByCycle(jobs)
     for (index, job) in jobs.enumerated() {
       if blocked.contains(job.id) {
-        errors[index] = Self.cycle
+        errors[index] = Self.cycleError
       } else if let owner = try? router.owner(of: job.runner), view.isPresent(owner.member),
         (try? context.lifecycle.requireOpen()) != nil
       {
@@ -35,7 +38,7 @@ extension RunnerRegistry {
         rest.append(index)
       }
     }
-    let batches = await Array(indices).concurrentMap { await self.carryOut(step, with: jobs, $0.value, at: $0.key) }
+    let batches = await Array(indices).concurrentMap { await self.carryOut(operation, with: jobs, $0.value, at: $0.key) }
     for (index, error) in batches.joined() {
       switch error {
       case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(index)
@@ -45,10 +48,10 @@ extension RunnerRegistry {
     let retries = rest.sorted()
     let answers = await failures(of: retries, atOnce: Self.maximumConcurrentCalls) {
       (index) async throws(SupervisorError) in
-      if step != .start { try await self.create(jobs[index]) }
+      if operation != .start { try await self.create(jobs[index]) }
     }
     for (index, error) in zip(retries, answers) { errors[index] = error }
-    if step == .create { return errors }
+    if operation == .create { return errors }
     // One after the other, so that they are queued in order. An owner that cannot be reached is waited for once.
     var outages: [RunnerName: SupervisorError] = [:]
     for index in retries where errors[index] == nil {
@@ -99,21 +102,21 @@ extension RunnerRegistry {
 
   /// Sends one owner's batches sequentially, to preserve the queue order.
   private func carryOut(
-    _ step: Step, with jobs: [Job], _ indices: [Int], at owner: NodeName
+    _ operation: BulkOperation, with jobs: [Job], _ indices: [Int], at owner: NodeName
   ) async -> [(Int, SupervisorError?)] {
     var answers: [(Int, SupervisorError?)] = []
     var rest = indices[...]
     while !rest.isEmpty {
       var bytes = 0
       let part = rest.prefix(Self.batchJobs).prefix { index in
-        defer { bytes += 500 + jobs[index].payload.utf8.count }
+        defer { bytes += Self.overheadBytesPerJob + jobs[index].payload.utf8.count }
         return bytes < Self.batchBytes
       }
       rest = rest.dropFirst(part.count)
       let sent = part.map { jobs[$0] }
       do throws(SupervisorError) {
         let errors = try await router.ask(owner, "\(sent.count) jobs") {
-          try await step == .start ? $0.start(sent) : $0.submit(sent, starts: step == .createAndStart)
+          try await operation == .start ? $0.start(sent) : $0.submit(sent, starts: operation == .createAndStart)
         }
         answers += zip(part, errors)
       } catch {
@@ -126,12 +129,12 @@ extension RunnerRegistry {
   /// Queues created jobs.
   /// - Returns: one entry per job: its error, or `nil` on success.
   public func start(_ ids: [JobID], of scope: JobScope) async -> [SupervisorError?] {
-    await each(ids) { (id) async throws(SupervisorError) in try await self.start(id, of: scope) }
+    await forEachJob(ids) { (id) async throws(SupervisorError) in try await self.start(id, of: scope) }
   }
 
   /// Runs `body` for each job, with bounded concurrency.
   /// - Returns: one entry per job: its error, or `nil` on success.
-  public func each(
+  public func forEachJob(
     _ ids: [JobID], _ body: @escaping @Sendable (JobID) async throws(SupervisorError) -> Void
   ) async -> [SupervisorError?] {
     await failures(of: ids, atOnce: Self.maximumConcurrentCalls, body)

@@ -40,7 +40,7 @@ extension RunnerRegistry {
   ) async throws(SupervisorError) -> EventPage {
     let deadline = ContinuousClock.now + time
     var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, waitMilliseconds: 0)
-    var page = await read(request, try ClusterCursor(cursor), isNew: cursor == nil)
+    var page = await read(request, try ClusterCursor(cursor), isFirstPage: cursor == nil)
     // A log that could not be read is followed from this cursor's start time, which other watchers do not share.
     if let start = page.positions.start, !([node] + view.ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
       request.place = .since(start)
@@ -49,7 +49,7 @@ extension RunnerRegistry {
       let remaining = ContinuousClock.now.duration(to: deadline)
       guard remaining > .zero,
         let update = await watches.next(
-          request, after: page.positions, within: remaining, search: { await self.search($0, $1) })
+          request, after: page.positions, within: remaining, search: { await self.pollAllLogs($0, $1) })
       else { break }
       page = page.followed(by: update)
     }
@@ -57,18 +57,19 @@ extension RunnerRegistry {
   }
 
   /// Where to read the log of a node.
-  private func place(of node: NodeName, _ positions: ClusterCursor, isNew: Bool) -> LogPlace {
+  private func place(of node: NodeName, _ positions: ClusterCursor, isFirstPage: Bool) -> LogPlace {
     if let text = positions[node], let position = Int64(text) { return .after(position) }
     // The node was unreachable when the cursor was created, so read everything it has logged since then.
-    if !isNew, let start = positions.start { return .since(start) }
+    if !isFirstPage, let start = positions.start { return .since(start) }
     return .end
   }
 
   /// Reads all logs.
-  private func read(_ request: LogRequest, _ positions: ClusterCursor, isNew: Bool) async -> EventPage {
+  private func read(_ request: LogRequest, _ positions: ClusterCursor, isFirstPage: Bool) async -> EventPage {
     let (present, absent) = ([node] + view.ownership.peers, view.ownership.absent)
     var positions = positions
     if positions.start == nil { positions.start = .now }
+    // Each pair is the node to ask and the node whose log it reads.
     var requests = present.map { ($0, $0) }
     // The logs of nodes that are gone are in a shared store.
     if routing.storeHasAllJobs { requests += absent.map { (node, $0) } }
@@ -78,7 +79,7 @@ extension RunnerRegistry {
     let asked = requests.map { reader, node in
       var part = request
       part.node = node
-      part.place = place(of: node, positions, isNew: isNew)
+      part.place = place(of: node, positions, isFirstPage: isFirstPage)
       return (reader, part)
     }.sorted { $0.1.node < $1.1.node }
     let pages = await asked.concurrentMap { await self.read($0.1, at: $0.0) }
@@ -97,6 +98,7 @@ extension RunnerRegistry {
       events: events, positions: positions, missing: missing.sorted(), oldest: isTruncated ? oldest.text : nil)
   }
 
+  /// Asks `reader` for a page of a log. If that fails and the store is shared, reads it on this node.
   private func read(_ request: LogRequest, at reader: NodeName) async -> LogPage? {
     if let page = try? await router.ask(reader, within: .seconds(5), "events", { try await $0.log(request) }) {
       return page
@@ -109,17 +111,17 @@ extension RunnerRegistry {
 
   /// Long-polls all nodes for events after `start`, and returns the first response.
   /// - Returns: `nil` if membership changed or a log was truncated; the caller must then read all logs again.
-  private func search(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.Update? {
+  private func pollAllLogs(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.Update? {
     let peers = view.ownership.peers
     return await withTaskGroup(of: EventWatches.Update?.self) { group in
       group.addTask {
-        await self.membersChange(from: peers)
+        await self.waitForPeerChange(from: peers)
         return nil
       }
       for node in [node] + peers {
         var part = request
         (part.node, part.waitMilliseconds) = (node, Int(Self.pollTimeout / .milliseconds(1)))
-        part.place = place(of: node, start, isNew: false)
+        part.place = place(of: node, start, isFirstPage: false)
         let asked = part
         group.addTask {
           let limit = Self.pollTimeout + ClusterSystem.defaultLimit
@@ -141,7 +143,7 @@ extension RunnerRegistry {
   }
 
   /// Waits until the set of peers changes, the node shuts down or the task is cancelled.
-  private func membersChange(from peers: [NodeName]) async {
+  private func waitForPeerChange(from peers: [NodeName]) async {
     while view.ownership.peers == peers, await view.change(within: .seconds(60)) {}
   }
 }

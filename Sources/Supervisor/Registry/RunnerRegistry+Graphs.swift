@@ -7,10 +7,10 @@ extension RunnerRegistry {
 
   /// Refuses a job that would wait for ever.
   func refuseCycle(_ job: Job) async throws(SupervisorError) {
-    if await !blockedByCycle([job]).isEmpty { throw Self.cycle }
+    if await !blockedByCycle([job]).isEmpty { throw Self.cycleError }
   }
 
-  static var cycle: SupervisorError {
+  static var cycleError: SupervisorError {
     .invalidJob(field: "after", reason: "the job would wait for itself through a dependency cycle")
   }
 
@@ -64,21 +64,21 @@ extension RunnerRegistry {
   /// - Parameter after: the dependencies of each job that has any.
   static func blockedByCycle(_ after: [JobID: [JobID]]) -> Set<JobID> {
     var dependents: [JobID: [JobID]] = [:]
-    var counts: [JobID: Int] = [:]
+    var pendingCounts: [JobID: Int] = [:]
     for (id, others) in after {
       let waiting = others.filter { after[$0] != nil }
-      counts[id] = waiting.count
+      pendingCounts[id] = waiting.count
       for other in waiting { dependents[other, default: []].append(id) }
     }
     // Kahn's algorithm: repeatedly remove jobs without pending dependencies. The rest are blocked by a cycle.
-    var free = counts.filter { $0.value == 0 }.map(\.key)
+    var free = pendingCounts.filter { $0.value == 0 }.map(\.key)
     while let id = free.popLast() {
-      counts[id] = nil
+      pendingCounts[id] = nil
       for dependent in dependents[id] ?? [] {
-        counts[dependent]! -= 1
-        if counts[dependent] == 0 { free.append(dependent) }
+        pendingCounts[dependent]! -= 1
+        if pendingCounts[dependent] == 0 { free.append(dependent) }
       }
     }
-    return Set(counts.keys)
+    return Set(pendingCounts.keys)
   }
 }

@@ -24,13 +24,13 @@ extension RunnerRegistry {
     let isIsolated = await cluster.isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     return await cluster.members.map { member in
       let (seconds, attoseconds) = (now - member.since).components
-      let age = max(0, seconds * 1000 + attoseconds / 1_000_000_000_000_000)
+      let ageMilliseconds = max(0, seconds * 1000 + attoseconds / 1_000_000_000_000_000)
       return ClusterMember(
         name: member.nodeName, state: "\(member.state)",
         address: member.profile.address.rawValue, api: member.profile.api, incarnation: member.incarnation.rawValue,
         zone: member.profile.zone, labels: context.labels[member.nodeName].list,
         version: member.profile.version, runners: counts[member.name] ?? 0,
-        since: Timestamp(milliseconds: wall.milliseconds - age), isDraining: member.profile.isDraining,
+        since: Timestamp(milliseconds: wall.milliseconds - ageMilliseconds), isDraining: member.profile.isDraining,
         problems: member.name == node.member && isIsolated
           ? ["no link with any member"] : faultReports.problems(of: member.name, faults))
     }

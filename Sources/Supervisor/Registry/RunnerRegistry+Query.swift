@@ -16,6 +16,7 @@ extension RunnerRegistry {
     fileprivate let isLast: Bool
 
     fileprivate enum Positions: Sendable {
+      /// The cursor after each job, when one store has all jobs.
       case ofStore([String])
       /// The cursor after each job, and the one at the end of the page.
       case ofCluster([ClusterCursor], end: ClusterCursor)
@@ -40,7 +41,7 @@ extension RunnerRegistry {
   /// - Throws: `nodeNotReached` if one of `nodes` is unreachable.
   public func query(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> Page {
     if routing.storeHasAllJobs {
-      let page = try await router.ask(node, "") { try await $0.query(query) }
+      let page = try await router.ask(node, "jobs") { try await $0.query(query) }
       return Page(
         jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions), isLast: page.isLast)
     }
@@ -90,8 +91,8 @@ extension RunnerRegistry {
     }
     for (node, page) in pages where page.jobs.isEmpty { position.end(node) }
     while jobs.count < query.limit, bytes <= query.maximumBytes || jobs.isEmpty {
-      let open = indices.keys.filter { indices[$0]! < pages[$0]!.jobs.count }
-      guard let next = open.max(by: isOlder), let page = pages[next] else { break }
+      let nodesWithJobs = indices.keys.filter { indices[$0]! < pages[$0]!.jobs.count }
+      guard let next = nodesWithJobs.max(by: isOlder), let page = pages[next] else { break }
       let index = indices[next]!
       let record = page.jobs[index]
       indices[next] = index + 1

@@ -53,7 +53,7 @@ extension RunnerRegistry {
   /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
   public func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let status = try await router.askOwner(of: name) { try await $0.status(name) }
-    return await withEndsElsewhere([status])[0]
+    return await addingJobsEndedElsewhere([status])[0]
   }
 
   /// Returns a runner's effective settings: run-time overrides on top of its owner's configuration.
@@ -78,7 +78,7 @@ extension RunnerRegistry {
       return known[name] ?? .unavailable(name, claim)
     }
     return (
-      await withEndsElsewhere(runners), answers.unreachable.filter { node in runners.contains { $0.node == node } }
+      await addingJobsEndedElsewhere(runners), answers.unreachable.filter { node in runners.contains { $0.node == node } }
     )
   }
 
@@ -87,7 +87,7 @@ extension RunnerRegistry {
     await local.ownStatuses().sorted { $0.name < $1.name }
   }
 
-  private func withEndsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
+  private func addingJobsEndedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
     let counts = await routing.endedElsewhere(statuses)
     return statuses.map { status in counts[status.name].map { status.with(status.ended + $0) } ?? status }
   }

@@ -11,6 +11,7 @@ public actor RunnerRegistry {
   nonisolated let context: RunnerContext
   nonisolated let started = Timestamp.now
   nonisolated let view: ClusterView
+  /// Wakes the placement loop; unrelated to `schedules`, the recurring jobs.
   nonisolated let schedule: ReconciliationSchedule
   nonisolated let watches: EventWatches
   nonisolated let local: LocalNode
@@ -42,7 +43,7 @@ public actor RunnerRegistry {
       }
     let peers = Peers(system)
     self.context = context
-    peerCalls = peers.times
+    peerCalls = peers.latencies
     view = ClusterView(Ownership(me: context.node, preferences: preferences), on: context.loop)
     schedule = ReconciliationSchedule(on: context.loop)
     watches = EventWatches(on: context.loop)

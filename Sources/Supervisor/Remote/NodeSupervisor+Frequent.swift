@@ -8,6 +8,7 @@ extension NodeSupervisor {
     "Supervisor.NodeSupervisor.run(_:)": function { try await $0.run($1) },
   ])
 
+  /// Wraps a call with one argument in a function that decodes that argument first.
   private static func function<Argument: WireValue, Value: WireValue>(
     _ call: @escaping @Sendable (NodeSupervisor, Argument) async throws -> Value
   ) -> FrequentFunctions.Function {

@@ -96,11 +96,13 @@ public distributed actor NodeSupervisor {
   distributed func want(_ name: RunnerName) async throws { await placement.want(name) }
 
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
+  /// - Parameter session: the store's id for the process whose lease is in question.
   distributed func leaseState(_ session: Int) async -> LeaseState {
     await leases?.leaseState(Int64(session)) ?? .unknown
   }
 
   /// Notifies this node that a peer has lost its lease and no longer runs any job.
+  /// - Parameter session: the store's id for the peer's process.
   distributed func leaseIsOver(_ session: Int) async { await leases?.leaseIsOver(Int64(session)) }
 
   /// Records the path faults that a peer reports.

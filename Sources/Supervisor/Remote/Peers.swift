@@ -7,9 +7,9 @@ import Synchronization
 final class Peers: Sendable {
   private let system: ClusterSystem
   /// Call latencies. Excludes calls that wait for a job or an event, recognized by a longer timeout or none.
-  let times = Histogram(.short)
+  let latencies = Histogram(.short)
   // Locked because several actors use it. They share one loop, so the lock is never contended.
-  private let known = Mutex<[NodeName: NodeSupervisor]>([:])
+  private let supervisors = Mutex<[NodeName: NodeSupervisor]>([:])
 
   init(_ system: ClusterSystem) { self.system = system }
 
@@ -22,7 +22,7 @@ final class Peers: Sendable {
     _ body: (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
     let start = ContinuousClock.now
-    defer { if let limit, limit <= ClusterSystem.defaultLimit { times.add(start.duration(to: .now)) } }
+    defer { if let limit, limit <= ClusterSystem.defaultLimit { latencies.add(start.duration(to: .now)) } }
     do {
       let supervisor = try supervisor(of: node)
       if limit == ClusterSystem.defaultLimit { return try await body(supervisor) }
@@ -42,14 +42,14 @@ final class Peers: Sendable {
 
   /// Sends the same notification to several nodes concurrently, and ignores failures.
   func notify(_ nodes: [NodeName], _ body: @escaping @Sendable (NodeSupervisor) async throws -> Void) async {
-    _ = await nodes.concurrentMap(on: system.loop) { try? await self.ask($0, within: .seconds(5), "", body) }
+    _ = await nodes.concurrentMap(on: system.loop) { try? await self.ask($0, within: .seconds(5), "notification", body) }
   }
 
   private func supervisor(of node: NodeName) throws -> NodeSupervisor {
-    if let known = known.withLock({ $0[node] }) { return known }
+    if let known = supervisors.withLock({ $0[node] }) { return known }
     let found = try NodeSupervisor.resolve(id: NodeSupervisor.id(at: node), using: system)
     // This node's own supervisor retains `Peers`, so caching it would make a cycle.
-    if node.member != system.node { known.withLock { $0[node] = found } }
+    if node.member != system.node { supervisors.withLock { $0[node] = found } }
     return found
   }
 }

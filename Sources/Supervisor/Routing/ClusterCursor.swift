@@ -6,6 +6,7 @@ struct ClusterCursor: Sendable {
   private var positions: [NodeName: String] = [:]
   /// For an event stream, the time at which the first page was read.
   var start: Timestamp?
+  /// The position of a node that has nothing more to list.
   private static let end = "end"
 
   /// - Throws: `invalidCursor`.
@@ -16,6 +17,7 @@ struct ClusterCursor: Sendable {
     else {
       throw .store(.invalidCursor(text))
     }
+    // The fields are pairs of node name and position. The pair with an empty name holds `start`.
     for index in stride(from: 0, to: fields.count, by: 2) {
       if fields[index].isEmpty, let milliseconds = Int64(fields[index + 1]) {
         start = Timestamp(milliseconds: milliseconds)
@@ -45,7 +47,7 @@ struct ClusterCursor: Sendable {
   func position(in node: NodeName) -> Int64 { positions[node].flatMap { Int64($0) } ?? 0 }
 
   /// Whether this cursor is at or past `other` in every log that `other` covers.
-  func reaches(_ other: ClusterCursor) -> Bool {
+  func isAtOrPast(_ other: ClusterCursor) -> Bool {
     other.positions.keys.allSatisfy { positions[$0] != nil && position(in: $0) >= other.position(in: $0) }
   }
 
@@ -58,6 +60,7 @@ struct ClusterCursor: Sendable {
 
   // MARK: Ends of lists
 
+  /// Marks a node as having nothing more to list.
   mutating func end(_ node: NodeName) { positions[node] = Self.end }
   func isAtEnd(_ node: NodeName) -> Bool { positions[node]?.isExactly(Self.end) ?? false }
   func isComplete(_ nodes: [NodeName]) -> Bool { nodes.allSatisfy(isAtEnd) }

@@ -22,7 +22,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func create(_ job: Job) async throws(SupervisorError) {
     try await router.askOwner(of: job.runner) { try await $0.create(job) }
-    remember(job)
+    cacheLocation(of: job)
   }
 
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
@@ -37,7 +37,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         }
       }
       let result = try await router.askOwner(of: job.runner, within: nil) { try await $0.run(job) }
-      remember(job)
+      cacheLocation(of: job)
       return result
     } catch .store(.notFound) where router.isClustered {
       // The job moved to another owner during the wait.
@@ -94,7 +94,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   // MARK: Looking for a job
 
-  private func remember(_ job: Job) {
+  private func cacheLocation(of job: Job) {
     if router.isClustered, let owner = try? router.owner(of: job.runner) {
       locations[job.id] = owner == node ? nil : owner
     }
@@ -106,7 +106,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     of id: JobID, within limit: Duration?, waits: Bool,
     _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    guard router.isClustered else { return try await router.ask(node, "", body) }
+    guard router.isClustered else { return try await router.ask(node, "job \(id)", body) }
     let deadline = ContinuousClock.now + Router.takeoverTime
     var holder = locations[id] ?? node
     while true {
@@ -138,14 +138,14 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   /// Locates a job by querying all other nodes concurrently. The first that has it wins.
   /// - Throws: `ownerUnreachable` when it may be on a node that cannot be asked.
   private func find(_ id: JobID, besides asked: NodeName) async throws(SupervisorError) -> NodeName {
-    if asked != node, try await router.ask(node, "", { try await $0.has(id) }) { return node }
+    if asked != node, try await router.ask(node, "job \(id)", { try await $0.has(id) }) { return node }
     // Take both lists at the same instant: a node that returned in between would be in neither, yet may have the job.
     let peers = view.ownership.peers.filter { $0 != asked }
     var missing = view.ownership.absent
     let holder = await withTaskGroup(of: (NodeName, Bool?).self) { group -> NodeName? in
       for peer in peers {
         group.addTask {
-          let has = try? await self.router.ask(peer, within: .seconds(5), "", { try await $0.has(id) })
+          let has = try? await self.router.ask(peer, within: .seconds(5), "job \(id)", { try await $0.has(id) })
           return (peer, has)
         }
       }

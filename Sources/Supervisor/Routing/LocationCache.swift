@@ -1,7 +1,7 @@
 /// Caches the node on which each remote job was found. Two generations approximate LRU eviction: a hit moves an entry
 /// to the young one, and the old one is dropped when the young one is full.
 struct LocationCache: Sendable {
-  private static let generation = 32_768
+  private static let entriesPerGeneration = 32_768
   private var young: [JobID: NodeName] = [:]
   private var old: [JobID: NodeName] = [:]
 
@@ -14,7 +14,7 @@ struct LocationCache: Sendable {
     }
     set {
       old[id] = nil
-      if newValue != nil && young.count >= Self.generation {
+      if newValue != nil && young.count >= Self.entriesPerGeneration {
         old = young
         young = [:]
       }

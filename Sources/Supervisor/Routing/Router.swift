@@ -88,7 +88,7 @@ actor Router: NodeActor {
     _ nodes: [NodeName], within limit: Duration = .seconds(5),
     _ body: @escaping @Sendable (NodeSupervisor) async throws -> Value
   ) async -> Answers<Value> {
-    let values = await nodes.concurrentMap { try? await self.ask($0, within: limit, "", body) }
+    let values = await nodes.concurrentMap { try? await self.ask($0, within: limit, "broadcast", body) }
     return Answers(
       values: values.compactMap(\.self), unreachable: zip(nodes, values).filter { $1 == nil }.map(\.0).sorted())
   }

@@ -90,7 +90,7 @@ actor SharedRouting: NodeActor, JobRouting {
   func askStore<Value: Sendable>(
     of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    try await router.ask(node, "", body)
+    try await router.ask(node, "job \(job.id)", body)
   }
 
   /// A reachable owner has already counted all of its runner's jobs.

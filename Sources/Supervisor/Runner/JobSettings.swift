@@ -64,6 +64,7 @@ public final class RunnerContext: Sendable {
   /// Ensures that the processes of jobs do not outlive the node.
   public let processes: ProcessGuard
   let launcher: Launcher
+  /// The cgroups for jobs; `nil` if the node cannot create any.
   let groups: ControlGroups?
   let workspaces: Workspaces
   /// The logger for runners, queues and jobs.
@@ -80,8 +81,10 @@ public final class RunnerContext: Sendable {
   /// The jobs that this node's runners are responsible for; unrelated to a queue being on hold.
   let held: HeldJobs
   let dependencies: JobDependencies
+  /// Decides which queues may start jobs and which are on hold.
   let gate: StartGate
   let measurements = JobMeasurements()
+  /// Tracks the waiting jobs of each caller, for the per-caller limits.
   let callers = SharedCallerLoads()
 
   /// Creates the context, and with it the state that a node's runners share.

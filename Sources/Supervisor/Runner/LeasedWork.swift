@@ -4,6 +4,7 @@ import EventLoop
 actor LeasedWork {
   private let context: RunnerContext
   private let attempt: Int
+  /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
   /// The size in bytes of each output piece, by piece number.
   private var pieces: [Int: Int] = [:]
@@ -65,6 +66,7 @@ actor LeasedWork {
     guard hold.lease.number == lease.number, hold.ending == nil else { return nil }
     let size = piece.output.stdout.count + piece.output.stderr.count
     let bytes = outputBytes + size - pieces[piece.number, default: 0]
+    // The setting is per stream, and there are two: stdout and stderr.
     guard bytes <= 2 * context.settings.maxOutputBytes, pieces.count < Self.maximumPieces else { return false }
     (pieces[piece.number], outputBytes) = (size, bytes)
     try await storing(await context.store.keep([piece], of: lease.job, attempt: attempt))

@@ -8,7 +8,7 @@ extension Runner {
     defer { endWrite() }
     try await context.refuseExcess(job)
     _ = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning(
+      try await mappingFencedError(
         await context.store.create(
           JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
     }
@@ -56,12 +56,12 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     let generation = await queue.generation
-    let job = try await owning(await context.store.record(id).job)
+    let job = try await mappingFencedError(await context.store.record(id).job)
     let record = try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
-      try await owning(await context.store.transition(id, .retry(at: .now, generation: generation)))
+      try await mappingFencedError(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
     await context.dependencies.noteCreated(id)
-    guard removal == nil else { return await failIfRemoved(id) }
+    guard removalReason == nil else { return await failIfRemoved(id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
 
@@ -93,7 +93,7 @@ extension Runner {
     }
     if !first.status.isFinal { try await context.refuseExcess(job) }
     let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await owning(await context.store.create(first, output: output))
+      try await mappingFencedError(await context.store.create(first, output: output))
     }
     switch creation {
     case .created(let record) where record.status.isFinal:
@@ -145,19 +145,19 @@ extension Runner {
   }
 
   /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
-  private func owning<Value>(
+  private func mappingFencedError<Value>(
     _ body: @autoclosure () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
     do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
   }
 
   private func enqueue(_ record: JobRecord) async {
-    guard removal == nil else { return await failIfRemoved(record.job.id) }
+    guard removalReason == nil else { return await failIfRemoved(record.job.id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueue(ticket) }
   }
 
   /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
-    if let removal { await context.fail(id, removal) }
+    if let removalReason { await context.fail(id, removalReason) }
   }
 }

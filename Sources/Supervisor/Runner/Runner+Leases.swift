@@ -28,7 +28,7 @@ extension Runner {
   private func lease(_ ticket: Backlog.Ticket, to worker: WorkerName) async -> LeasedJob? {
     let lease = JobLease(seconds: settings.leaseSeconds, worker: worker)
     let record: JobRecord
-    do throws(NotExecuted) { record = try await started(ticket, by: lease) } catch {
+    do throws(NotExecuted) { record = try await recordStart(ticket, by: lease) } catch {
       await carryOut(ticket) { () async throws(NotExecuted) in throw error }
       return nil
     }
@@ -36,18 +36,19 @@ extension Runner {
       await carryOut(ticket) { () async throws(NotExecuted) in await end(record, .stopped(reason), of: nil) }
       return nil
     }
-    hold(ticket, record, lease)
+    watchLease(ticket, record, lease)
     await context.gate.started(queue, ticket.id)
     return LeasedJob(
       record: record.leased(timeoutSeconds: timeoutSeconds(of: record.job)),
       lease: WorkLease(job: ticket.id, runner: name, number: lease.number), seconds: lease.seconds)
   }
 
-  private func hold(_ ticket: Backlog.Ticket, _ record: JobRecord, _ lease: JobLease) {
+  /// Starts the task that waits for the lease to end and then records how it ended.
+  private func watchLease(_ ticket: Backlog.Ticket, _ record: JobRecord, _ lease: JobLease) {
     let work = LeasedWork(lease, attempt: record.attempt, context)
     attach(work, to: ticket.id)
     Task(executorPreference: context.loop) {
-      await self.carryOut(ticket) { () async throws(NotExecuted) in await self.write(await work.ended(), record) }
+      await self.carryOut(ticket) { () async throws(NotExecuted) in await self.recordLeaseEnd(await work.ended(), record) }
     }
   }
 
@@ -57,7 +58,7 @@ extension Runner {
     guard let lease = record.lease, running[ticket.id] == nil else { return }
     take(ticket.id)
     await queue.resume(ticket, on: name)
-    hold(ticket, record, lease)
+    watchLease(ticket, record, lease)
     context.logger.info(
       "a job is still leased",
       metadata: [
@@ -65,12 +66,12 @@ extension Runner {
       ])
   }
 
-  private func write(_ hold: LeaseHold, _ record: JobRecord) async {
+  private func recordLeaseEnd(_ hold: LeaseHold, _ record: JobRecord) async {
     let id = record.job.id
     let step = hold.step(for: record, settings, fraction: .random(in: 0..<1), at: context.store.time.now)
     guard let step, !isSuperseded(id) else { return }
     let written: JobRecord
-    let accepted = step.isEnd ? releasing(id) : ending(id)
+    let accepted = step.isEnd ? slotReleaseCallback(id) : endingCallback(id)
     do { written = try await context.store.transition(id, step, accepted: accepted) } catch {
       return context.logger.warning(
         "the end of a lease was not recorded", metadata: ["job": "\(id)", "reason": "\(error)"])
@@ -85,7 +86,7 @@ extension Runner {
       let reason = hold.stopReason ?? (hold.ending == .expired ? "its worker was lost" : "at worker \(worker)")
       noteEnd(of: written, exitStatus: exitStatus, reason: written.status == .completed ? nil : reason)
     } else {
-      enqueueWhenDropped(written)
+      enqueueAfterAttempt(written)
       let reason =
         hold.ending == .expired ? "its worker was lost" : hold.ending == .released ? "given back" : "it failed"
       context.logger.info(

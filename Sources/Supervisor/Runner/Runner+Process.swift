@@ -11,7 +11,7 @@ extension Runner {
 
   func execute(_ ticket: Backlog.Ticket, by executor: ProcessExecutor) async throws(NotExecuted) {
     let id = ticket.id
-    let record = try await started(ticket)
+    let record = try await recordStart(ticket)
     let begun = ContinuousClock.now
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     let workspace = Workspace(in: context.workspaces, for: executor, context.groups)
@@ -39,7 +39,7 @@ extension Runner {
       context.measurements.launching.add(begun.duration(to: .now))
       await context.processes.add(process.pid)
       if let reason = running[id]?.stopReason {
-        if handsBack { await process.kill(reason) } else { await process.stop(reason) }
+        if requeuesOnStop { await process.kill(reason) } else { await process.stop(reason) }
       }
       let recording = Task(executorPreference: context.loop) { await self.persistProgress(of: process, record) }
       let input = executor.configuration.payload == .stdin ? Array(record.job.payload.utf8) : nil
@@ -54,19 +54,21 @@ extension Runner {
       }
     } catch {
       await workspace.remove(group)
-      return try await cannotRun(record, executor, error)
+      return try await handleSpawnFailure(record, executor, error)
     }
     await workspace.remove(group)
     await context.gate.capacityFreed()
   }
 
-  /// If the job is the trial of a queue on hold, returns a callback that tells the gate when its command has started.
+  /// A queue on hold starts one trial job to test whether the shortage is over. For that job, returns a callback that
+  /// tells the gate when its command has started.
   private func trialCallback(of id: JobID) -> (@Sendable () -> Void)? {
     let (gate, queue) = (context.gate, queue)
     guard gate.assumeIsolated({ $0.isTrial(id, of: queue) }) else { return nil }
     return { gate.assumeIsolated { $0.started(queue, id) } }
   }
 
+  /// Whether the node's lease on a shared store has run out, so that no job may run here.
   private var isPastKillDeadline: Bool { context.processes.assumeIsolated { $0.isPastKillDeadline } }
 
   func environment(of job: Job, _ executor: ProcessExecutor) -> [VariableName: String] {
@@ -104,30 +106,30 @@ extension Runner {
   /// Records the end of an attempt: finishes, retries or requeues the job.
   func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?, timeoutSeconds: Double = 0) async {
     let id = record.job.id
-    gone(id)
+    noteProcessesExited(id)
     let output = await process?.output
     let stderr = await process?.errorEnd ?? ""
     let explanation = stderr.isEmpty ? "" : ": \(stderr)"
-    let handsBack = handsBack || running[id]?.handsBack == true
+    let requeuesOnStop = requeuesOnStop || running[id]?.requeuesOnStop == true
     if let failure = JobFailure(ending, timeoutSeconds: timeoutSeconds) {
-      if await retries(record, after: failure, explanation: explanation, process) { return }
+      if await scheduleRetry(record, after: failure, explanation: explanation, process) { return }
       return await finish(
         id, failure.status, failure.reason, explanation: explanation, exitStatus: failure.exitStatus, output)
     }
     switch ending {
-    case .stopped where handsBack && isSuperseded(id): break
+    case .stopped where requeuesOnStop && isSuperseded(id): break
     case .notStarted(let error): await finish(id, .failed, "\(error)", output)
     case .lost(let signal):
       let end = signal == 0 ? "ended" : "was killed by signal \(signal) (\(SignalName.of(signal)))"
       await finish(id, .failed, "its launcher \(end)", explanation: explanation, output)
-    case .stopped where handsBack && process == nil:
+    case .stopped where requeuesOnStop && process == nil:
       // The job never ran, so the attempt does not count.
-      _ = try? await context.store.transition(id, .putBack(at: .now), accepted: releasing(id))
+      _ = try? await context.store.transition(id, .putBack(at: .now), accepted: slotReleaseCallback(id))
     case .stopped
-    where handsBack && settings.onNodeLoss == .requeue
+    where requeuesOnStop && settings.onNodeLoss == .requeue
       && record.attempt < settings.retryPolicy(of: record.job).maxAttempts ?? 1:
       try? await process?.keepOutput(outputWriter(record))
-      _ = try? await context.store.transition(id, .requeue(at: .now), accepted: releasing(id))
+      _ = try? await context.store.transition(id, .requeue(at: .now), accepted: slotReleaseCallback(id))
     case .stopped(let reason): await finish(id, .failed, reason, output)
     default: await finish(id, .completed, .success(await process?.text ?? ""), output, exitStatus: 0)
     }
@@ -135,7 +137,7 @@ extension Runner {
 
   /// Queues a job for its next attempt, if there is one.
   /// - Returns: `false` when this was the last.
-  private func retries(
+  private func scheduleRetry(
     _ record: JobRecord, after failure: JobFailure, explanation: String, _ process: JobProcess?
   ) async -> Bool {
     let id = record.job.id
@@ -145,8 +147,8 @@ extension Runner {
     else { return false }
     try? await process?.keepOutput(outputWriter(record))
     let step = JobTransition.retryAfterBackoff(failure.reason + explanation, notBefore: next, at: now)
-    guard let queued = try? await context.store.transition(id, step, accepted: ending(id)) else { return true }
-    enqueueWhenDropped(queued)
+    guard let queued = try? await context.store.transition(id, step, accepted: endingCallback(id)) else { return true }
+    enqueueAfterAttempt(queued)
     context.logger.info(
       "job failed, another attempt follows",
       metadata: [
@@ -164,7 +166,7 @@ extension Runner {
         return try await context.store.transition(id, .putBack(at: .now))
       } catch .unavailable {
         // The resource shortage may affect the store too, so retry.
-        guard !handsBack, (try? await context.loop.sleep(for: .milliseconds(200))) != nil else { throw .gone }
+        guard !requeuesOnStop, (try? await context.loop.sleep(for: .milliseconds(200))) != nil else { throw .gone }
       } catch {
         // The job has already ended, or belongs to another node.
         throw .gone
@@ -173,18 +175,18 @@ extension Runner {
   }
 
   /// Handles a failed spawn. A resource shortage returns the job to the backlog; any other error fails it.
-  private func cannotRun(
+  private func handleSpawnFailure(
     _ record: JobRecord, _ executor: ProcessExecutor, _ error: UVError
   ) async throws(NotExecuted) {
     let id = record.job.id
-    gone(id)
+    noteProcessesExited(id)
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     if let cause = StartHolds.Cause(error, of: executor) {
       let record = try await putBack(id)
       // The runner was removed while the job was outside the backlog, so the removal missed it.
-      if let removal { return await finish(id, .failed, removal) }
+      if let removalReason { return await finish(id, .failed, removalReason) }
       // Stopped meanwhile; a node that stops leaves it queued.
-      if let reason = running[id]?.stopReason, !handsBack { return await end(record, .stopped(reason), of: nil) }
+      if let reason = running[id]?.stopReason, !requeuesOnStop { return await end(record, .stopped(reason), of: nil) }
       throw .waits(cause, reason: "\(error)")
     }
     await finish(id, .failed, executor.describeLaunchFailure(error))

@@ -31,10 +31,10 @@ public actor Runner: QueueConsumer {
     /// Its end is about to be written: too late to stop it.
     var isEnding = false
     /// Whether all of its processes have exited.
-    var isGone = false
-    /// Requeue this job instead of failing it, regardless of `Runner.handsBack`. Set if the node's store lease expired
-    /// before the process was spawned.
-    var handsBack = false
+    var hasExited = false
+    /// Requeue this job instead of failing it, regardless of `Runner.requeuesOnStop`. Set if the node's store lease
+    /// expired before the process was spawned.
+    var requeuesOnStop = false
     /// The ticket for the next attempt, if there is one.
     var next: Backlog.Ticket?
     /// Set while a remote worker has it.
@@ -45,13 +45,13 @@ public actor Runner: QueueConsumer {
   public private(set) var state: RunnerState
   private(set) var running: [JobID: RunningJob] = [:]
   /// The node is stopping: what is killed now goes back to the queue instead of failing.
-  private(set) var handsBack = false
+  private(set) var requeuesOnStop = false
   /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.
-  private(set) var removal: String?
+  private(set) var removalReason: String?
   /// The number of in-flight calls that are writing a job which may end up in the backlog.
   private var writes = 0
   /// For each unique key with creations in flight, a promise that resolves when the last one has finished.
-  private var turns: [ExactText: Promise<Void>] = [:]
+  private var lastCreationByKey: [ExactText: Promise<Void>] = [:]
   private var observer: (@Sendable () -> Void)?
   /// Counts the jobs that have ended since this node began to host the runner.
   private var ended = EndedJobs()
@@ -101,11 +101,11 @@ public actor Runner: QueueConsumer {
   ) async throws(SupervisorError) -> Value {
     guard let key = job.options?.unique?.key else { return try await body() }
     // Each call waits only for its predecessor, so the total cost of concurrent calls stays linear.
-    let (former, end) = (turns[key], Promise<Void>(on: context.loop))
-    turns[key] = end
+    let (former, end) = (lastCreationByKey[key], Promise<Void>(on: context.loop))
+    lastCreationByKey[key] = end
     await former?.value()
     defer {
-      if turns[key] === end { turns[key] = nil }
+      if lastCreationByKey[key] === end { lastCreationByKey[key] = nil }
       end.resolve(())
     }
     try await context.store.refuseDuplicate(job, isRetry: isRetry)
@@ -136,7 +136,7 @@ public actor Runner: QueueConsumer {
   }
 
   /// Marks the runner as removed. Call this before failing its jobs.
-  func remove(_ reason: String) { removal = reason }
+  func remove(_ reason: String) { removalReason = reason }
 
   /// The processes of a job that is running here.
   func process(of id: JobID) -> JobProcess? { running[id]?.process }
@@ -149,7 +149,7 @@ public actor Runner: QueueConsumer {
     if let lease = job.lease {
       // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
       if await lease.hasEnded { return false }
-      if handsBack { await lease.detach() } else { await lease.stop(reason) }
+      if requeuesOnStop { await lease.detach() } else { await lease.stop(reason) }
       return true
     }
     if job.stopReason == nil {
@@ -191,13 +191,13 @@ public actor Runner: QueueConsumer {
   }
 
   private func handBack() async {
-    handsBack = true
+    requeuesOnStop = true
     for id in Array(running.keys) { await end(id, reason: "the node was stopped") }
   }
 
   /// The node may not run jobs any more: they are killed at once, and queued again as `onNodeLoss` says.
   func killAll(_ reason: String) async {
-    handsBack = true
+    requeuesOnStop = true
     for (id, job) in running {
       if let lease = job.lease {
         await lease.detach()
@@ -210,7 +210,7 @@ public actor Runner: QueueConsumer {
 
   /// Whether no local job process is running or about to start. Pending store writes do not count.
   var isQuiescent: Bool {
-    running.values.allSatisfy { $0.isGone || $0.lease != nil || $0.process == nil && $0.stopReason != nil }
+    running.values.allSatisfy { $0.hasExited || $0.lease != nil || $0.process == nil && $0.stopReason != nil }
   }
 
   /// Waits until `isQuiescent` is true or the task is cancelled.
@@ -219,8 +219,8 @@ public actor Runner: QueueConsumer {
   }
 
   /// Notes that all processes of a job have exited.
-  func gone(_ id: JobID) {
-    running[id]?.isGone = true
+  func noteProcessesExited(_ id: JobID) {
+    running[id]?.hasExited = true
     changes.resumeAll()
   }
 
@@ -258,12 +258,12 @@ public actor Runner: QueueConsumer {
 
   /// Stops a job that has no process yet, and returns it to the backlog instead of failing it.
   func handBack(_ id: JobID, _ reason: String) {
-    running[id]?.handsBack = true
+    running[id]?.requeuesOnStop = true
     running[id]?.stopReason = reason
   }
 
   /// Enqueues a job's next attempt as soon as this runner is done with the current one.
-  func enqueueWhenDropped(_ record: JobRecord) { running[record.job.id]?.next = Backlog.Ticket(record) }
+  func enqueueAfterAttempt(_ record: JobRecord) { running[record.job.id]?.next = Backlog.Ticket(record) }
 
   /// Executes a dequeued job, from its start to its end on disk.
   private func execute(_ ticket: Backlog.Ticket) async {
@@ -285,11 +285,11 @@ public actor Runner: QueueConsumer {
     do throws(NotExecuted) {
       try await body()
       if let next = running[id]?.next { await queue.enqueueAgain(next, of: self) }
-      dropped(id)
+      removeFromRunning(id)
       await queue.drop(id)
       await context.gate.started(queue, id)
     } catch {
-      dropped(id)
+      removeFromRunning(id)
       switch error {
       case .gone: await queue.drop(id)
       case .waits(let cause, let reason, let pause):
@@ -302,7 +302,7 @@ public actor Runner: QueueConsumer {
     if running.isEmpty { changes.resumeAll() }
   }
 
-  private func dropped(_ id: JobID) {
+  private func removeFromRunning(_ id: JobID) {
     // Wake output readers so that they see the final state, which is on disk by now.
     running[id]?.process?.outputSignal.signal()
     running[id]?.lease?.assumeIsolated { $0.dropped() }
@@ -313,7 +313,7 @@ public actor Runner: QueueConsumer {
 
   private func echo(_ ticket: Backlog.Ticket) async throws(NotExecuted) {
     let id = ticket.id
-    let record = try await started(ticket)
+    let record = try await recordStart(ticket)
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     let payload = record.job.payload
     await finish(id, .completed, .success(payload), JobOutput(stdout: Array(payload.utf8)))
@@ -321,7 +321,7 @@ public actor Runner: QueueConsumer {
 
   /// Records the start.
   /// - Parameter lease: the remote worker's lease; `nil` for local execution.
-  func started(_ ticket: Backlog.Ticket, by lease: JobLease? = nil) async throws(NotExecuted) -> JobRecord {
+  func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease? = nil) async throws(NotExecuted) -> JobRecord {
     do {
       let record = try await context.store.transition(ticket.id, .start(at: .now, lease: lease))
       context.measurements.started(record)
@@ -339,17 +339,17 @@ public actor Runner: QueueConsumer {
 
   /// Returns a callback that frees the job's slot once the store has accepted its end into the write order. The next
   /// job's start is therefore committed with that end or after it.
-  func releasing(_ id: JobID) -> @Sendable () -> Void {
-    let ending = ending(id)
+  func slotReleaseCallback(_ id: JobID) -> @Sendable () -> Void {
+    let ending = endingCallback(id)
     return { [self] in
       ending()
       queue.assumeIsolated { $0.release(id) }
     }
   }
 
-  /// Like `releasing`, for a job that will be retried: keeps the slot, so later jobs do not start before it is
-  /// requeued.
-  func ending(_ id: JobID) -> @Sendable () -> Void {
+  /// Like `slotReleaseCallback`, for a job that will be retried: keeps the slot, so later jobs do not start before it
+  /// is requeued.
+  func endingCallback(_ id: JobID) -> @Sendable () -> Void {
     { [self] in assumeIsolated { $0.running[id]?.isEnding = true } }
   }
 
@@ -380,7 +380,7 @@ public actor Runner: QueueConsumer {
     let record: JobRecord
     do {
       record = try await context.store.transition(
-        id, .finish(status, result, output, at: .now), accepted: releasing(id))
+        id, .finish(status, result, output, at: .now), accepted: slotReleaseCallback(id))
     } catch .fenced {
       return context.logger.warning("another node has taken a job over", metadata: ["job": "\(id)"])
     } catch {

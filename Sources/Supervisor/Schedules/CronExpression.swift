@@ -15,7 +15,7 @@ public struct CronExpression: Hashable, Sendable {
   /// A parse error. `reason` completes the sentence "<field> …".
   public struct Invalid: Error, Hashable, Sendable { public let reason: String }
 
-  private static let names: [String: String] = [
+  private static let macros: [String: String] = [
     "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
     "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
   ]
@@ -28,13 +28,13 @@ public struct CronExpression: Hashable, Sendable {
     guard text.utf8.count <= 256 else { throw Invalid(reason: "must be at most 256 bytes long") }
     self.text = text
     let written = text.lowercased()
-    let plain = Self.names.first { $0.key.isExactly(written) }?.value ?? written
-    var fields = plain.utf8.split { $0 == 0x20 || $0 == 0x09 }.map { String(Substring($0)) }
+    let plain = Self.macros.first { $0.key.isExactly(written) }?.value ?? written
+    var fields = plain.utf8.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.map { String(Substring($0)) }
     if fields.count == 5 { fields.insert("0", at: 0) }
     guard fields.count == 6 else {
       throw Invalid(
         reason: "must have five fields (minute, hour, day, month, day of the week), or a second before them, or be "
-          + Self.names.keys.sorted().joined(separator: ", "))
+          + Self.macros.keys.sorted().joined(separator: ", "))
     }
     seconds = try Self.values(fields[0], 0...59, "second")
     minutes = try Self.values(fields[1], 0...59, "minute")
@@ -51,6 +51,7 @@ public struct CronExpression: Hashable, Sendable {
 
   private static func isAny(_ field: String) -> Bool { field.isExactly("*") || field.isExactly("?") }
 
+  /// Expands a field to the values it matches. `what` names the field in errors; `first` is the value of `names[0]`.
   private static func values(
     _ field: String, _ range: ClosedRange<Int>, _ what: String, names: [String] = [], from first: Int = 0
   ) throws(Invalid) -> Set<Int> {
@@ -69,17 +70,17 @@ public struct CronExpression: Hashable, Sendable {
     }
     var values: Set<Int> = []
     for part in field.fields(separatedBy: ",", keepingEmpty: true) {
-      let halves = part.fields(separatedBy: "/", maxSplits: 1, keepingEmpty: true)
-      let step = halves.count == 2 ? Int(halves[1]) ?? 0 : 1
+      let rangeAndStep = part.fields(separatedBy: "/", maxSplits: 1, keepingEmpty: true)
+      let step = rangeAndStep.count == 2 ? Int(rangeAndStep[1]) ?? 0 : 1
       guard step > 0, step <= range.upperBound + 1 else {
         throw Invalid(reason: "has a step in its \(what) that is not a number from 1 to \(range.upperBound + 1)")
       }
-      let ends = halves[0].fields(separatedBy: "-", keepingEmpty: true)
+      let ends = rangeAndStep[0].fields(separatedBy: "-", keepingEmpty: true)
       guard ends.count <= 2 else { throw Invalid(reason: "has a range in its \(what) with more than one \"-\"") }
       var (low, high) = (range.lowerBound, range.upperBound)
-      if !isAny(halves[0]) {
+      if !isAny(rangeAndStep[0]) {
         low = try number(ends[0])
-        high = ends.count == 2 ? try number(ends[1]) : halves.count == 2 ? high : low
+        high = ends.count == 2 ? try number(ends[1]) : rangeAndStep.count == 2 ? high : low
       }
       guard low <= high else { throw Invalid(reason: "has a range in its \(what) that ends before it begins") }
       values.formUnion(stride(from: low, through: high, by: step))
@@ -91,13 +92,14 @@ public struct CronExpression: Hashable, Sendable {
   func next(after time: Int64) -> Int64? {
     let start = CivilTime(seconds: time + 1)
     var day = start.day
-    for _ in 0..<292_200 {
+    let daysIn800Years = 292_200
+    for _ in 0..<daysIn800Years {
       let date = CivilTime.Date(day: day)
       guard months.contains(date.month) else {
         day = CivilTime.Date.firstDay(ofMonthAfter: date)
         continue
       }
-      if isOn(date), let second = first(from: day == start.day ? start.secondOfDay : 0) {
+      if matchesDay(date), let second = first(from: day == start.day ? start.secondOfDay : 0) {
         return day * 86_400 + Int64(second)
       }
       day += 1
@@ -105,7 +107,7 @@ public struct CronExpression: Hashable, Sendable {
     return nil
   }
 
-  private func isOn(_ date: CivilTime.Date) -> Bool {
+  private func matchesDay(_ date: CivilTime.Date) -> Bool {
     let (day, weekday) = (days.contains(date.dayOfMonth), weekdays.contains(date.weekday))
     return eitherDay ? day || weekday : day && weekday
   }

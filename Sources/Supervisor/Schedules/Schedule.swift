@@ -129,6 +129,7 @@ extension Schedule {
   /// Keeps tombstones for 30 days.
   public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
+  /// The version of the record body's encoding.
   private static let format: UInt8 = 1
 
   /// The schedule encoded as a record body, without its name.
@@ -140,6 +141,7 @@ extension Schedule {
       writer.add(expression.text)
       writer.add(zone)
     case .every(let seconds):
+      // An empty cron expression marks an interval.
       writer.add("")
       writer.add("\(seconds)")
     }
@@ -231,7 +233,7 @@ public struct Firing: Hashable, Sendable {
     var writer = WireWriter()
     writer.addInteger(time)
     writer.add(isDone)
-    // No node has an empty name, so that older versions can read the record.
+    // `formerJobTime` is encoded as an owed firing with an empty node name, so older versions can read the record.
     for owed in owed + (formerJobTime.map { [Owed(node: "", time: $0)] } ?? []) {
       writer.add(owed.node)
       writer.addInteger(owed.time)
@@ -278,6 +280,7 @@ extension Schedule {
   /// Returns the latest firing times in a range: all, or at least more than the catch-up limit. Searches from the end,
   /// because the range may span years.
   private func times(from first: Int64, to now: Int64) -> [Int64] {
+    // Seconds to look back: at first a little more than a firing may be late, then further until enough are found.
     var span = Self.misfireSeconds + 4
     while true {
       var times = now - span <= first ? [first] : []

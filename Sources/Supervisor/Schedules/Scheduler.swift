@@ -106,7 +106,7 @@ public actor Scheduler {
     firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
         _ = try await self.makeJob(at: owed.time, schedule, after: nil)
-        try await self.change(schedule.name) { (known, _) in
+        try await self.updateLastFiring(schedule.name) { (known, _) in
           var firing = known
           firing?.owed.removeAll { $0 == owed }
           return firing
@@ -190,11 +190,11 @@ public actor Scheduler {
 
   private func publish(_ firing: Firing, _ name: ScheduleName) async throws {
     let node = registry.node.member
-    try await change(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node) }
+    try await updateLastFiring(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node) }
   }
 
   /// Changes the record of the last firing.
-  private func change(
+  private func updateLastFiring(
     _ name: ScheduleName, _ decide: @escaping @Sendable (Firing?, MemberName?) -> Firing?
   ) async throws {
     let subject = Record.Subject(kind: Schedule.firingKind, name: ExactText(name.rawValue))

@@ -22,6 +22,7 @@ struct WallClock: Sendable {
   /// A time that the clock skips fires at the first instant after the jump. A time that repeats fires only the first
   /// time. Expressions that match every hour are exempt from both rules.
   func next(_ cron: CronExpression, after time: Int64) -> Int64? {
+    // The UTC offsets a day earlier and a day later differ if the clock changes nearby.
     let (before, after) = (offset(at: time - 86_400), offset(at: time + 86_400))
     var wall = time + min(before, after, offset(at: time)) - 1
     var best: Int64?
@@ -47,6 +48,7 @@ struct WallClock: Sendable {
 
   /// Returns the instant at which the offset in effect at `time` began.
   private func transition(before time: Int64) -> Int64 {
+    // Binary search over the preceding two days.
     var (low, high) = (time - 172_800, time)
     let offset = offset(at: time)
     while high - low > 1 {

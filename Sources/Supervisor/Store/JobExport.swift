@@ -83,9 +83,9 @@ public struct ExportPage: Hashable, Sendable {
   public let next: ExportPosition?
 
   /// Creates a page that continues after `lastPlace`, or with the next phase.
-  /// - Parameter isWhole: whether these are the last jobs of `part`.
-  public init(_ jobs: [ExportedJob], of part: ExportPart, isWhole: Bool, lastPlace: [Int64]) {
+  /// - Parameter isLastOfPart: whether these are the last jobs of `part`.
+  public init(_ jobs: [ExportedJob], of part: ExportPart, isLastOfPart: Bool, lastPlace: [Int64]) {
     self.jobs = jobs
-    next = isWhole ? part.next.map { ExportPosition($0) } : ExportPosition(part, place: lastPlace)
+    next = isLastOfPart ? part.next.map { ExportPosition($0) } : ExportPosition(part, place: lastPlace)
   }
 }

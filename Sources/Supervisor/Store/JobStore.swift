@@ -103,6 +103,7 @@ public protocol JobStore: Sendable {
   func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner]
   /// Records a registration or its new state.
   func save(_ runner: RegisteredRunner) async throws(JobStoreError)
+  /// Deletes a runner's registration.
   func forget(_ runner: RunnerName) async throws(JobStoreError)
 
   /// Returns why the store currently rejects writes; `nil` if it accepts them.

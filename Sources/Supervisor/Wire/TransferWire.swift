@@ -7,6 +7,7 @@ extension TransferID: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(rawValue) }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let text: String = try reader.value()
+    // An id is 32 lowercase hexadecimal digits.
     guard text.utf8.count == 32, text.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x66).contains($0) })
     else { throw MalformedWire("an invalid transfer id") }
     self.init(trusted: text)

@@ -41,6 +41,7 @@ extension OutputPiece: WireValue {
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let number: Int = try reader.value()
     let (stdout, stderr): (WireBytes, WireBytes) = (try reader.value(), try reader.value())
+    // In order: `stdoutDropped`, `stderrDropped`, `stdoutEnd`, `stderrEnd`.
     var counts: [Int] = []
     for _ in 0..<4 { counts.append(try reader.value()) }
     guard number >= 0, counts.allSatisfy({ $0 >= 0 }), counts[2] <= stdout.bytes.count, counts[3] <= stderr.bytes.count
