@@ -35,7 +35,7 @@ public enum SupervisorError: Error, Hashable, Sendable {
 }
 
 /// Evaluates a call to a store, and wraps its error in `SupervisorError.store`.
-func storing<Value>(
+func mappingStoreErrors<Value>(
   _ body: @autoclosure () async throws(JobStoreError) -> Value
 ) async throws(SupervisorError) -> Value {
   do { return try await body() } catch { throw .store(error) }

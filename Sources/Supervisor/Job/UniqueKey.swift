@@ -30,7 +30,7 @@ extension JobStore {
   func refuseDuplicate(_ job: Job, isRetry: Bool = false) async throws(SupervisorError) {
     guard var key = job.options?.unique else { return }
     if isRetry { key = UniqueKey(key: key.key, states: key.states) }
-    let holder = try await storing(await self.holder(of: key, runner: job.runner, besides: job.id))
+    let holder = try await mappingStoreErrors(await self.holder(of: key, runner: job.runner, besides: job.id))
     // An existing job is no duplicate: a client may repeat a call whose response was lost, even after the job has
     // ended.
     guard let holder else { return }

@@ -18,7 +18,7 @@ extension LocalJobs {
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let record = try await record(id)
     try scope.check(record.job)
-    let history = try await storing(await context.store.history(id))
+    let history = try await mappingStoreErrors(await context.store.history(id))
     return JobDetails(
       record: record, history: history, node: context.node, waiting: await reasonForWaiting(record))
   }
@@ -76,7 +76,7 @@ extension LocalJobs {
       let signal = context.store.logSignal
       let seen = signal.count
       let from = place
-      let page = try await storing(
+      let page = try await mappingStoreErrors(
         await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
       ).only(request.filter)
       let remaining = ContinuousClock.now.duration(to: deadline)

@@ -76,7 +76,7 @@ actor LocalJobs: NodeActor {
     try scope.check(record.job)
     if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
     try await refuseIfMoving(record)
-    try await storing(await context.store.delete(id))
+    try await mappingStoreErrors(await context.store.delete(id))
   }
 
   /// Requeues a finished job, and transfers it if another node owns its runner.
@@ -90,7 +90,7 @@ actor LocalJobs: NodeActor {
 
   /// Whether an identical job is running or has ended on this node.
   func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
-    let record = try await storing(await context.store.record(job.id))
+    let record = try await mappingStoreErrors(await context.store.record(job.id))
     return (record.status.isFinal || record.status == .running) && record.job == job
   }
 
@@ -123,7 +123,7 @@ actor LocalJobs: NodeActor {
   }
 
   func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
-    try await storing(await context.store.query(query))
+    try await mappingStoreErrors(await context.store.query(query))
   }
 
   /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.
@@ -161,12 +161,12 @@ actor LocalJobs: NodeActor {
     guard record.status == .running, attempt == record.attempt, let runner = await context.held.holder(of: id) else {
       // An attempt that does not exist has no output.
       guard attempt > 0, attempt <= record.attempt else { return (JobOutput(), nil, 0) }
-      let output = try await storing(await context.store.output(id, attempt: attempt))
+      let output = try await mappingStoreErrors(await context.store.output(id, attempt: attempt))
       return (output, nil, 0)
     }
     if let signal = await runner.running[id]?.lease?.outputSignal {
       let seen = signal.count
-      let output = try await storing(await context.store.output(id))
+      let output = try await mappingStoreErrors(await context.store.output(id))
       return (output, signal, seen)
     }
     let seenProcessCount = runner.processSignal.count

@@ -58,7 +58,7 @@ actor LocalNode {
   /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
   /// their status already includes these jobs.
   func endedJobs(of names: [RunnerName]) async throws(SupervisorError) -> [EndedJobs] {
-    let ended = try await storing(await context.store.endedJobs(of: names))
+    let ended = try await mappingStoreErrors(await context.store.endedJobs(of: names))
     return names.map { runners[$0] == nil ? ended[$0] ?? EndedJobs() : EndedJobs() }
   }
 
@@ -163,7 +163,7 @@ actor LocalNode {
   /// Forgets a runner and ends its jobs.
   func forget(_ name: RunnerName) async throws(SupervisorError) {
     let runner = try runner(name)
-    try await storing(await context.store.forget(name))
+    try await mappingStoreErrors(await context.store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
     await runner.queue.remove(name)
@@ -183,7 +183,7 @@ actor LocalNode {
     query.runner = runner.name
     query.status = status
     while true {
-      let page = try await storing(await context.store.query(query))
+      let page = try await mappingStoreErrors(await context.store.query(query))
       // A job that has ended meanwhile stays as it is.
       _ = await page.jobs.concurrentMap { try? await runner.stop($0.job.id, reason: reason) }
       guard let next = page.next else { return }
@@ -245,7 +245,7 @@ actor LocalNode {
   private func saveRegistration(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
-    try await storing(await context.store.save(entry))
+    try await mappingStoreErrors(await context.store.save(entry))
     return entry
   }
 

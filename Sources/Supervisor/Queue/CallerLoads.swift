@@ -84,7 +84,7 @@ extension RunnerContext {
     var verdict = callers.withLock { $0.add(jobLoad, of: caller, within: limit, at: .now) }
     if verdict == .unknown {
       let start = ContinuousClock.now
-      let load = try await storing(await store.load(of: job.callerID, atMost: limit.jobs))
+      let load = try await mappingStoreErrors(await store.load(of: job.callerID, atMost: limit.jobs))
       verdict = callers.withLock {
         $0.cache(load, of: caller, before: jobLoad, within: limit, took: start.duration(to: .now), at: .now)
         return $0.add(jobLoad, of: caller, within: limit, at: .now)

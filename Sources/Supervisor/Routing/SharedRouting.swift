@@ -53,20 +53,20 @@ actor SharedRouting: NodeActor, JobRouting {
       }
     } catch {
       guard error.isUnreachable else { throw error }
-      try scope.check(try await storing(await shared.record(id)).job)
+      try scope.check(try await mappingStoreErrors(await shared.record(id)).job)
       try await enqueue(id)
     }
   }
 
   func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    let runner = try await storing(await shared.place(id)).runner
+    let runner = try await mappingStoreErrors(await shared.place(id)).runner
     try await router.askOwner(of: runner) { try await $0.retry(id, of: scope) }
   }
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { try await jobs.summary(id) }
 
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
-    let runner = try await storing(await shared.place(id)).runner
+    let runner = try await mappingStoreErrors(await shared.place(id)).runner
     // Only the owner knows why the job waits. If it does not respond, the store has everything else.
     do {
       return try await router.askOwner(of: runner, within: .seconds(2), waits: false) {
@@ -111,7 +111,7 @@ actor SharedRouting: NodeActor, JobRouting {
   ) async throws(SupervisorError) -> Value {
     let deadline = ContinuousClock.now + Router.takeoverTime
     while true {
-      let place = try await storing(await shared.place(id))
+      let place = try await mappingStoreErrors(await shared.place(id))
       let owner = view.claim(of: place.runner).map(\.ownerName)
       let target = place.status.isFinal ? node : place.node ?? owner ?? node
       do throws(SupervisorError) {
@@ -158,7 +158,7 @@ actor SharedRouting: NodeActor, JobRouting {
       switch error {
       case .wrongState(_, .queued), .wrongState(_, .running): break
       case .fenced:
-        throw .runnerNotFound(try await storing(await shared.place(id).runner))
+        throw .runnerNotFound(try await mappingStoreErrors(await shared.place(id).runner))
       default: throw .store(error)
       }
     }

@@ -69,7 +69,7 @@ actor LeasedWork {
     // The setting is per stream, and there are two: stdout and stderr.
     guard bytes <= 2 * context.settings.maxOutputBytes, pieces.count < Self.maximumPieces else { return false }
     (pieces[piece.number], outputBytes) = (size, bytes)
-    try await storing(await context.store.keep([piece], of: lease.job, attempt: attempt))
+    try await mappingStoreErrors(await context.store.keep([piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
     return true
   }

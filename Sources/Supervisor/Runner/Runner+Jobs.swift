@@ -26,7 +26,7 @@ extension Runner {
       await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
     } catch .wrongState(_, .queued) {
       // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
-      await enqueue(try await storing(await context.store.record(id)))
+      await enqueue(try await mappingStoreErrors(await context.store.record(id)))
     } catch .wrongState(_, .running) {
       // Started by a call whose response was lost.
     } catch .fenced {
@@ -68,7 +68,7 @@ extension Runner {
   /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
   public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
     if let record = try await createAndStart(job) { return record }
-    return try await storing(await context.store.finished(job.id))
+    return try await mappingStoreErrors(await context.store.finished(job.id))
   }
 
   /// Creates and enqueues a job. Idempotent.
@@ -119,18 +119,18 @@ extension Runner {
     // From here on no runner of the queue can start it.
     await queue.withdraw(id)
     if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
-      _ = try await storing(await context.store.finished(id))
+      _ = try await mappingStoreErrors(await context.store.finished(id))
     } else {
       // Once accepted this step is not lost: while the disk refuses writes, it waits.
       let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-      let record = try await storing(await context.store.transition(id, step))
+      let record = try await mappingStoreErrors(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)
     }
   }
 
   /// Deletes a job that is not running from the store and the backlog.
   public func delete(_ id: JobID) async throws(SupervisorError) {
-    try await storing(await context.store.delete(id))
+    try await mappingStoreErrors(await context.store.delete(id))
     await queue.withdraw(id)
   }
 

@@ -13,7 +13,7 @@ struct CrashRecovery {
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await runningJobs()
     await local.killOrphans(running.compactMap(\.process))
-    let waiting = try await storing(await store.countWaiting())
+    let waiting = try await mappingStoreErrors(await store.countWaiting())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
     let names = Set(running.map(\.job.runner)).union(waiting.keys)
     var jobsWithoutRunner: [JobID] = []
@@ -23,7 +23,7 @@ struct CrashRecovery {
         await local.add(settings, isStopped: false, epoch: 1, isOpen: false)
       } else {
         jobsWithoutRunner += running.filter { $0.job.runner == name }.map(\.job.id)
-        jobsWithoutRunner += try await storing(await store.waiting(of: name, limit: .max))
+        jobsWithoutRunner += try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
       }
     }
     let hosted = await local.runners
@@ -33,7 +33,7 @@ struct CrashRecovery {
       else {
         continue
       }
-      let started = try await storing(await store.record(job.id))
+      let started = try await mappingStoreErrors(await store.record(job.id))
       if started.lease != nil {
         // Its worker may continue, whoever owns the runner now.
         if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = releasedInstance(entry) }
@@ -45,7 +45,7 @@ struct CrashRecovery {
     await context.fail(jobsWithoutRunner, "its runner is no longer registered")
     // The first page of each backlog, in one read. It includes the jobs that were just requeued.
     let positions = hosted.filter { names.contains($0.key) }.mapValues { _ in Int64.min }
-    for (name, page) in try await storing(await store.backlog(behind: positions, limit: JobQueue.page)) {
+    for (name, page) in try await mappingStoreErrors(await store.backlog(behind: positions, limit: JobQueue.page)) {
       await hosted[name]?.queue.take(page, of: name)
     }
     let count = waiting.values.reduce(running.count, +)
@@ -63,7 +63,7 @@ struct CrashRecovery {
     query.status = .running
     var jobs: [JobRecord] = []
     while true {
-      let page = try await storing(await store.query(query))
+      let page = try await mappingStoreErrors(await store.query(query))
       jobs += page.jobs
       guard let next = page.next else { return jobs }
       query.cursor = next
@@ -81,7 +81,7 @@ struct CrashRecovery {
   /// Restores the configured runners, then the registered ones; none takes jobs yet.
   /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
   private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
-    let registered = try await storing(await store.registeredRunners())
+    let registered = try await mappingStoreErrors(await store.registeredRunners())
     var released: [RunnerName: RegisteredRunner] = [:]
     let entries = Dictionary(registered.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     for settings in local.configured.values.sorted(by: { $0.name < $1.name }) {
@@ -112,11 +112,11 @@ struct CrashRecovery {
     let id = started.job.id
     let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
     if settings.onNodeLoss == .requeue && started.attempt < maximum {
-      _ = try await storing(await store.transition(id, .requeue(at: .now)))
+      _ = try await mappingStoreErrors(await store.transition(id, .requeue(at: .now)))
       return
     }
     let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
-    let record = try await storing(await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
+    let record = try await mappingStoreErrors(await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
     context.logEnd(of: record, reason: reason)
   }
 }

@@ -26,7 +26,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func recover(isStandalone: Bool) async throws(SupervisorError) {
     // Read first: recovered queues set timers, which a later failure would leave open.
-    let transfers = try await storing(await store.transfers())
+    let transfers = try await mappingStoreErrors(await store.transfers())
     let released = try await CrashRecovery(context: context, store: store, local: local).run(
       hostsConfigured: isStandalone)
     await receiver.restore(transfers.incoming)
@@ -75,7 +75,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     for entry in entries { returned[entry.name] = await giver.cancel(entry.name) }
     do throws(SupervisorError) {
       try await withEach(entries) { [store] (entry) async throws(SupervisorError) in
-        try await storing(await store.save(entry))
+        try await mappingStoreErrors(await store.save(entry))
       }
     } catch {
       for runner in returned.values { await giver.begin(runner) }
@@ -106,9 +106,9 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await giver.cancel(name) != nil else { return }
-    let ids = try await storing(await store.waiting(of: name, limit: .max))
+    let ids = try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
     await context.fail(ids, "its runner \(name) was removed")
-    try await storing(await store.forgetReleased(name))
+    try await mappingStoreErrors(await store.forgetReleased(name))
   }
 
   func waitForTransfers(of names: [RunnerName]) async { await giver.waitForBacklogs(of: names) }

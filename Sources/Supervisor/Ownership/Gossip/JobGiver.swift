@@ -114,8 +114,8 @@ actor JobGiver: NodeActor {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     let entry = RegisteredRunner(releasedTo: claim, job.runner)
     // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
-    if released[job.runner] == nil { try await storing(await store.save(entry)) }
-    _ = try await storing(await store.transition(job.id, .retry(at: .now)))
+    if released[job.runner] == nil { try await mappingStoreErrors(await store.save(entry)) }
+    _ = try await mappingStoreErrors(await store.transition(job.id, .retry(at: .now)))
     if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed() }
   }
 
@@ -127,7 +127,7 @@ actor JobGiver: NodeActor {
     if view.isRemoved(name) { return true }
     guard let claim = view.claim(of: name), claim.ownerName != node else { throw .runnerNotFound(name) }
     let entry = RegisteredRunner(releasedTo: claim, name)
-    try await storing(await store.save(entry))
+    try await mappingStoreErrors(await store.save(entry))
     if await local.runners[name] == nil, released[name] == nil { await begin(ReleasedRunner(entry: entry)) }
     return false
   }
@@ -180,12 +180,12 @@ actor JobGiver: NodeActor {
 
   /// Returns a runner's first queued jobs in order or, if there are none, some of its `created` jobs.
   private func waiting(of name: RunnerName, limit: Int) async throws(SupervisorError) -> [JobID] {
-    let queued = try await storing(await store.waiting(of: name, limit: limit))
+    let queued = try await mappingStoreErrors(await store.waiting(of: name, limit: limit))
     if !queued.isEmpty { return queued }
     var query = JobQuery(limit: limit, parts: [])
     query.runner = name
     query.status = .created
-    return try await storing(await store.query(query)).jobs.reversed().map(\.job.id)
+    return try await mappingStoreErrors(await store.query(query)).jobs.reversed().map(\.job.id)
   }
 
   // MARK: Offers
@@ -305,7 +305,7 @@ actor JobGiver: NodeActor {
   private func forgetMoved(_ ids: [TransferID]) async throws(SupervisorError) {
     let known = outgoing.acknowledged(ids)
     guard !known.isEmpty else { return }
-    try await storing(await store.forgetMoved(known))
+    try await mappingStoreErrors(await store.forgetMoved(known))
     outgoing.forget(known)
     changed()
   }

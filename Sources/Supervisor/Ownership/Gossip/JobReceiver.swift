@@ -187,7 +187,7 @@ actor JobReceiver: NodeActor {
     guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for the wrong number of jobs") }
     let errors = await failures(of: Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
       try await staged.resolve(id) { (job) async throws(SupervisorError) in
-        if isMoved { try await admit(job) } else { try await storing(await store.drop([id])) }
+        if isMoved { try await admit(job) } else { try await mappingStoreErrors(await store.drop([id])) }
       }
     }
     await forwarder.changed()
@@ -213,9 +213,9 @@ actor JobReceiver: NodeActor {
       if present.status == .created, job.record.status == .queued {
         // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
         let generation = await local.runners[name]?.queue.generation ?? 0
-        present = try await storing(await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
+        present = try await mappingStoreErrors(await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
       }
-      try await storing(await store.drop([job.transfer]))
+      try await mappingStoreErrors(await store.drop([job.transfer]))
       record = present
     }
     if let runner = await local.runners[name] {

@@ -21,7 +21,7 @@ actor StagedJobs {
 
   /// Stages jobs, and returns once they are on disk.
   func add(_ jobs: [IncomingJob]) async throws(SupervisorError) {
-    try await storing(await store.keep(jobs))
+    try await mappingStoreErrors(await store.keep(jobs))
     incoming.keep(jobs)
   }
 

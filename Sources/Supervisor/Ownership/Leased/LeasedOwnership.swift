@@ -31,7 +31,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     await shared.observe(eventHandler { $0.storeChanged($1) })
     // Kill the previous run's processes before `begin` ends that run's lease.
     await local.killOrphans([])
-    try await storing(await shared.begin())
+    try await mappingStoreErrors(await shared.begin())
     context.tasks.start { [context, schedule] in
       while (try? await context.loop.sleep(for: Self.pollInterval)) != nil { schedule.request() }
     }
@@ -95,7 +95,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       let all = try await learnOwners()
       var state = await local.placementState
       if all.contains(where: { !$0.isAlive && !$0.isMine }) {
-        state.candidates = try await storing(await shared.leaseholders())
+        state.candidates = try await mappingStoreErrors(await shared.leaseholders())
       }
       let due = view.ownership.due(all, state)
       guard !context.lifecycle.isSuspended else { return [] }
@@ -117,7 +117,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {
-    let owned = try await storing(await shared.claim(entries, consented: former != nil))
+    let owned = try await mappingStoreErrors(await shared.claim(entries, consented: former != nil))
     var newlyHosted: [RunnerName] = []
     for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
       // Another node may have owned the runner in the meantime without this node noticing.
@@ -159,7 +159,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// - Returns: all runners, as the store has them.
   @discardableResult
   private func learnOwners() async throws(SupervisorError) -> [OwnedRunner] {
-    let all = try await storing(await shared.ownedRunners())
+    let all = try await mappingStoreErrors(await shared.ownedRunners())
     for owned in all {
       let (name, epoch) = (owned.runner.name, owned.runner.epoch)
       if view.ownership.nextEpoch(name) <= epoch {

@@ -60,7 +60,7 @@ actor PeerLeases: NodeActor {
   /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
   private func endLeases(declaredOver: Int64?) async throws(SupervisorError) {
     // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
-    let leases = try await storing(await shared.peerLeases())
+    let leases = try await mappingStoreErrors(await shared.peerLeases())
     for lease in leases {
       var verdict = lease.verdict(
         isPresent: view.isPresent(lease.node.member), isDeclaredOver: lease.session == declaredOver)
@@ -71,7 +71,7 @@ actor PeerLeases: NodeActor {
         verdict = answer.map(lease.verdict(after:)) ?? .wait
       }
       guard case .end = verdict else { continue }
-      let ended = try await storing(await shared.end([NodeLease(lease)]))
+      let ended = try await mappingStoreErrors(await shared.end([NodeLease(lease)]))
       if !ended.isEmpty {
         context.logger.notice(
           "the lease of a node is over", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
@@ -90,11 +90,11 @@ actor PeerLeases: NodeActor {
     guard context.lifecycle.phase == .open, member.name != node.member else { return }
     let name = member.nodeName
     do throws(SupervisorError) {
-      let leases = try await storing(await shared.leases(of: name, at: member.profile.address.rawValue))
+      let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
       guard !leases.isEmpty, await isRefused(by: member) else { return schedule.request() }
       // The guard kills within milliseconds and was never observed to take this long (docs/operations.md).
       try? await context.loop.sleep(for: .milliseconds(200))
-      _ = try await storing(await shared.end(leases))
+      _ = try await mappingStoreErrors(await shared.end(leases))
       context.logger.notice("the process of a node is gone, its lease was ended", metadata: ["node": "\(name)"])
     } catch {
       context.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])

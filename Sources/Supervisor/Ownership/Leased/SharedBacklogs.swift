@@ -92,7 +92,7 @@ actor SharedBacklogs: NodeActor {
       var lastPageCount = found.waiting.count
       while lastPageCount == Self.pageSize, let last = waiting.last {
         if !isFirstLoad, await !isAnyUnknown(waiting.suffix(lastPageCount)) { break }
-        let next = try await storing(await shared.waiting(names, after: last.position, limit: Self.pageSize))
+        let next = try await mappingStoreErrors(await shared.waiting(names, after: last.position, limit: Self.pageSize))
         lastPageCount = next.count
         waiting += next
       }
@@ -134,14 +134,14 @@ actor SharedBacklogs: NodeActor {
     let names = settings.map(\.name)
     var attempts = 0
     while true {
-      let found = try await storing(await shared.backlog(of: names, limit: Self.pageSize))
+      let found = try await mappingStoreErrors(await shared.backlog(of: names, limit: Self.pageSize))
       let unheld = found.running.filter(isAbandoned)
       let lost = found.running.filter(\.isLost)
       await adoptLeased((unheld + lost).filter(\.isLeased))
       let abandoned = unheld.filter { !$0.isLeased }
       attempts += 1
       guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else { return found }
-      try await storing(await shared.recoverRunning(settings, abandoned: abandoned))
+      try await mappingStoreErrors(await shared.recoverRunning(settings, abandoned: abandoned))
     }
   }
 
