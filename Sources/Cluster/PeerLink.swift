@@ -173,8 +173,10 @@ actor PeerLink {
 
   private func handle(_ frame: Frame) throws(LinkFault) {
     switch frame.kind {
-    case .request: try perform(inbound.arrived(frame.call, whole: frame.payload, backlog: queuedAnswerBytes), frame.call)
-    case .requestStart: try perform(inbound.arrived(frame.call, start: frame.payload, backlog: queuedAnswerBytes), frame.call)
+    case .request:
+      try perform(inbound.arrived(frame.call, whole: frame.payload, backlog: queuedAnswerBytes), frame.call)
+    case .requestStart:
+      try perform(inbound.arrived(frame.call, start: frame.payload, backlog: queuedAnswerBytes), frame.call)
     case .requestPiece: try perform(inbound.arrived(frame.call, piece: frame.payload), frame.call)
     case .answer: finish(frame.call, .success(frame.payload))
     case .answerStart: if calls[frame.call] != nil { calls[frame.call]!.answer = try Assembly(frame.payload) }

@@ -9,7 +9,8 @@ extension ClientOptions {
   func tls(_ environment: [String: String], _ endpoints: [Endpoint]) throws(CommandFailure) -> TLSContext? {
     guard endpoints.contains(where: \.isSecure) else { return nil }
     let authorities = try NamedFile(caFile, option: "--ca-file", variable: "HERO_CA_FILE", environment)
-    let certificate = try NamedFile(tlsCertificate, option: "--tls-certificate", variable: "HERO_TLS_CERTIFICATE", environment)
+    let certificate = try NamedFile(
+      tlsCertificate, option: "--tls-certificate", variable: "HERO_TLS_CERTIFICATE", environment)
     let key = try NamedFile(tlsKey, option: "--tls-key", variable: "HERO_TLS_KEY", environment)
     guard (certificate == nil) == (key == nil) else {
       throw .usage("a client's certificate needs its key: give both --tls-certificate and --tls-key")

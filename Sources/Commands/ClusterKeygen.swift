@@ -28,7 +28,8 @@ struct ClusterKeygen: ParsableCommand {
   func run() throws {
     let key = ClusterKey.random()
     guard let file else {
-      return StandardStreams.out(json ? JSON.object(["key": .string(key.revealHexadecimal())]).pretty() : key.revealHexadecimal() + "\n")
+      return StandardStreams.out(
+        json ? JSON.object(["key": .string(key.revealHexadecimal())]).pretty() : key.revealHexadecimal() + "\n")
     }
     let count = try ClusterKeyFile.add(key, to: file)
     if json { return StandardStreams.out(json: ["file": .string(file), "keys": .int(Int64(count))]) }

@@ -22,7 +22,8 @@ struct ForegroundJob {
     progress?.cancel()
     await progress?.value
     switch outcome {
-    case .success(let result): try await report(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
+    case .success(let result):
+      try await report(result, after: interrupt.signal, isPrinted: await copy?.finish() == true)
     case .failure(let error):
       if error.code == ErrorCode.responseTooBig {
         return try await printLongOutput(error, isPrinted: copy?.finish() == true)

@@ -72,7 +72,8 @@ extension JobFields {
     _ = try await node.call("jobs.create", ["job": job])
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
       // Resubmitting a job that has already ended is not an error.
-      guard let endedAt = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !endedAt.isNull else {
+      guard let endedAt = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !endedAt.isNull
+      else {
         throw error
       }
     }

@@ -42,7 +42,8 @@ struct StoreExport: AsyncParsableCommand {
     try await store.withStore(MovableStore.openForExport) { store in
       var (file, alreadyExported): (ExportFile, ExportFile.Beginning?) = (.standardOutput, nil)
       if let output {
-        (file, alreadyExported) = try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
+        (file, alreadyExported) =
+          try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
       }
       var run = ExportRun(store, into: file, after: alreadyExported)
       do { try await run.run() } catch let error as JobStoreError {

@@ -15,7 +15,8 @@ enum ConfigurationChecks {
     for executor in reading.executors { checkMachine(executor.configuration, findings) }
   }
 
-  private static func checkExposedAPIHasKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
+  private static func checkExposedAPIHasKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings)
+  {
     guard !reading.api.listen.isLoopback else { return }
     let hasKeys = !(reading.auth.admin + reading.auth.user + reading.auth.register).isEmpty
     if !hasKeys, !findings.problems.contains(where: { $0.path.hasPrefix("auth") }) {

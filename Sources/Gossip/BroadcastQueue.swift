@@ -33,7 +33,8 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
     nextSequence += 1
     // Stale elements are dropped only when popped, which may never happen, so rebuild a heap that has too many.
     if order.count > 2 * entries.count + 64 {
-      order = Heap(entries.values.map { Rank(transmissions: $0.transmissions, sequence: $0.sequence, subject: $0.item.subject) })
+      order = Heap(
+        entries.values.map { Rank(transmissions: $0.transmissions, sequence: $0.sequence, subject: $0.item.subject) })
     }
   }
 
@@ -50,7 +51,9 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
     var tooLarge: [Rank] = []
     // Try only a few items for the space left in the last packet; the queue may hold thousands.
     while packet < capacities.count, tooLarge.count < 4, let rank = order.popMin() {
-      guard let entry = entries[rank.subject], entry.sequence == rank.sequence, entry.transmissions == rank.transmissions else { continue }
+      guard let entry = entries[rank.subject], entry.sequence == rank.sequence,
+        entry.transmissions == rank.transmissions
+      else { continue }
       let size = entry.item.encodedSize
       while packet < capacities.count - 1 && size > capacities[packet] { packet += 1 }
       guard size <= capacities[packet] else {

@@ -44,8 +44,10 @@ struct CrashProbes: Sendable {
     let now = context.now
     // Three direct pings get one interval each; the proxies get twice that time to respond.
     inFlight[number] = Probe(
-      target: target, incarnation: member.incarnation, interval: interval, pingTimes: [now + interval, now + interval * 2],
-      silentProxies: Set(proxies.map(\.profile.address)), directDeadline: now + interval * 3, proxyDeadline: now + interval * 6)
+      target: target, incarnation: member.incarnation, interval: interval,
+      pingTimes: [now + interval, now + interval * 2],
+      silentProxies: Set(proxies.map(\.profile.address)), directDeadline: now + interval * 3,
+      proxyDeadline: now + interval * 6)
     context.send(Packet(.ping(number, target: target)), to: member.profile.address)
     let request = Packet(.crashPingRequest(number, target: target, address: member.profile.address))
     for proxy in proxies { context.send(request, to: proxy.profile.address) }

@@ -122,7 +122,9 @@ struct ProtocolContext: Sendable {
 
   /// Returns whether a counter is implausibly high, and reports it if so. Both received and locally published items
   /// pass through this check.
-  mutating func rejectsCounters(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName) -> Bool {
+  mutating func rejectsCounters(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName)
+    -> Bool
+  {
     guard let value = counters.first(where: { $0 > SWIM.highestCounter(at: date) }) else { return false }
     rejectedCounters += 1
     emit(.counterRejected(SWIM.RejectedCounter(subject: subject(), value: value, source: source)))

@@ -43,7 +43,9 @@ struct Suspicion: Hashable, Sendable {
   }
 
   /// When to ping the suspect next, or else to declare it failed.
-  var nextEvent: Duration { hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pingsSent + 1) : deadline }
+  var nextEvent: Duration {
+    hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pingsSent + 1) : deadline
+  }
 
   var hasPendingPing: Bool { pingsSent < finalPings }
 

@@ -47,7 +47,8 @@ public struct ByteBudget: Sendable {
   /// - Returns: whether `new` fits; if not, the holder keeps `old`.
   mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(
-      new.bytes >= 0 && old.bytes <= (old.hasValidKey ? authenticated : unauthenticated), "bytes that were never reserved")
+      new.bytes >= 0 && old.bytes <= (old.hasValidKey ? authenticated : unauthenticated),
+      "bytes that were never reserved")
     add(old, sign: -1)
     let capacity = min(
       limit - authenticated - unauthenticated, new.hasValidKey ? limit : unauthenticatedLimit - unauthenticated)

@@ -255,7 +255,8 @@ public actor HTTPServer {
         "refused": "\(refusals - budgetWarning.refusals)", "limit": "\(requests.limit)",
         "requests": "\(requests.authenticated + requests.unauthenticated)",
         "requests_without_key": "\(requests.unauthenticated)",
-        "answers": "\(answers.authenticated + answers.unauthenticated)", "answers_without_key": "\(answers.unauthenticated)",
+        "answers": "\(answers.authenticated + answers.unauthenticated)",
+        "answers_without_key": "\(answers.unauthenticated)",
         "connections": "\(connections.count)",
       ])
     budgetWarning = (refusals, now + Self.warningInterval)

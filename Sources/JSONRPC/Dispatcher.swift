@@ -53,7 +53,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     }
     // A body with too many values needs no reservation, since the parser rejects it before building anything.
     let limit = maximumValues(of: body)
-    let treeBytes = body.count > Cost.uncountedBytes && scan.values <= limit ? body.count + scan.values * Cost.perValue : 0
+    let treeBytes =
+      body.count > Cost.uncountedBytes && scan.values <= limit ? body.count + scan.values * Cost.perValue : 0
     guard treeBytes == 0 || capacity.take(treeBytes) else { return Answer(refusal(.budgetExhausted)) }
     defer { if treeBytes > 0 { capacity.giveBack(treeBytes) } }
     let parsed: ParsedBody

@@ -11,7 +11,9 @@ import Synchronization
 /// the log so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
   /// Methods that may be called thousands of times a second, too often to log.
-  private static let frequentMethods = ["jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release"]
+  private static let frequentMethods = [
+    "jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release",
+  ]
 
   private let logger: Logger
   private let file: AuditFile?

@@ -156,7 +156,8 @@ final class Committer {
     var bytes = 0
     return steps.waiting.prefix(Self.maximumBatchSteps).prefix { step in
       defer { bytes += step.bytes }
-      return bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner && jobs.insert(step.id).inserted
+      return bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner
+        && jobs.insert(step.id).inserted
     }.count
   }
 

@@ -213,7 +213,9 @@ final class ConnectionPool {
     try await configure(connection, as: settings)
     guard let server = connection.server else { return }
     // A read-only process (an export) may use a standby.
-    if server.isReadOnly, requiresPrimary() { throw .refused(state: SQLState.readOnlyTransaction, message: "\(server.name) is read-only") }
+    if server.isReadOnly, requiresPrimary() {
+      throw .refused(state: SQLState.readOnlyTransaction, message: "\(server.name) is read-only")
+    }
     guard let current = writer.connection, server.differs(from: current.server) else { return }
     // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
     if case .failure(let error) = await current.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
@@ -228,7 +230,11 @@ final class ConnectionPool {
     connection.onNotification = { [weak self] payload in self?.onEvent(.notification(payload: payload)) }
     let answer = await connection.run([Statement(sql: "LISTEN \(Notifications.channel)")])
     // If the database does not support LISTEN, rely on polling.
-    if case .failure(let error) = answer, error.state != SQLState.featureNotSupported, error.state != SQLState.syntaxError { throw error }
+    if case .failure(let error) = answer, error.state != SQLState.featureNotSupported,
+      error.state != SQLState.syntaxError
+    {
+      throw error
+    }
   }
 
   /// Called when any connector has connected.

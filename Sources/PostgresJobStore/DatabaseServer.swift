@@ -32,7 +32,8 @@ struct DatabaseServer: Sendable {
       return DatabaseServer(
         name: name, started: row?.int(0), session: row?.int(2), isReadOnly: row?.bool(1) ?? false)
     // A function is missing, unsupported or not permitted.
-    case .failure(.refused(let state, _)) where state.hasPrefix(SQLState.syntaxOrAccessErrorClass) || state == SQLState.featureNotSupported:
+    case .failure(.refused(let state, _))
+    where state.hasPrefix(SQLState.syntaxOrAccessErrorClass) || state == SQLState.featureNotSupported:
       return DatabaseServer(name: name, started: nil, session: nil, isReadOnly: false)
     case .failure(let error): throw error
     }

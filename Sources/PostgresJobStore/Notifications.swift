@@ -39,7 +39,9 @@ struct Notifications {
   }
 
   /// Decodes a payload, or returns `nil` if `session` itself sent it.
-  static func decode(_ payload: String, for session: Int64) -> (ended: [JobID], queued: [RunnerName], hasUnlistedEnds: Bool)? {
+  static func decode(_ payload: String, for session: Int64) -> (
+    ended: [JobID], queued: [RunnerName], hasUnlistedEnds: Bool
+  )? {
     var lines = payload.utf8.split(separator: UInt8(ascii: "\n"))[...]
     guard let sender = lines.popFirst(), !sender.elementsEqual("\(session)".utf8) else { return nil }
     var ended: [JobID] = []

@@ -29,17 +29,27 @@ struct Parameter: Sendable {
   static func data(_ value: [UInt8]?) -> Parameter { Parameter(type: TypeOID.bytea, bytes: value) }
   static func int(_ value: Int64?) -> Parameter { Parameter(type: TypeOID.int8, bytes: value.map(bigEndian)) }
   static func bool(_ value: Bool) -> Parameter { Parameter(type: TypeOID.bool, bytes: [value ? 1 : 0]) }
-  static func double(_ value: Double) -> Parameter { Parameter(type: TypeOID.float8, bytes: bigEndian(value.bitPattern)) }
+  static func double(_ value: Double) -> Parameter {
+    Parameter(type: TypeOID.float8, bytes: bigEndian(value.bitPattern))
+  }
   /// Milliseconds since 1970.
   static func time(_ value: Int64?) -> Parameter { Parameter(type: TypeOID.timestamptz, bytes: value.map(timeBytes)) }
 
-  static func texts(_ values: [String?]) -> Parameter { array(TypeOID.textArray, of: TypeOID.text, values) { Array($0.utf8) } }
+  static func texts(_ values: [String?]) -> Parameter {
+    array(TypeOID.textArray, of: TypeOID.text, values) { Array($0.utf8) }
+  }
   static func names(_ values: some Sequence<some Name>) -> Parameter { texts(values.map { $0.rawValue }) }
   static func datas(_ values: [[UInt8]?]) -> Parameter { array(TypeOID.byteaArray, of: TypeOID.bytea, values) { $0 } }
   static func ints(_ values: [Int64?]) -> Parameter { array(TypeOID.int8Array, of: TypeOID.int8, values, bigEndian) }
-  static func bools(_ values: [Bool?]) -> Parameter { array(TypeOID.boolArray, of: TypeOID.bool, values) { [$0 ? 1 : 0] } }
-  static func doubles(_ values: [Double]) -> Parameter { array(TypeOID.float8Array, of: TypeOID.float8, values) { bigEndian($0.bitPattern) } }
-  static func times(_ values: [Int64?]) -> Parameter { array(TypeOID.timestamptzArray, of: TypeOID.timestamptz, values, timeBytes) }
+  static func bools(_ values: [Bool?]) -> Parameter {
+    array(TypeOID.boolArray, of: TypeOID.bool, values) { [$0 ? 1 : 0] }
+  }
+  static func doubles(_ values: [Double]) -> Parameter {
+    array(TypeOID.float8Array, of: TypeOID.float8, values) { bigEndian($0.bitPattern) }
+  }
+  static func times(_ values: [Int64?]) -> Parameter {
+    array(TypeOID.timestamptzArray, of: TypeOID.timestamptz, values, timeBytes)
+  }
 
   /// Encodes a one-dimensional array with lower bound 1.
   ///

@@ -243,7 +243,8 @@ final class PostgresConnection: @unchecked Sendable {
         PQsendQueryPrepared(handle, name, Int32(parameters.count), pointers, lengths, formats, binaryFormat) == 1
       } else {
         PQsendQueryParams(
-          handle, statement.sql, Int32(parameters.count), parameters.map(\.type), pointers, lengths, formats, binaryFormat) == 1
+          handle, statement.sql, Int32(parameters.count), parameters.map(\.type), pointers, lengths, formats,
+          binaryFormat) == 1
       }
     }
   }

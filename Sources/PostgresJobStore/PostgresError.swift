@@ -32,18 +32,25 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   var state: String? { if case .refused(let state, _) = self { state } else { nil } }
 
   /// Whether an immediate retry may succeed: serialization failure, deadlock or lock timeout.
-  var isConflict: Bool { state == SQLState.serializationFailure || state == SQLState.deadlockDetected || state == SQLState.lockNotAvailable }
+  var isConflict: Bool {
+    state == SQLState.serializationFailure || state == SQLState.deadlockDetected || state == SQLState.lockNotAvailable
+  }
 
   /// Whether the server, and not the statement, is at fault, so that it may succeed later or elsewhere: it is shutting
   /// down, starting, out of connections, or takes no writes (a standby).
   var isOutage: Bool {
     guard let state else { return !isUnanswered }
-    return [SQLState.readOnlyTransaction, SQLState.adminShutdown, SQLState.crashShutdown, SQLState.cannotConnectNow, SQLState.systemError, SQLState.ioError, SQLState.invalidStatementName, SQLState.duplicatePreparedStatement].contains(state)
+    return [
+      SQLState.readOnlyTransaction, SQLState.adminShutdown, SQLState.crashShutdown, SQLState.cannotConnectNow,
+      SQLState.systemError, SQLState.ioError, SQLState.invalidStatementName, SQLState.duplicatePreparedStatement,
+    ].contains(state)
       || state == SQLState.tooManyConnections || state.hasPrefix(SQLState.connectionExceptionClass)
   }
 
   /// Whether the server is out of disk space or memory. Reconnecting would not help.
-  var isShortage: Bool { state.map { $0.hasPrefix(SQLState.insufficientResourcesClass) && $0 != SQLState.tooManyConnections } ?? false }
+  var isShortage: Bool {
+    state.map { $0.hasPrefix(SQLState.insufficientResourcesClass) && $0 != SQLState.tooManyConnections } ?? false
+  }
 
   /// Whether the server or the role has reached its connection limit. libpq gives no SQLSTATE for a rejected
   /// connection, so this matches the message, in English only.
@@ -69,11 +76,18 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
 
   /// Whether the statement is valid and may succeed later: cancellation, lock timeout, missing privilege or internal
   /// error.
-  var isTransient: Bool { [SQLState.queryCanceled, SQLState.lockNotAvailable, SQLState.insufficientPrivilege, SQLState.internalError].contains(state ?? "") }
+  var isTransient: Bool {
+    [SQLState.queryCanceled, SQLState.lockNotAvailable, SQLState.insufficientPrivilege, SQLState.internalError]
+      .contains(state ?? "")
+  }
 
   /// Whether a fence failed: this connection may no longer write (`Batch`), or another node migrated first.
   var isFenced: Bool {
-    if case .refused(SQLState.invalidTextRepresentation, let message) = self { message.contains(Statement.fenceName) } else { false }
+    if case .refused(SQLState.invalidTextRepresentation, let message) = self {
+      message.contains(Statement.fenceName)
+    } else {
+      false
+    }
   }
   /// Whether another node created the same table concurrently, in a database without advisory locks.
   var isDuplicate: Bool { state == SQLState.uniqueViolation || state == SQLState.duplicateTable }

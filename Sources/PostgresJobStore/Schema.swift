@@ -195,7 +195,9 @@ enum Schema {
       await connection.run([.begin] + locks + statements + [.commit], within: .seconds(600))
     }
     if case .failure(.refused(let state, _)) = await transaction([]) {
-      guard state == SQLState.undefinedFunction || state == SQLState.featureNotSupported else { throw .refused(state: state, message: "cannot lock") }
+      guard state == SQLState.undefinedFunction || state == SQLState.featureNotSupported else {
+        throw .refused(state: state, message: "cannot lock")
+      }
       locks = []
     }
     let create = Statement(

@@ -220,7 +220,9 @@ struct Commit: Sendable {
     let lines = change.events.text()
     if let record = change.record {
       if change.movesOutput { for sql in JobRow.moveOutput { try database.run(sql, id) } }
-      let newRowLines = change.eventCountBeforeRecreation == 0 ? lines : change.events.dropFirst(change.eventCountBeforeRecreation).text()
+      let newRowLines =
+        change.eventCountBeforeRecreation == 0
+        ? lines : change.events.dropFirst(change.eventCountBeforeRecreation).text()
       let history = change.transferredHistory + newRowLines
       if change.exists && !change.replaces {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))

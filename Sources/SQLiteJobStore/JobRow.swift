@@ -14,10 +14,12 @@ enum JobRow {
   static func bytes(_ text: String) -> Data { Data(text.utf8) }
 
   /// Inserts a job, unless its ID already exists.
-  static let insert = insert(into: "jobs", extraColumns: ", history, ended", extraValues: ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
+  static let insert =
+    insert(into: "jobs", extraColumns: ", history, ended", extraValues: ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
   /// Inserts an incoming transfer. Transfer IDs are never reused, so a duplicate is ignored.
   static let insertIncoming =
-    insert(into: "incoming", extraColumns: ", history, transfer, giver", extraValues: ", ?, ?, ?") + " ON CONFLICT DO NOTHING"
+    insert(into: "incoming", extraColumns: ", history, transfer, giver", extraValues: ", ?, ?, ?")
+    + " ON CONFLICT DO NOTHING"
 
   private static func insert(into table: String, extraColumns columns: String, extraValues values: String) -> String {
     """

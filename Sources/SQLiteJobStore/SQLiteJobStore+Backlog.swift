@@ -80,7 +80,8 @@ extension SQLiteJobStore {
     let isFirstPage = position == .min
     let withOptions = isFirstPage ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []
     let wherePosition = "jobs_waiting WHERE status = 1 AND runner = ? AND queue_order"
-    var next = try read("\(wherePosition) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
+    var next = try read(
+      "\(wherePosition) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
     let last = next.count == limit ? next.last?.position : nil
     if let last {
       // A transferred job may share its position with a local one, so include all jobs at the last position.

@@ -52,7 +52,9 @@ extension SQLiteJobStore {
       case .inLine: "status IN (1, 2)"
       case .ended: "+status >= 3"
       }
-    if !position.place.isEmpty { filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))" }
+    if !position.place.isEmpty {
+      filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))"
+    }
     let sql = "SELECT \(JobRow.columns) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
     return try await reading { database in
       var jobs: [ExportedJob] = []

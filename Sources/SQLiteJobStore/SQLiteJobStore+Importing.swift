@@ -22,7 +22,9 @@ extension SQLiteJobStore {
     let first = reservePositions(jobs.count)
     let (time, node) = (clock.read().time, options.node)
     do {
-      return try await connections.writing { try Self.insertImported(jobs, firstOrder: first, at: time, node: node, in: $0) }
+      return try await connections.writing {
+        try Self.insertImported(jobs, firstOrder: first, at: time, node: node, in: $0)
+      }
     } catch {
       return Array(repeating: .failure(.unavailable(error.storeReason)), count: jobs.count)
     }

@@ -90,7 +90,9 @@ public final class APICall: Sendable {
   var noteHeaders: [(String, String)] {
     guard let notes = notes.withLock({ $0 }) else { return [] }
     return [("Hero-Unreachable", notes.unreachable.sorted().map(\.rawValue)), ("Hero-Ignored", notes.ignored)]
-      .compactMap { header, names in names.isEmpty ? nil : (header, names.map(Self.percentEncoded).joined(separator: ", ")) }
+      .compactMap { header, names in
+        names.isEmpty ? nil : (header, names.map(Self.percentEncoded).joined(separator: ", "))
+      }
   }
 
   private static func percentEncoded(_ name: String) -> String {

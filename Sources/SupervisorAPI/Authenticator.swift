@@ -69,7 +69,8 @@ public struct Authenticator: Sendable {
   /// Who may currently call the methods that have no secret in the contract. A key created at run time ends keyless
   /// local access, just as a configured key does.
   public var openMethods: OpenMethods {
-    configuredOpenMethods == .toThisMachine && created.hasEverHadKeys ? .closed(reason: "a key was created") : configuredOpenMethods
+    configuredOpenMethods == .toThisMachine && created.hasEverHadKeys
+      ? .closed(reason: "a key was created") : configuredOpenMethods
   }
 
   /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.

@@ -65,7 +65,9 @@ extension SupervisorAPI {
       "jobs.stop": filterMethod(defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running]) {
         (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
-      "jobs.retry": filterMethod(defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout], enqueues: true) {
+      "jobs.retry": filterMethod(
+        defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout], enqueues: true
+      ) {
         (id, scope) async throws(SupervisorError) in try await registry.retry(id, of: scope)
       },
       "jobs.delete": filterMethod(

@@ -22,7 +22,9 @@ struct RunnerFamilies {
       ("completed", { $0.completed }), ("failed", { $0.failed }), ("timeout", { $0.timeout }),
     ]
     var ended: [Metrics.Sample] = named.flatMap { status in
-      countsByStatus.map { name, count in ([("runner", status.name.rawValue), ("status", name)], Double(count(status.ended))) }
+      countsByStatus.map { name, count in
+        ([("runner", status.name.rawValue), ("status", name)], Double(count(status.ended)))
+      }
     }
     for (name, count) in countsByStatus where !others.isEmpty {
       ended.append(([("status", name)], Double(others.reduce(0) { $0 + count($1.ended) })))

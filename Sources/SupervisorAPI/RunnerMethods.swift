@@ -72,7 +72,9 @@ extension SupervisorAPI {
       "stop_all": Method(parameters: ["force"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit([.register], params, call)
         let force = try params.bool("force", default: false)
-        return await forEachRunner(grant) { (name) throws(SupervisorError) in try await registry.stop(name, force: force) }
+        return await forEachRunner(grant) { (name) throws(SupervisorError) in
+          try await registry.stop(name, force: force)
+        }
       },
     ]
   }

@@ -143,7 +143,9 @@ actor NodeTransport {
           let hasTime = deadline.map { SuspendingClock.now < $0 } ?? true
           if position == latest, latest + 1 < order.count, hasTime {
             // On an overloaded machine the connect timeout may arrive before the `silent` event.
-            if case .cannotConnect = error, latestStartTime.duration(to: .now) >= limits.connectTimeout { reportSilence(hasNext: true) }
+            if case .cannotConnect = error, latestStartTime.duration(to: .now) >= limits.connectTimeout {
+              reportSilence(hasNext: true)
+            }
             askNext()
           }
           if inFlight == 0 { return .failure(failures.summary) }

@@ -53,9 +53,12 @@ enum SafeCalls {
     // A retry could remove another runner that has reused the name.
     "remove_runner": .notIdempotent,
     // The second time could undo what someone else did meanwhile; a stop may have waited for hours.
-    "start_runner": .notIdempotent, "stop_runner": .notIdempotent, "start_all": .notIdempotent, "stop_all": .notIdempotent,
-    "node.drain": .notIdempotent, "runner.move": .notIdempotent, "runner.update": .notIdempotent, "runner.pause": .notIdempotent, "runner.resume": .notIdempotent,
-    "schedule.update": .notIdempotent, "schedule.pause": .notIdempotent, "schedule.resume": .notIdempotent, "schedule.delete": .notIdempotent,
+    "start_runner": .notIdempotent, "stop_runner": .notIdempotent, "start_all": .notIdempotent,
+    "stop_all": .notIdempotent,
+    "node.drain": .notIdempotent, "runner.move": .notIdempotent, "runner.update": .notIdempotent,
+    "runner.pause": .notIdempotent, "runner.resume": .notIdempotent,
+    "schedule.update": .notIdempotent, "schedule.pause": .notIdempotent, "schedule.resume": .notIdempotent,
+    "schedule.delete": .notIdempotent,
     // A repeated create is rejected; a repeated trigger creates another job.
     "schedule.create": .notIdempotent, "schedule.trigger": .notIdempotent,
     // Refused the second time, since the node is forgotten.
@@ -69,7 +72,8 @@ enum SafeCalls {
     // A retry is rejected, and the secret in the first response is lost.
     "key.create": .notIdempotent,
     // Over HTTP they are refused.
-    "events.subscribe": .notIdempotent, "events.unsubscribe": .notIdempotent, "job.subscribe": .notIdempotent, "job.unsubscribe": .notIdempotent,
+    "events.subscribe": .notIdempotent, "events.unsubscribe": .notIdempotent, "job.subscribe": .notIdempotent,
+    "job.unsubscribe": .notIdempotent,
     "cluster.subscribe": .notIdempotent, "cluster.unsubscribe": .notIdempotent,
     // Another key may have reused the name.
     "key.revoke": .notIdempotent,

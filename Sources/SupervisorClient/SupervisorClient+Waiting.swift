@@ -112,7 +112,9 @@ extension SupervisorClient {
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
       case (.silent, _), (.ended, _), (_, .ended):
         // A check that timed out has shown already that nothing arrives.
-        if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index, await tracker.movedBytes == moved {
+        if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index,
+          await tracker.movedBytes == moved
+        {
           return true
         }
         if await isStalled(tracker, at: index) { return true }

@@ -93,7 +93,9 @@ actor WebhookSender {
       }
       place = .after(position)
       await reportCheckpoint()
-      if !page.isFull, page.oldest == nil { await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60)) }
+      if !page.isFull, page.oldest == nil {
+        await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60))
+      }
     }
   }
 

@@ -11,7 +11,9 @@ struct ClusterKeyTests {
   @Test("are 256 random bits, read back as they are written")
   func writing() {
     let key = ClusterKey.random()
-    #expect(key.reveal().count == 32 && key.revealHexadecimal().utf8.count == 64 && ClusterKey(key.revealHexadecimal()) == key)
+    #expect(
+      key.reveal().count == 32 && key.revealHexadecimal().utf8.count == 64 && ClusterKey(key.revealHexadecimal()) == key
+    )
     #expect(ClusterKey.random() != key)
     #expect(ClusterKey(Self.one)?.reveal() == Array(repeating: 0x1A, count: 32))
     #expect(ClusterKey(Self.two)?.reveal() == Array(repeating: 0x2B, count: 32))

@@ -85,7 +85,8 @@ struct StreamingTests {
       let client = try fixture.client(receiveBuffer: 4096)
       await client.send(Self.last)
       // What the kernel's buffers take, and one.
-      #expect(await eventually { (200_000..<201_000).contains(await fixture.server.statistics.answerBudget.authenticated) })
+      #expect(
+        await eventually { (200_000..<201_000).contains(await fixture.server.statistics.answerBudget.authenticated) })
       #expect(made.count < 100)
       #expect(try await client.rest().count > 200 * 200_000)
       #expect(made.count == 200)

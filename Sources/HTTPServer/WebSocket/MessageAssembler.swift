@@ -89,7 +89,8 @@ struct MessageAssembler {
   private mutating func checkText(isWhole: Bool) throws(WebSocketFailure) {
     let rest = message!.bytes[validBytes...]
     let incompleteBytes = isWhole ? 0 : rest.incompleteSuffixLength
-    guard rest.dropLast(incompleteBytes).isUTF8, incompleteBytes == 0 || rest.suffix(incompleteBytes).mayBeginCharacter else {
+    guard rest.dropLast(incompleteBytes).isUTF8, incompleteBytes == 0 || rest.suffix(incompleteBytes).mayBeginCharacter
+    else {
       throw WebSocketFailure(.invalidPayload, "a text is not UTF-8")
     }
     validBytes = message!.bytes.count - incompleteBytes

@@ -275,7 +275,9 @@ public actor WebSocketConnection: ServedConnection {
     if transport.stream.queuedBytes == 0 { unreadPongBytes = 0 }
     // A pong's frame header has two bytes.
     unreadPongBytes += payload.count + 2
-    guard unreadPongBytes <= Self.maxUnreadPongBytes else { return disconnectSlowReader("the client pings, and does not read") }
+    guard unreadPongBytes <= Self.maxUnreadPongBytes else {
+      return disconnectSlowReader("the client pings, and does not read")
+    }
     transport.write(codec.frame(.pong, payload))
   }
 
@@ -284,7 +286,8 @@ public actor WebSocketConnection: ServedConnection {
   /// Handles expired timeouts and pings a silent client.
   func sweep(now: UInt64) {
     switch transport.expiredTimeout(now: now) {
-    case .stalledWrite: if state.canSend { return disconnectSlowReader("the client does not read") } else { return abort() }
+    case .stalledWrite:
+      if state.canSend { return disconnectSlowReader("the client does not read") } else { return abort() }
     case .body: return fail(WebSocketFailure(.policyViolation, "timed out reading the message"))
     case .lingering: return end()
     case .halfClosed:

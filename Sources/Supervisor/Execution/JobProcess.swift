@@ -244,7 +244,9 @@ actor JobProcess {
         me.outputSignal.signal()
         let before = me.unstoredBytes
         me.unstoredBytes += bytes.count
-        if before == 0 || before < Self.flushThreshold && me.unstoredBytes >= Self.flushThreshold { me.outputWaiters.resumeAll() }
+        if before == 0 || before < Self.flushThreshold && me.unstoredBytes >= Self.flushThreshold {
+          me.outputWaiters.resumeAll()
+        }
       }
     }
   }

@@ -58,8 +58,10 @@ extension OutputRequest {
       guard let requestedOffset else { return OutputPart.Stream() }
       // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
       let headLength = bytes.count - end
-      let place = requestedOffset <= headLength ? requestedOffset : max(headLength, min(requestedOffset - dropped, bytes.count))
-      let start = tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isOtherAttempt ? 0 : place)
+      let place =
+        requestedOffset <= headLength ? requestedOffset : max(headLength, min(requestedOffset - dropped, bytes.count))
+      let start =
+        tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isOtherAttempt ? 0 : place)
       let stop = min(start + limit, start < headLength ? headLength : bytes.count)
       // If the tail was dropped, one last jump of the offset remains to be reported.
       let skipsDropped = start == headLength && (end > 0 || isFinal)

@@ -15,7 +15,8 @@ struct OutputSpool {
       pieces.append(
         OutputPiece(
           number: nextPieceNumber,
-          output: JobOutput(stdout: Array(output.head[stdoutBytesStored...]), stderr: Array(errors.head[stderrBytesStored...]))))
+          output: JobOutput(
+            stdout: Array(output.head[stdoutBytesStored...]), stderr: Array(errors.head[stderrBytesStored...]))))
       nextPieceNumber += 1
       (stdoutBytesStored, stderrBytesStored) = (output.head.count, errors.head.count)
     }

@@ -170,7 +170,9 @@ actor LocalJobs: NodeActor {
       return (output, signal, seen)
     }
     let seenProcessCount = runner.processSignal.count
-    guard let process = await runner.process(of: id) else { return (JobOutput(), runner.processSignal, seenProcessCount) }
+    guard let process = await runner.process(of: id) else {
+      return (JobOutput(), runner.processSignal, seenProcessCount)
+    }
     let seenOutputCount = process.outputSignal.count
     return (await process.output, process.outputSignal, seenOutputCount)
   }

@@ -63,7 +63,8 @@ struct CallerLoads: Sendable {
     let hasCapacity = sum.jobs <= limit.jobs && sum.bytes <= limit.bytes
     let recountPause = took * 10
     entries[caller] = Entry(
-      load: load, expiry: now + max(Self.minimumLifetime, recountPause), refusesUntil: hasCapacity ? now : now + recountPause)
+      load: load, expiry: now + max(Self.minimumLifetime, recountPause),
+      refusesUntil: hasCapacity ? now : now + recountPause)
   }
 }
 

@@ -69,7 +69,9 @@ actor JobDependencies {
   init(loop: EventLoop) { self.loop = loop }
 
   /// - Parameter awaitResult: waits for the end of a job of the cluster.
-  func use(_ awaitResult: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) { self.awaitResult = awaitResult }
+  func use(_ awaitResult: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) {
+    self.awaitResult = awaitResult
+  }
 
   /// Returns a job's unmet dependencies, sorted.
   func missing(for id: JobID) -> [JobID] { (waiting[id]?.missing ?? []).sorted() }

@@ -150,7 +150,9 @@ struct StartHolds: Sendable {
 
   private mutating func startTrials(_ cause: Cause) -> [Directive] {
     var directives: [Directive] = []
-    while waitLists[cause]!.trying.count < waitLists[cause]!.maximumTrials, let queue = waitLists[cause]!.waiting.popFirst() {
+    while waitLists[cause]!.trying.count < waitLists[cause]!.maximumTrials,
+      let queue = waitLists[cause]!.waiting.popFirst()
+    {
       waitLists[cause]!.trying.insert(queue)
       directives.append(.tryOne(queue))
     }

@@ -215,7 +215,9 @@ actor PlacementLoop: NodeActor {
       // The expected owner changes once the previous owner's death is known.
       wanted.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
-    context.tasks.start { try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.want(name) } }
+    context.tasks.start {
+      try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.want(name) }
+    }
   }
 
   /// Undoes `want`. Call it on the loop.

@@ -38,7 +38,9 @@ extension RunnerRegistry {
         rest.append(index)
       }
     }
-    let batches = await Array(indices).concurrentMap { await self.carryOut(operation, with: jobs, $0.value, at: $0.key) }
+    let batches = await Array(indices).concurrentMap {
+      await self.carryOut(operation, with: jobs, $0.value, at: $0.key)
+    }
     for (index, error) in batches.joined() {
       switch error {
       case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(index)

@@ -78,7 +78,8 @@ extension RunnerRegistry {
       return known[name] ?? .unavailable(name, claim)
     }
     return (
-      await addingJobsEndedElsewhere(runners), answers.unreachable.filter { node in runners.contains { $0.node == node } }
+      await addingJobsEndedElsewhere(runners),
+      answers.unreachable.filter { node in runners.contains { $0.node == node } }
     )
   }
 

@@ -42,7 +42,9 @@ final class Peers: Sendable {
 
   /// Sends the same notification to several nodes concurrently, and ignores failures.
   func notify(_ nodes: [NodeName], _ body: @escaping @Sendable (NodeSupervisor) async throws -> Void) async {
-    _ = await nodes.concurrentMap(on: system.loop) { try? await self.ask($0, within: .seconds(5), "notification", body) }
+    _ = await nodes.concurrentMap(on: system.loop) {
+      try? await self.ask($0, within: .seconds(5), "notification", body)
+    }
   }
 
   private func supervisor(of node: NodeName) throws -> NodeSupervisor {

@@ -48,7 +48,9 @@ extension Runner {
     let work = LeasedWork(lease, attempt: record.attempt, context)
     attach(work, to: ticket.id)
     Task(executorPreference: context.loop) {
-      await self.carryOut(ticket) { () async throws(NotExecuted) in await self.recordLeaseEnd(await work.ended(), record) }
+      await self.carryOut(ticket) { () async throws(NotExecuted) in
+        await self.recordLeaseEnd(await work.ended(), record)
+      }
     }
   }
 

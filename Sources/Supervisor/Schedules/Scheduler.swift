@@ -190,7 +190,8 @@ public actor Scheduler {
 
   private func publish(_ firing: Firing, _ name: ScheduleName) async throws {
     let node = registry.node.member
-    try await updateLastFiring(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node) }
+    try await updateLastFiring(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node)
+    }
   }
 
   /// Changes the record of the last firing.

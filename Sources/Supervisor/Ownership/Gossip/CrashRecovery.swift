@@ -116,7 +116,8 @@ struct CrashRecovery {
       return
     }
     let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
-    let record = try await mappingStoreErrors(await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
+    let record = try await mappingStoreErrors(
+      await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
     context.logEnd(of: record, reason: reason)
   }
 }

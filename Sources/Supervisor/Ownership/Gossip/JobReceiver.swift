@@ -213,7 +213,8 @@ actor JobReceiver: NodeActor {
       if present.status == .created, job.record.status == .queued {
         // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
         let generation = await local.runners[name]?.queue.generation ?? 0
-        present = try await mappingStoreErrors(await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
+        present = try await mappingStoreErrors(
+          await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))
       }
       try await mappingStoreErrors(await store.drop([job.transfer]))
       record = present
