@@ -111,9 +111,14 @@ public actor Webhooks {
 
   /// Saves the checkpoints after a second. A crash in between only causes duplicate deliveries.
   private func saveAfterDelay() async {
-    try? await loop.sleep(for: .seconds(1))
+    var saved: JSONObject
+    // `pendingSave` stays set during the write, so that `stop` waits for it and no second write begins.
+    repeat {
+      try? await loop.sleep(for: .seconds(1))
+      saved = checkpoints
+      await save()
+    } while saved != checkpoints
     pendingSave = nil
-    await save()
   }
 
   private func save() async {
