@@ -287,7 +287,7 @@ def shortage():
     must("systemctl", "set-property", "--runtime", UNIT, "MemoryMax=400M")
     status, text = run_job("len(bytearray(600 << 20))", "python")
     must("systemctl", "set-property", "--runtime", UNIT, "MemoryMax=infinity")
-    expect(status == 1 and "the unit of its node, had no memory left" in text, text)
+    expect(status == 1 and "the systemd unit of its node, had no memory left" in text, text)
     expect(unit("MainPID") == node and ready(), "the node has ended")
     return text
 

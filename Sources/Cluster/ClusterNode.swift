@@ -274,6 +274,7 @@ public actor ClusterNode {
     if case .sameName(let other) = refusal, let reason = identity?.assumeIsolated({ $0.resolveConflict(with: other) }) {
       onEvent(.mustStop(reason))
     }
+    // The log field `others` counts the warnings suppressed since the last one.
     guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",

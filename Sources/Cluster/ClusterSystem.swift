@@ -244,6 +244,7 @@ public final class ClusterResultHandler: DistributedTargetInvocationResultHandle
   public func onThrow<Err: Error>(error: Err) async throws { fail(error) }
 
   func answer(_ value: some WireValue) {
+    // The capacity is only an initial size in bytes, not a limit.
     var writer = WireWriter(capacity: 160)
     writer.addInteger(ClusterSystem.Outcome.value.rawValue)
     writer.add(value)

@@ -102,6 +102,7 @@ struct RunnerStatusCommand: AsyncParsableCommand {
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
     if lists.print(statuses, client) { return }
+    // WAITS is a duration, the time since `waiting_since`. Every other column shows the field of the same name.
     let numbers = ["EPOCH", "CONCURRENCY", "QUEUED", "WAITS", "RUNNING", "COMPLETED", "FAILED", "TIMEOUT"]
     let header = ["NAME", "QUEUE", "NODE", "STATE"] + numbers
     let rows = statuses.elements.map { status in

@@ -63,7 +63,7 @@ actor WorkLoop {
   func stop() {
     stopRequests += 1
     if stopRequests == 1 {
-      logger.info("worker stopping, running jobs may end", metadata: ["jobs": "\(leases.count)"])
+      logger.info("worker stopping, waiting for running jobs", metadata: ["jobs": "\(leases.count)"])
     }
     if stopRequests == 2 {
       for lease in leases.keys {

@@ -205,6 +205,7 @@ package actor Node {
         return await store.jobs.unavailability()
       },
       notice: { [weak self] in
+        // These report queues on hold, clock jumps, connectivity problems and TLS file problems, in that order.
         let notices = [
           await registry.gate.summary, await store.clockNotice(), await registry.remark,
           await self?.certificateNotice(),
@@ -302,6 +303,7 @@ package actor Node {
     let linkFiles = await cluster?.linkFiles
     let failedToReload = Set(((linkFiles?.problems ?? []) + (certificate?.problems ?? [])).map(\.setting)).sorted()
     let now = Int64(time(nil))
+    // `outOfForce` is non-nil for a certificate revocation list that is not valid at this time.
     let outdated = [
       ("cluster.tls.crl", linkFiles?.loaded.revocations), ("api.tls.client_crl", certificate?.revocations),
     ].filter { $0.1?.outOfForce(at: now) != nil }.map(\.0)
@@ -356,7 +358,7 @@ package actor Node {
     // A node that lost a name conflict must not announce a leave or transfer runners under that name.
     if failure != nil { await cluster?.node?.close() }
     let timeout = configuration.jobs.drainTimeout
-    logger.info("node stopping, running jobs may end", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
+    logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.drain(for: timeout)
     // Callers that wait for jobs which ended just now still get their answer.
     await server.shutdown(grace: .seconds(1))

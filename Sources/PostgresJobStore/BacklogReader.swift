@@ -26,6 +26,7 @@ final class BacklogReader {
 
   func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
     // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.
+    // Columns 7 to 11 are the status, the token of the job's last step, `isMine`, `isLost` and `isLeased`.
     let query = Statement(
       name: "backlog",
       sql: """
@@ -97,7 +98,7 @@ final class BacklogReader {
         name: "lost",
         sql: """
           SELECT DISTINCT j.runner FROM hero_jobs AS j JOIN hero_runners AS r ON r.name = j.runner
-          WHERE j.status IN (1, 2) AND j.status = 2 AND r.session = $1 AND NOT r.name = ANY($2)
+          WHERE j.status = 2 AND r.session = $1 AND NOT r.name = ANY($2)
             AND j.session IS DISTINCT FROM $1
             AND NOT EXISTS (SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND NOT n.is_over)
           UNION

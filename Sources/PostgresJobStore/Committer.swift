@@ -50,6 +50,7 @@ final class Committer {
         isForOwner: isForOwner)
       if pool.isClosed || isAborted { return step.refuse(.closed) }
       if !pool.schema.isWritable { return step.refuse(pool.schemaMismatch) }
+      // Essential steps, such as a job's start or end, must not be lost and wait out an outage. Others fail at once.
       if !step.isEssential, let outage = pool.writer.outage ?? stalls.stall.map(PostgresError.unanswered) {
         return step.refuse(.database(outage))
       }
@@ -217,6 +218,8 @@ final class Committer {
       // If enqueuing on behalf of an owner failed, the runner has no owner.
       var isOurs = !step.isForOwner && ours[step.id] ?? true
       if case .create(let record, _) = step.kind {
+        // `isMine` is `nil` if the runner has no row. Creating a job on an owner's behalf needs that row; otherwise no
+        // other process may own the runner. An import (`createsForOwners`) skips both checks.
         let isMine = ownsRunner[record.job.runner]
         isOurs = context.options.createsForOwners || (step.isForOwner ? isMine != nil : isMine != false)
       }
@@ -286,6 +289,7 @@ final class Committer {
       return step
     }
     // A job that has ended must not stay marked as running.
+    // `.some` matches a step with output. Its replacement has none, so a step is replaced at most once.
     if case .transition(.finish(_, _, .some, let at)) = step.kind {
       let reason = JobResult.error("its result could not be stored: \(error)")
       return step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))

@@ -12,6 +12,7 @@ extension PostgresJobStore {
     let order = sortColumns.map { "j.\($0)" }.joined(separator: ", ")
     var parameters: [Parameter] = [.int(Int64(maximumBytes))]
     var filter = "j.status IN (\(part.statuses.map { "\($0.number)" }.joined(separator: ", ")))"
+    // Resume after `place`, the sort key of the last exported job. `.inLine` covers queued and running jobs.
     if !position.place.isEmpty {
       parameters += part == .inLine ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
       filter += " AND (\(order)) > (\(sortColumns.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"

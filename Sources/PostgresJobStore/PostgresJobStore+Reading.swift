@@ -100,9 +100,9 @@ extension PostgresJobStore {
       add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .names($0) })
     }
     // For an API key limited to some runners, avoid the caller and context indexes, which cover other runners' jobs.
-    func label(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
-    add({ "\(label("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
-    add({ "\(label("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })
+    func filterColumn(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
+    add({ "\(filterColumn("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
+    add({ "\(filterColumn("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })
     // `+ 0` opts in to the status index when no more selective one applies.
     let status = conditions.isEmpty && runners == [nil] ? "(j.status + 0)" : "j.status"
     add({ "j.attempt >= \($0)" }, query.minimumAttempts.map { .int(Int64($0)) })

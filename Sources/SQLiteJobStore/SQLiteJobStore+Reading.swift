@@ -26,6 +26,8 @@ extension SQLiteJobStore {
     of key: UniqueKey, runner: RunnerName, besides id: JobID
   ) async throws(JobStoreError) -> JobID? {
     let windowStart = time.now + .seconds(-key.seconds)
+    // A job holds the key while it is in one of `key.states`, or for `key.seconds` after its creation. The unary `+`
+    // keeps the planner off the index by runner.
     let subqueries = JobStatus.allCases.compactMap { status -> String? in
       let isHolding = key.states.contains(status)
       guard isHolding || key.seconds > 0 else { return nil }
@@ -46,6 +48,7 @@ extension SQLiteJobStore {
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
     try await reading { database in
       // SQLite gets a blob's length without reading its content. Statuses 0 and 1 are created and queued.
+      // `JobRow.text` is a `?` placeholder that casts the bound bytes to text.
       let sizes =
         "SELECT length(payload) AS size FROM jobs WHERE caller_id = \(JobRow.text) AND status IN (0, 1) LIMIT ?"
       let sql = "SELECT count(*), coalesce(sum(size), 0) FROM (\(sizes))"
@@ -102,6 +105,7 @@ extension SQLiteJobStore {
     add("\(indexSuppressor)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
     add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
     let coversAllRunners = runners == nil && query.runners == nil
+    // Each status gets a subquery. An empty list stands for one subquery without a status condition.
     let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && coversAllRunners ? [] : JobStatus.allCases)
     add("attempt >= ?", query.minimumAttempts)
     add("created_at >= ?", query.createdFrom?.milliseconds)

@@ -195,6 +195,8 @@ public actor WebSocketConnection: ServedConnection {
   }
 
   private var budgetFailure: WebSocketFailure {
+    // A message that nearly fills the whole budget of unauthenticated clients is reported as too big, so that the
+    // client presents a key instead of retrying.
     let limit = setup.configuration.maxUnauthenticatedBytes
     if !requestShare.hasValidKey,
       assembler.partialMessageBytes ?? 0 > limit - setup.configuration.unauthenticatedRequestBytes

@@ -32,6 +32,7 @@ struct Workspace: Sendable {
   /// Creates the resources, in one work item unless the payload is large. Call `remove` afterwards, even on failure.
   /// - Returns: the path of the payload's file, and the control group.
   func make(payload: String) async throws(UVError) -> (file: String?, group: ControlGroups.Group?) {
+    // Mark the entries as in use before they exist, so that the sweep does not remove them.
     await workspaces.hold(names)
     let directory = workspaces.directory
     // Write a large payload separately, so that it does not delay other jobs' changes.

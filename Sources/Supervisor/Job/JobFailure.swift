@@ -20,6 +20,7 @@ struct JobFailure: Hashable, Sendable {
       reason = "killed by signal \(signal) (\(SignalName.of(signal)))"
       condition = .signal
     case .outOfProcessorTime(let limit, let signal):
+      // SIGXCPU indicates the CPU limit, but a SIGKILL may also have come from elsewhere.
       let cause = signal == SIGKILL ? "perhaps since it" : "it"
       let excess = "\(cause) used more processor time than limits.cpu_seconds (\(limit))"
       reason = "killed by signal \(signal) (\(SignalName.of(signal))): \(excess)"
@@ -32,7 +33,7 @@ struct JobFailure: Hashable, Sendable {
       reason =
         byOwnLimit
         ? "killed by the kernel: it used more memory than limits.memory_max_bytes"
-        : "killed by the kernel: its machine, or the unit of its node, had no memory left"
+        : "killed by the kernel: its machine, or the systemd unit of its node, had no memory left"
       condition = .signal
     }
   }

@@ -36,6 +36,7 @@ public struct RPCWebSockets: Sendable {
     let bearer = HTTPEndpoint.bearer(request.headers) ?? offers.key
     let hasValidKey = bearer.map(authenticator.isValidKey) ?? false
     // Browsers never attach a key automatically, so a request with a valid key is not a cross-site forgery.
+    // It may therefore come from another member's dashboard: `hosts` lists the extra hosts accepted in `Origin`.
     return WebSocketAdmission(
       subprotocol: offers.hasRPC ? SubprotocolOffers.rpc : nil, hasValidKey: hasValidKey,
       hosts: hasValidKey && request.headers["origin"] != nil ? members().map(\.host) : []
