@@ -29,6 +29,24 @@ url, pid, key, *rest = sys.argv[1:]
 PATIENCE_SECONDS = 60
 
 
+class Element:
+    """An element that is looked up again for each action, because the page may be redrawn at any moment."""
+
+    def __init__(self, page, what, locate):
+        self._page, self._what, self._locate = page, what, locate
+
+    def _act(self, action):
+        # The list keeps an empty result from counting as "not yet".
+        return self._page.until(self._what, lambda: [action(self._locate())])[0]
+
+    @property
+    def text(self):
+        return self._act(lambda element: element.text)
+
+    def __getattr__(self, method):
+        return lambda *arguments: self._act(lambda element: getattr(element, method)(*arguments))
+
+
 class Page:
     """One tab. What is looked for may still be on its way."""
 
@@ -69,17 +87,17 @@ class Page:
             self.until(repr(text), lambda: text in self.text())
 
     def find(self, xpath):
-        return self.until(xpath, lambda: self.browser.find_element(By.XPATH, xpath))
+        locate = lambda: self.browser.find_element(By.XPATH, xpath)
+        self.until(xpath, locate)
+        return Element(self, xpath, locate)
+
+    @property
+    def focus(self):
+        return Element(self, "the focus", lambda: self.browser.switch_to.active_element)
 
     def click(self, label, within="//body"):
         """Presses the button or link of this text, as soon as there is one."""
-        xpath = f"{within}//*[self::button or self::a][normalize-space()='{label}']"
-
-        def press():
-            self.browser.find_element(By.XPATH, xpath).click()
-            return True
-
-        self.until(label, press)
+        self.find(f"{within}//*[self::button or self::a][normalize-space()='{label}']").click()
 
     def confirm(self, label):
         self.click(label, "//dialog")
@@ -125,7 +143,7 @@ def logs_in(page):
     page.find("//input[@name='key']").send_keys("wrong" + Keys.ENTER)
     page.sees("Unauthorized")
     # By the keyboard only: the field has the focus.
-    page.browser.switch_to.active_element.send_keys(key + Keys.ENTER)
+    page.focus.send_keys(key + Keys.ENTER)
     page.sees("Log out", "2 of 2 nodes are alive")
     storage = page.browser.execute_script("return localStorage.length + sessionStorage.length + document.cookie.length")
     assert storage == 0
@@ -174,7 +192,7 @@ def retries(page):
     payload.clear()
     payload.send_keys("echo $GREETING")
     page.click("Add a variable")
-    page.browser.switch_to.active_element.send_keys("GREETING" + Keys.TAB + "all is well")
+    page.focus.send_keys("GREETING" + Keys.TAB + "all is well")
     page.click("Run")
     page.sees("completed", "all is well")
 
@@ -243,28 +261,27 @@ def works_by_keyboard(page):
     """From the top of the page to the jobs, a chosen job, and its deletion."""
     page.go("#/")
     page.sees("Latest failures")
-    focus = lambda: page.browser.switch_to.active_element
 
     def tab_to(name):
         for _ in range(100):
-            page.browser.switch_to.active_element.send_keys(Keys.TAB)
-            if name in (focus().text, focus().get_attribute("aria-label")):
+            page.focus.send_keys(Keys.TAB)
+            if name in (page.focus.text, page.focus.get_attribute("aria-label")):
                 return
         raise AssertionError(f"the Tab key does not reach {name}")
 
     page.browser.execute_script("document.querySelector('.skip').focus()")
     tab_to("Jobs")
-    focus().send_keys(Keys.ENTER)
+    page.focus.send_keys(Keys.ENTER)
     page.sees("long")
     tab_to("Choose long")
-    focus().send_keys(Keys.SPACE)
+    page.focus.send_keys(Keys.SPACE)
     page.sees("1 chosen")
     page.browser.execute_script("document.querySelector('.skip').focus()")
     tab_to("Delete …")
-    focus().send_keys(Keys.ENTER)
+    page.focus.send_keys(Keys.ENTER)
     page.sees("Delete 1 job?")
     tab_to("Delete")
-    focus().send_keys(Keys.ENTER)
+    page.focus.send_keys(Keys.ENTER)
     page.sees("1 job deleted.")
     page.until("the end of the job", lambda: not page.browser.find_elements(By.LINK_TEXT, "long"))
 
@@ -406,7 +423,7 @@ def moves_runners(page):
     page.sees("r is on n2.", "moved 1×")
     page.picture("runners")
     page.click("Register a runner …")
-    page.browser.switch_to.active_element.send_keys("other" + Keys.ENTER)
+    page.focus.send_keys("other" + Keys.ENTER)
     page.sees("other is registered.")
     page.find("//button[@aria-label='Stop other']").click()
     page.confirm("Stop")
@@ -418,7 +435,7 @@ def moves_runners(page):
 def drains(page):
     page.go("#/")
     page.find("//td[@data-label='labels' and text()='gpu']")
-    page.until("the button", lambda: page.browser.find_element(By.CSS_SELECTOR, "[aria-label='Drain n2']").click() or True)
+    page.find("//button[@aria-label='Drain n2']").click()
     page.confirm("Drain")
     page.sees("n2 is drained", "Undo drain")
     page.click("Undo drain")
