@@ -248,7 +248,7 @@ actor PeerLink {
   private func scheduleFlush() {
     guard !isFlushScheduled else { return }
     isFlushScheduled = true
-    loop.execute { self.assumeIsolated { $0.flush() } }
+    loop.executeInNextTurn { self.assumeIsolated { $0.flush() } }
   }
 
   /// Writes the frames collected during this loop iteration.

@@ -226,8 +226,10 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   @inline(__always)
   func runOrExecute(_ body: @escaping @Sendable () -> Void) { if isCurrent { body() } else { execute(body) } }
 
-  /// Runs `body` in libuv's next iteration, so that repeated calls do not starve I/O. Call it on the loop.
-  func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
+  /// Runs `body` in libuv's next iteration: after all I/O events of this one, and before the loop waits again. Repeated
+  /// calls therefore do not starve I/O. Call it on the loop.
+  public func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
+    preconditionCurrent()
     deferred.append(.body(body))
     setIdling(true)
   }

@@ -21,6 +21,16 @@ import Testing
     }
   }
 
+  @Test func `frames of separate callbacks in one loop iteration share a write`() async throws {
+    try await withRawPeers { node, connect in
+      let peer = try await connect()
+      try await peer.shakeHands(as: "x")
+      let link = try #require(await node.cluster.links!.link(to: MemberName("x")))
+      #expect(await link.holdsFrameUntilNextCallback())
+      try await peer.gets(.retire)
+    }
+  }
+
   /// How many calls were made and answered while a message was arriving in pieces.
   private func smallCalls(
     of remote: Greeter, while isArriving: @escaping @Sendable () async -> Bool,
@@ -202,5 +212,16 @@ import Testing
       await #expect(throws: ClusterError.self) { try await remote.greet("x", times: 1) }
       #expect(try await nodes[0].greeter(of: nodes[1]).greet("x", times: 1) == "hello x ")
     }
+  }
+}
+
+extension PeerLink {
+  /// Sends a frame from a timer, and returns whether a second timer of the same iteration finds it unwritten.
+  fileprivate func holdsFrameUntilNextCallback() async -> Bool {
+    let (first, second, isHeld) = (Timer(on: loop), Timer(on: loop), Promise<Bool>(on: loop))
+    defer { for timer in [first, second] { timer.close() } }
+    first.schedule(after: .zero) { self.assumeIsolated { $0.retire() } }
+    second.schedule(after: .zero) { isHeld.resolve(self.assumeIsolated { !$0.writer.buffer.isEmpty }) }
+    return await isHeld.value()
   }
 }
