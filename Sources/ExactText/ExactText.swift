@@ -65,6 +65,7 @@ extension Sequence<String> {
 
 extension CaseIterable where Self: RawRepresentable<String> {
   /// Finds the case whose raw value matches bytewise. `init(rawValue:)` uses Unicode equivalence instead.
+  @inlinable
   public init?(exactly word: String) {
     guard let found = Self.allCases.first(where: { $0.rawValue.isExactly(word) }) else { return nil }
     self = found
