@@ -31,10 +31,16 @@ extension Array where Element: Sendable {
       var values = [Value?](repeating: nil, count: count)
       for (index, element) in enumerated() {
         if index >= maximum, let (done, value) = await group.next() { values[done] = .some(value) }
-        group.addTask(executorPreference: executor) {
+        let work: @Sendable @concurrent () async -> (Int, Value) = {
           // Await outside the tuple: Swift 6.3.1 with -O may lose tuple elements that precede an await.
           let value = await transform(element)
           return (index, value)
+        }
+        // Swift 6.3.1 may treat `executorPreference: nil` as "no preference" and start the task on the global pool.
+        if let executor {
+          group.addTask(executorPreference: executor, operation: work)
+        } else {
+          group.addTask(operation: work)
         }
       }
       for await (index, value) in group { values[index] = .some(value) }

@@ -9,7 +9,7 @@ func withEach<Element: Sendable, Failure: Error>(
 }
 
 /// Runs `body` for all elements, at most `maximum` at a time.
-/// - Parameter executor: the executor on which the tasks start in element order; `nil` for any.
+/// - Parameter executor: the executor on which the tasks start in element order; `nil` for the caller's.
 /// - Returns: each element's error, or `nil` on success.
 func failures<Element: Sendable, Failure: Error>(
   of elements: [Element], atOnce maximum: Int = .max, on executor: (any TaskExecutor)? = nil,

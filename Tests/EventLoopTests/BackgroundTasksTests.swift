@@ -51,6 +51,13 @@ import Testing
     }
   }
 
+  @Test func `concurrent tasks inherit the caller's loop`() async throws {
+    try await withLoop { loop in
+      let task = Task(executorPreference: loop) { await [1, 2].concurrentMap { _ in loop.isCurrent } }
+      #expect(await task.value == [true, true])
+    }
+  }
+
   @Test func `results keep their order, and no more tasks run than allowed`() async throws {
     try await withLoop { loop in
       let counts = Mutex((running: 0, most: 0))
