@@ -79,7 +79,8 @@ extension SQLiteJobStore {
     }
     let isFirstPage = position == .min
     let withOptions = isFirstPage ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []
-    let wherePosition = "jobs_waiting WHERE status = 1 AND runner = ? AND queue_order"
+    // Delayed jobs are skipped in SQL, or a queue that has only those would page through all of them a second time.
+    let wherePosition = "jobs_waiting WHERE status = 1 AND not_before IS NULL AND runner = ? AND queue_order"
     var next = try read(
       "\(wherePosition) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
     let last = next.count == limit ? next.last?.position : nil
