@@ -185,11 +185,9 @@ package actor Node {
     _ registry: RunnerRegistry, _ store: NodeStore, _ records: RecordKeeper, _ auth: Authenticator
   ) async throws -> (HTTPServer, SocketAddress) {
     let api = configuration.api
-    let document = SupervisorAPI.openRPCDocument
     let trail = audit?.trail(hasOnlyLocalKey: !configuration.auth.hasKeys)
     let methods = SupervisorAPI(
       registry: registry, authenticator: auth, records: records, maximumResponseBytes: api.maxResponseBytes,
-      document: document,
       audit: trail, logger: logger, confirmClock: { await store.confirmClock() })
     let metrics = Metrics(registry: registry, methods: methods.methods.keys) { [weak self] in
       await auth.families + (self?.families(store, registry) ?? [])
@@ -198,7 +196,7 @@ package actor Node {
       methods: methods.methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
     let endpoint = HTTPEndpoint(
-      loop: loop, dispatcher: dispatcher, authenticator: auth, metrics: metrics, document: document,
+      loop: loop, dispatcher: dispatcher, authenticator: auth, metrics: metrics,
       audit: trail, members: { MemberSite.all(in: registry) },
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }

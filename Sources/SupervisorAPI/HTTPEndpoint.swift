@@ -11,9 +11,8 @@ public struct HTTPEndpoint: Sendable {
   private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
   private let metrics: Metrics
-  /// The serialized OpenRPC document.
-  private let document: [UInt8]
-  private let dashboard = DashboardPages()
+  /// Built on first use.
+  private static let dashboard = DashboardPages()
   /// Records unauthorized requests for the metrics.
   private let audit: AuditTrail?
   /// Returns why the node is not ready, or `nil` if it is.
@@ -25,12 +24,11 @@ public struct HTTPEndpoint: Sendable {
 
   /// Creates the router.
   /// - Parameters:
-  ///   - document: served at `/openrpc.json`.
   ///   - members: returns the members to which the dashboard may fail over.
   ///   - unreadiness: returns why the node is not ready, or `nil` if it is.
   ///   - notice: returns a warning to append to a successful `/ready` response.
   public init(
-    loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, document: JSON,
+    loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics,
     audit: AuditTrail? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
     unreadiness: @escaping @Sendable () async -> String?,
     notice: @escaping @Sendable () async -> String? = { nil }
@@ -40,7 +38,6 @@ public struct HTTPEndpoint: Sendable {
     offload = { await parsing.run($0) }
     self.authenticator = authenticator
     self.metrics = metrics
-    self.document = document.serialized()
     self.audit = audit
     self.members = members
     self.unreadiness = unreadiness
@@ -54,14 +51,14 @@ public struct HTTPEndpoint: Sendable {
     case (.get, "/health"), (.head, "/health"): .text("alive\n")
     case (.get, "/ready"), (.head, "/ready"): await readiness()
     case (.get, "/metrics"), (.head, "/metrics"): await metricsResponse(request)
-    case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(document)
-    case (.get, "/"), (.head, "/"): dashboard.answer(to: request, members: members) ?? Self.notFound
+    case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(SupervisorAPI.serializedDocument)
+    case (.get, "/"), (.head, "/"): Self.dashboard.answer(to: request, members: members) ?? Self.notFound
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
     case (_, "/rpc"): Self.wrongMethod(allowed: "POST")
     case (_, "/ws"): Self.webSocketOnly
     case (_, "/health"), (_, "/ready"), (_, "/metrics"), (_, "/openrpc.json"): Self.wrongMethod(allowed: "GET, HEAD")
-    case (.get, _), (.head, _): dashboard.answer(to: request, members: members) ?? Self.notFound
-    case _ where dashboard.isServed(request.path): Self.wrongMethod(allowed: "GET, HEAD")
+    case (.get, _), (.head, _): Self.dashboard.answer(to: request, members: members) ?? Self.notFound
+    case _ where Self.dashboard.isServed(request.path): Self.wrongMethod(allowed: "GET, HEAD")
     default: Self.notFound
     }
   }

@@ -10,8 +10,6 @@ public struct SupervisorAPI: Sendable {
   let registry: RunnerRegistry
   let authenticator: Authenticator
   let maximumResponseBytes: Int
-  /// The OpenRPC document, serialized: the parsed tree would take ten times the memory.
-  private let document: [UInt8]
   /// Keeps the replicated records: keys, schedules and runner settings.
   let records: RecordKeeper?
   let audit: AuditTrail?
@@ -22,12 +20,10 @@ public struct SupervisorAPI: Sendable {
   /// Creates the API of one node.
   /// - Parameters:
   ///   - records: where keys, schedules and settings of runners are changed at run time.
-  ///   - document: `openrpc.json`, served by `rpc.discover`.
   ///   - audit: records changes and rejected keys.
   ///   - confirmClock: accepts the wall clock as correct and returns how far it had jumped, in milliseconds.
   public init(
     registry: RunnerRegistry, authenticator: Authenticator, records: RecordKeeper? = nil, maximumResponseBytes: Int,
-    document: JSON,
     audit: AuditTrail? = nil, logger: Logger = Logger(label: "api"),
     confirmClock: @escaping @Sendable () async -> Int64 = { 0 }
   ) {
@@ -38,8 +34,10 @@ public struct SupervisorAPI: Sendable {
     self.records = records
     self.authenticator = authenticator
     self.maximumResponseBytes = maximumResponseBytes
-    self.document = document.serialized()
   }
+
+  /// The OpenRPC document as it is served, built on first use. The parsed tree would take ten times the memory.
+  static let serializedDocument = openRPCDocument.serialized()
 
   /// The `openrpc.json` embedded in the binary, parsed on each access.
   public static var openRPCDocument: JSON {
@@ -59,7 +57,7 @@ public struct SupervisorAPI: Sendable {
   public var methods: [String: Method<APICall>] {
     let discover: [String: Method<APICall>] = [
       "rpc.discover": Method<APICall>(byName: ["secret"], tooBigHint: "GET /openrpc.json") {
-        [document] (_, _, bytes) in bytes += document
+        (_, _, bytes) in bytes += Self.serializedDocument
       }
     ]
     let groups = [

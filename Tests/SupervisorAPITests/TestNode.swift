@@ -134,7 +134,6 @@ struct TestNode {
     _ options: Options, _ loop: EventLoop, _ store: SQLiteJobStore, _ registry: RunnerRegistry,
     _ keys: KeyDirectory, _ records: RecordKeeper
   ) -> HTTPServer {
-    let document = SupervisorAPI.openRPCDocument
     // However long a test takes, no debt of a guesser is paid meanwhile.
     let start = ContinuousClock.now
     let authenticator = Authenticator(
@@ -145,14 +144,14 @@ struct TestNode {
     let api = SupervisorAPI(
       registry: registry, authenticator: authenticator, records: records,
       maximumResponseBytes: options.maxResponseBytes,
-      document: document, audit: options.audit)
+      audit: options.audit)
     let metrics = Metrics(registry: registry, methods: api.methods.keys) { authenticator.families }
     let dispatcher = Dispatcher(
       methods: api.methods.merging(options.methods) { $1 }, maximumBatch: options.maxBatch,
       maximumResponseBytes: options.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
     let endpoint = HTTPEndpoint(
-      loop: loop, dispatcher: dispatcher, authenticator: authenticator, metrics: metrics, document: document,
+      loop: loop, dispatcher: dispatcher, authenticator: authenticator, metrics: metrics,
       audit: options.audit,
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }
