@@ -50,7 +50,9 @@ struct ReferenceResolver {
     case .postgres(let reference, let options):
       let setting = "store.postgres.url"
       let url = secrets(reference, setting, reading.source).first
-      if let url, let problem = ConnectionString.problem(with: url.reveal()) {
+      if let problem = ClientLibrary.problem {
+        findings.problem(setting, problem, reading.source)
+      } else if let url, let problem = ConnectionString.problem(with: url.reveal()) {
         findings.problem(setting, "expected a connection string of libpq: \(problem)", reading.source)
       }
       let source = reference.absolute(relativeTo: directory(of: findings.source(of: setting)))

@@ -8,13 +8,14 @@ public enum ConnectionString {
   /// Validates a connection string without connecting (libpq documentation, "Connection Strings").
   /// - Returns: why it is invalid, phrased to follow a colon; `nil` if it is valid.
   public static func problem(with text: String) -> String? {
+    if let problem = ClientLibrary.problem { return problem }
     if text.utf8.contains(0) { return "it contains NUL" }
     var parseError: UnsafeMutablePointer<CChar>?
-    guard let options = PQconninfoParse(text, &parseError) else {
-      defer { PQfreemem(parseError) }
+    guard let options = libpq.conninfoParse(text, &parseError) else {
+      defer { libpq.freemem(parseError) }
       return parseError.map { explanation(for: String(cString: $0)) } ?? "out of memory"
     }
-    defer { PQconninfoFree(options) }
+    defer { libpq.conninfoFree(options) }
     return problem(inURL: text) ?? problem(in: values(of: options))
   }
 

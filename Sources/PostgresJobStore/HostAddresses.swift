@@ -68,8 +68,8 @@ final class HostAddresses: Sendable {
 
   /// Returns the hosts and ports of a connection string, or `nil` if there is nothing to resolve.
   private static func hosts(in text: String) -> (hosts: [String], ports: [String])? {
-    guard let options = PQconninfoParse(text, nil) else { return nil }
-    defer { PQconninfoFree(options) }
+    guard let options = libpq.conninfoParse(text, nil) else { return nil }
+    defer { libpq.conninfoFree(options) }
     let values = ConnectionString.values(of: options)
     func list(_ name: String) -> [String] {
       (values[name] ?? "").split(separator: ",", omittingEmptySubsequences: false).map(String.init)

@@ -90,7 +90,7 @@ final class PostgresConnection: @unchecked Sendable {
       opened = try await loop.onOwnThread(named: "hero-postgres") {
         Result { () throws(PostgresError) -> Opened in try connect(text, defaults, hosts) }
       } late: {
-        if case .success(let made) = $0 { PQfinish(made.handle) }
+        if case .success(let made) = $0 { libpq.finish(made.handle) }
       }
     } catch {
       throw .notConnected("\(error)")
@@ -102,11 +102,11 @@ final class PostgresConnection: @unchecked Sendable {
         let handle = made.handle
         do throws(UVError) {
           let connection = PostgresConnection(
-            handle, try DescriptorWatch.open(PQsocket(handle), on: loop), on: loop)
+            handle, try DescriptorWatch.open(libpq.socket(handle), on: loop), on: loop)
           try connection.watchSocket()
           continuation.resume(returning: .success(connection))
         } catch {
-          PQfinish(handle)
+          libpq.finish(handle)
           continuation.resume(returning: .failure(.notConnected("\(error)")))
         }
       }
@@ -127,16 +127,16 @@ final class PostgresConnection: @unchecked Sendable {
     let values = options.map { strdup($0.1) } + [nil]
     defer { for word in keys + values { free(word) } }
     let expandDBName: Int32 = 1
-    let handle = PQconnectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, expandDBName)
+    let handle = libpq.connectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, expandDBName)
     guard let handle else { throw .notConnected("out of memory") }
-    PQsetNoticeReceiver(handle, { _, _ in }, nil)
-    guard PQstatus(handle) == CONNECTION_OK else {
-      let reason = ConnectionString.redacted(String(cString: PQerrorMessage(handle)))
-      PQfinish(handle)
+    _ = libpq.setNoticeReceiver(handle, { _, _ in }, nil)
+    guard libpq.status(handle) == CONNECTION_OK else {
+      let reason = ConnectionString.redacted(String(cString: libpq.errorMessage(handle)!))
+      libpq.finish(handle)
       throw .notConnected(reason)
     }
-    guard PQsetnonblocking(handle, 1) == 0, PQenterPipelineMode(handle) == 1 else {
-      PQfinish(handle)
+    guard libpq.setnonblocking(handle, 1) == 0, libpq.enterPipelineMode(handle) == 1 else {
+      libpq.finish(handle)
       throw .notConnected("libpq refused the pipeline mode")
     }
     return Opened(handle: handle)
@@ -144,18 +144,18 @@ final class PostgresConnection: @unchecked Sendable {
 
   /// libpq's last error on an established connection. It never quotes the connection string.
   private static func message(of handle: OpaquePointer) -> String {
-    PostgresError.inOneLine(String(cString: PQerrorMessage(handle)))
+    PostgresError.inOneLine(String(cString: libpq.errorMessage(handle)!))
   }
 
   private init(_ handle: OpaquePointer, _ watch: DescriptorWatch, on loop: EventLoop) {
     self.handle = handle
     self.watch = watch
     self.loop = loop
-    let host = PQhost(handle).map { String(cString: $0) } ?? ""
-    hostAndPort = "\(host):\(PQport(handle).map { String(cString: $0) } ?? "")"
-    announcedBackendPID = Int64(PQbackendPID(handle))
+    let host = libpq.host(handle).map { String(cString: $0) } ?? ""
+    hostAndPort = "\(host):\(libpq.port(handle).map { String(cString: $0) } ?? "")"
+    announcedBackendPID = Int64(libpq.backendPID(handle))
     // Keep server notices off standard error, which is the node's log.
-    PQsetNoticeReceiver(
+    _ = libpq.setNoticeReceiver(
       handle,
       { connection, notice in
         Unmanaged<PostgresConnection>.fromOpaque(connection!).takeUnretainedValue().warned(by: notice!)
@@ -165,7 +165,7 @@ final class PostgresConnection: @unchecked Sendable {
   /// Returns a parameter that the server reports at startup and on change, such as `server_version` or
   /// `in_hot_standby`; `nil` once the connection has ended.
   func parameter(_ name: String) -> String? {
-    end == nil ? PQparameterStatus(handle, name).map { String(cString: $0) } : nil
+    end == nil ? libpq.parameterStatus(handle, name).map { String(cString: $0) } : nil
   }
 
   /// Whether the server has become read-only. PostgreSQL 14 and later report this before the end of each response.
@@ -221,7 +221,7 @@ final class PostgresConnection: @unchecked Sendable {
       if let name = statement.name, prepared[name] == nil {
         prepared[name] = statement.sql
         let types = statement.parameters.map(\.type)
-        guard PQsendPrepare(handle, name, statement.sql, Int32(types.count), types) == 1 else {
+        guard libpq.sendPrepare(handle, name, statement.sql, Int32(types.count), types) == 1 else {
           return failWithLastError()
         }
         flight!.messages.append(name)
@@ -229,7 +229,7 @@ final class PostgresConnection: @unchecked Sendable {
       guard send(statement) else { return failWithLastError() }
       flight!.messages.append(nil)
     }
-    guard PQpipelineSync(handle) == 1 else { return failWithLastError() }
+    guard libpq.pipelineSync(handle) == 1 else { return failWithLastError() }
     flush()
   }
 
@@ -240,9 +240,9 @@ final class PostgresConnection: @unchecked Sendable {
     let formats = [Int32](repeating: binaryFormat, count: parameters.count)
     return withPointers(parameters.map(\.bytes)[...], []) { pointers in
       if let name = statement.name {
-        PQsendQueryPrepared(handle, name, Int32(parameters.count), pointers, lengths, formats, binaryFormat) == 1
+        libpq.sendQueryPrepared(handle, name, Int32(parameters.count), pointers, lengths, formats, binaryFormat) == 1
       } else {
-        PQsendQueryParams(
+        libpq.sendQueryParams(
           handle, statement.sql, Int32(parameters.count), parameters.map(\.type), pointers, lengths, formats,
           binaryFormat) == 1
       }
@@ -274,7 +274,7 @@ final class PostgresConnection: @unchecked Sendable {
 
   private func flush() {
     // PQflush returns 0 if everything was sent, and 1 if some data is still buffered.
-    switch PQflush(handle) {
+    switch libpq.flush(handle) {
     case 0: try? watchSocket()
     case 1: try? watchSocket(alsoToWrite: true)
     default: failWithLastError()
@@ -282,45 +282,45 @@ final class PostgresConnection: @unchecked Sendable {
   }
 
   private func read() {
-    guard PQconsumeInput(handle) == 1 else { return failWithLastError() }
+    guard libpq.consumeInput(handle) == 1 else { return failWithLastError() }
     takeResults()
-    while end == nil, let notification = PQnotifies(handle) {
+    while end == nil, let notification = libpq.notifies(handle) {
       let payload = String(cString: notification.pointee.extra)
-      PQfreemem(notification)
+      libpq.freemem(notification)
       onNotification?(payload)
     }
-    if end == nil, PQstatus(handle) != CONNECTION_OK { failWithLastError() }
+    if end == nil, libpq.status(handle) != CONNECTION_OK { failWithLastError() }
   }
 
   private func takeResults() {
-    while end == nil, flight != nil, PQisBusy(handle) == 0 {
-      guard let result = PQgetResult(handle) else {
+    while end == nil, flight != nil, libpq.isBusy(handle) == 0 {
+      guard let result = libpq.getResult(handle) else {
         // The end of one message's results.
         if flight!.messages.popFirst() == nil { return failWithLastError() }
         continue
       }
-      let status = PQresultStatus(result)
+      let status = libpq.resultStatus(result)
       switch status {
       case PGRES_PIPELINE_SYNC:
-        PQclear(result)
+        libpq.clear(result)
         finish()
       case PGRES_TUPLES_OK, PGRES_COMMAND_OK:
         if flight!.messages.first == .some(nil) {
           flight!.results.append(QueryResult(owning: result))
         } else {
-          PQclear(result)
+          libpq.clear(result)
         }
       default:
         if case .some(.some(let name)) = flight!.messages.first { prepared[name] = nil }
         if status != PGRES_PIPELINE_ABORTED, flight!.error == nil { flight!.error = Self.error(result) }
-        PQclear(result)
+        libpq.clear(result)
       }
     }
   }
 
   private static func error(_ result: OpaquePointer) -> PostgresError {
     func field(_ code: Character) -> String {
-      PQresultErrorField(result, Int32(code.asciiValue!)).map { String(cString: $0) } ?? ""
+      libpq.resultErrorField(result, Int32(code.asciiValue!)).map { String(cString: $0) } ?? ""
     }
     // "C" is PG_DIAG_SQLSTATE and "M" is PG_DIAG_MESSAGE_PRIMARY.
     return .refused(state: field("C"), message: PostgresError.inOneLine(field("M")))
@@ -340,7 +340,7 @@ final class PostgresConnection: @unchecked Sendable {
       flight.error = .refused(state: SQLState.statementCompletionUnknown, message: warning)
       self.flight = flight
     }
-    if flight.error != nil, PQtransactionStatus(handle) != PQTRANS_IDLE {
+    if flight.error != nil, libpq.transactionStatus(handle) != PQTRANS_IDLE {
       // The aborted transaction is still open; roll it back first.
       self.flight = Flight(call: flight.call, began: flight.began, messages: [], error: flight.error)
       return send([.rollback])
@@ -382,7 +382,7 @@ final class PostgresConnection: @unchecked Sendable {
   private func terminate(_ error: PostgresError) {
     end = error
     watch.close()
-    PQfinish(handle)
+    libpq.finish(handle)
     flight?.call.answer(.failure(error))
     flight = nil
     for call in waiting { call.answer(.failure(.notConnected("\(error)"))) }

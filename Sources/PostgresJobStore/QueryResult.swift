@@ -9,12 +9,12 @@ final class QueryResult: @unchecked Sendable {
   private let result: OpaquePointer
 
   init(owning result: OpaquePointer) { self.result = result }
-  deinit { PQclear(result) }
+  deinit { libpq.clear(result) }
 
-  var count: Int { Int(PQntuples(result)) }
-  var columns: Int { Int(PQnfields(result)) }
+  var count: Int { Int(libpq.ntuples(result)) }
+  var columns: Int { Int(libpq.nfields(result)) }
   /// Rows that an INSERT, UPDATE or DELETE touched.
-  var affected: Int { Int(String(cString: PQcmdTuples(result))) ?? 0 }
+  var affected: Int { Int(String(cString: libpq.cmdTuples(result)!)) ?? 0 }
   var rows: some Sequence<Row> { (0..<count).lazy.map { Row(result: self, number: Int32($0)) } }
   var first: Row? { count > 0 ? Row(result: self, number: 0) : nil }
 
@@ -24,9 +24,10 @@ final class QueryResult: @unchecked Sendable {
 
     private func bytes(_ column: Int) -> UnsafeRawBufferPointer? {
       let column = Int32(column)
-      guard PQgetisnull(result.result, number, column) == 0 else { return nil }
+      guard libpq.getisnull(result.result, number, column) == 0 else { return nil }
       return UnsafeRawBufferPointer(
-        start: PQgetvalue(result.result, number, column), count: Int(PQgetlength(result.result, number, column)))
+        start: libpq.getvalue(result.result, number, column), count: Int(libpq.getlength(result.result, number, column))
+      )
     }
 
     private func number<Number: FixedWidthInteger>(_ column: Int) -> Number? {
