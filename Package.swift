@@ -8,6 +8,13 @@ let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefa
 // Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
+// Less for the dynamic linker to read at each start: packed relocations (glibc 2.36) and no exported symbols.
+let compactLinking: [LinkerSetting] = [
+  .unsafeFlags(
+    ["-use-ld=lld", "-Xlinker", "-zpack-relative-relocs", "-Xlinker", "--no-export-dynamic"],
+    .when(configuration: .release))
+]
+
 // The launcher's C library (docs/dependencies.md): its files, headers and the kernel's headers.
 #if arch(arm64)
   let architecture = "aarch64"
@@ -174,7 +181,7 @@ let package = Package(
       name: "hero-supervisor",
       dependencies: [
         "Commands", "Supervisor", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ], swiftSettings: swift),
+      ], swiftSettings: swift, linkerSettings: compactLinking),
 
     // What the tests of several targets share.
     .target(name: "TestKit", dependencies: ["EventLoop"], path: "Tests/TestKit", swiftSettings: swift),
