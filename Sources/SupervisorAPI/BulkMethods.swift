@@ -19,6 +19,7 @@ extension SupervisorAPI {
         var jobs: [Job] = []
         var indices: [Int] = []
         for (index, element) in elements.enumerated() {
+          await registry.yieldBetweenBatches(at: index)
           do throws(JSONRPCError) {
             guard case .object(let object) = element else {
               throw params.invalid("jobs[\(index)]", expected: "an object", got: element)
@@ -42,6 +43,7 @@ extension SupervisorAPI {
           return await registry.submitTogether(accepted, starts: starts)
         }
         for (index, (job, error)) in zip(indices, zip(jobs, errors)) {
+          await registry.yieldBetweenBatches(at: index)
           answers[index] = .outcome(job.id, error.map { JSONRPCError($0) })
         }
         return .array(answers)

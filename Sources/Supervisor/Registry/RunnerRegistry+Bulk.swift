@@ -4,8 +4,9 @@ import EventLoop
 // individually, as single calls.
 
 extension RunnerRegistry {
-  /// The limits of one batch: the number of jobs and their payload bytes.
-  private static var batchJobs: Int { 1000 }
+  /// The limits of one batch: the number of jobs and their payload bytes. Its owner handles a batch in one turn of
+  /// its loop, which takes about 10 µs a job.
+  private static var batchJobs: Int { 250 }
   private static var batchBytes: Int { 4 << 20 }
   /// An estimate of a job's encoded size without its payload.
   private static var overheadBytesPerJob: Int { 500 }
@@ -19,6 +20,12 @@ extension RunnerRegistry {
   /// - Returns: one entry per job: its error, or `nil` on success.
   public func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     await carryOut(starts ? .createAndStart : .create, with: jobs)
+  }
+
+  /// Lets the loop serve other clients after each batch's worth of a long list.
+  /// - Parameter index: the position of the element that the caller is about to handle.
+  public nonisolated func yieldBetweenBatches(at index: Int) async {
+    if index > 0, index.isMultiple(of: Self.batchJobs) { try? await context.loop.sleep(for: .zero) }
   }
 
   private func carryOut(_ operation: BulkOperation, with jobs: [Job]) async -> [SupervisorError?] {
