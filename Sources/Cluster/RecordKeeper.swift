@@ -208,7 +208,7 @@ public actor RecordKeeper {
         writeWaiters.resumeAll()
       }
       do { try await loop.blocking { [file] in try file.write(records) } } catch {
-        throw RecordsUnwritable(reason: "\(error)")
+        throw RecordsUnwritable(reason: "cannot write to the disk of this node: \(error)")
       }
       writtenCount = upTo
     }

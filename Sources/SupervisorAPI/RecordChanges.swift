@@ -18,7 +18,7 @@ extension SupervisorAPI {
       result = try await records.change(Record.Subject(kind: kind, name: ExactText(name)), decide)
     } catch {
       throw .unavailable(
-        "the change cannot be written to the disk of this node: \(error.reason)", retryAfterMilliseconds: 1000)
+        "the change cannot be saved: \(error.reason)", retryAfterMilliseconds: 1000)
     }
     _ = try result.get()
   }
