@@ -123,6 +123,7 @@ struct AuthorityDirectory {
   private func lock() throws(CommandFailure) -> Int32 {
     let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {
+      defer { if descriptor >= 0 { close(descriptor) } }
       throw .usage(
         "cannot use the authority's directory \(path): \(errorText(errno))",
         hints: ["make an authority with `hero-supervisor cluster certs init --out DIR`"])
