@@ -69,6 +69,22 @@ async def concurrent_calls():
         assert answers[6] is None and answers[2] == answers[3] == {"error": "stopped"}, answers
 
 
+async def large_messages():
+    async with connect(key=keys[1]) as client:
+        for number in range(10):
+            # The two jobs conflict, so the one that begins second is refused.
+            await client.send(json.dumps(request("large", "jobs.create", job(number, "first"))) + " " * 2_000_000)
+            await client.send(json.dumps(request("small", "jobs.create", job(number, "second"))))
+            answers = {answer["id"]: answer for answer in [await receive(client) for _ in range(2)]}
+            assert "result" in answers["large"] and "error" in answers["small"], answers
+        # Neither a large call that waits nor one that is rejected holds up the next.
+        await client.send(json.dumps(request(1, "job.result", ["j0"])) + " " * 300_000)
+        for text in "{" + " " * 300_000, json.dumps([1] * 100_000):
+            await client.send(text)
+            assert "error" in await receive(client)
+        assert (await ask(client, 2, "list_runners"))["result"] == ["r"]
+
+
 async def steering():
     async with connect(key=keys[0]) as client, connect(key=keys[0]) as watcher:
         await ask(watcher, 1, "cluster.subscribe")

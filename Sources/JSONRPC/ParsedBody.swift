@@ -7,7 +7,7 @@ public struct ParsedBody: Sendable {
     >
 
   /// Bodies larger than this many bytes take a millisecond or more to parse, and are worth offloading.
-  static let offloadThreshold = 256 << 10
+  public static let offloadThreshold = 256 << 10
 
   let value: JSON
   /// The verbatim ids, if `value` may not preserve them.

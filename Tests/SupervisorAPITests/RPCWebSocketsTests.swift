@@ -22,6 +22,10 @@ struct RPCWebSocketsTests {
     #expect(outcome.status == 0, "\(outcome.output)")
   }
 
+  @Test func `a message that is parsed off the loop is not overtaken by the next`() async throws {
+    try await TestNode.run { node in try await check("large_messages", "\(node.endpoint)") }
+  }
+
   @Test func `subscribers hear of pauses, settings and schedules`() async throws {
     try await TestNode.run { node in try await check("steering", "\(node.endpoint)") }
   }

@@ -45,7 +45,10 @@ actor RPCSession {
           break
         }
         if await acquireSlot(message.capacity) {
-          group.addTask { await self.answer(message) }
+          // Messages begin in their order, so the next one waits while a large one is parsed on another thread.
+          let parsed = message.bytes.count > ParsedBody.offloadThreshold ? Promise<Void>(on: service.loop) : nil
+          group.addTask { await self.answer(message, parsed: parsed) }
+          await parsed?.value()
         } else {
           await refuse(message)
         }
@@ -88,12 +91,19 @@ actor RPCSession {
 
   // MARK: Answers
 
-  private func answer(_ message: WebSocketMessage) async {
+  /// - Parameter parsed: resolved once the message is parsed or has been rejected.
+  private func answer(_ message: WebSocketMessage, parsed: Promise<Void>?) async {
+    defer { parsed?.resolve(()) }
     lastMessageNumber += 1
     let opener = Subscriptions.Opener(subscriptions, message: lastMessageNumber)
     let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
     if await authenticate(message, call) {
-      let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity)
+      let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity) {
+        [parsing = service.parsing] parse in
+        let body = await parsing.run(parse)
+        parsed?.resolve(())
+        return body
+      }
       if !call.wrongKeys.isEmpty { await service.authenticator.delayResponse(call) }
       if let answer {
         await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), capacity: message.capacity)

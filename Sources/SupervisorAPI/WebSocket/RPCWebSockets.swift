@@ -9,6 +9,8 @@ public struct RPCWebSockets: Sendable {
   let dispatcher: Dispatcher<APICall>
   let authenticator: Authenticator
   let keys: RequestKeys
+  /// Parses large messages off the loop, one at a time.
+  let parsing: SerialWork
   private let members: @Sendable () -> [MemberSite]
 
   /// Creates the service that all connections share.
@@ -26,6 +28,7 @@ public struct RPCWebSockets: Sendable {
     self.dispatcher = dispatcher
     self.authenticator = authenticator
     self.keys = keys
+    parsing = SerialWork(on: loop)
   }
 
   /// Accepts a WebSocket upgrade at `/`, `/rpc` or `/ws`, and returns `nil` for other paths. Pass it to
