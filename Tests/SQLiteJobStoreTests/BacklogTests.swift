@@ -50,6 +50,19 @@ struct BacklogTests {
     }
   }
 
+  @Test func `delayed jobs come with the first page and need no further ones`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      for number in 0..<10 {
+        var record = JobRecord.queued(.sample("\(number)", runner: "a"))
+        record.notBefore = number == 9 ? nil : .at(1000)
+        _ = try await store.create(record)
+      }
+      let page = try #require(try await store.backlog(behind: [runner("a"): .min], limit: 4)[runner("a")])
+      #expect(page.jobs.map(\.id.rawValue) == (0..<10).map(String.init) && page.end == nil)
+    }
+  }
+
   @Test func `how many jobs wait is right whatever happens beside the first count, and after`() async throws {
     var sum = 0
     for seed in UInt64(1)...20 {
