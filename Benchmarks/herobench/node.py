@@ -32,7 +32,7 @@ def wait_for(port, process):
         except OSError:
             if process.poll() is not None:
                 raise SystemExit("a server ended before it listened")
-            time.sleep(0.005)
+            time.sleep(0.001)
     raise SystemExit("a server did not listen within 120 s")
 
 
@@ -104,6 +104,17 @@ class Node:
                 self.process.wait(60)
         finally:
             self.discard()
+
+    def restart_ms(self):
+        """Shuts the node down cleanly, starts it again, and returns the milliseconds from exec until it listens."""
+        until(10, "a node is not ready", lambda: self.request("GET", "/ready")[0] == 200)
+        self.connection.close()
+        self.process.terminate()
+        self.process.wait(60)
+        started = time.monotonic()
+        self.start()
+        wait_for(self.port, self.process)
+        return (time.monotonic() - started) * 1000
 
     def discard(self):
         """Kills the node and removes its directory."""

@@ -14,7 +14,7 @@ import time
 from .. import processes
 from ..figures import row
 from ..load import PROGRAMS, Load, Target, in_turn, job, job_run, load_in_turn
-from ..node import Node, call, free_port, wait_for
+from ..node import Node, call, free_port, resident_mib, wait_for
 from ..processor_time import Stopwatch
 
 
@@ -36,10 +36,11 @@ def measure(options, figures):
         figures.show(figure)
     show_ratios(figures)
     for build in options.builds:
-        row(f"{build.name}: resident when idle", idle[build.name], "25", " MiB")
-        row(f"{build.name}: exec to ready, a new data directory", [ms for ms, _ in starts[build.name]], "150", " ms")
+        row(f"{build.name}: resident when idle", [whole for whole, _ in idle[build.name]], "25", " MiB")
+        row(f"{build.name}: of that, not mapped from files", [own for _, own in idle[build.name]], "-", " MiB")
+        row(f"{build.name}: exec to ready, a new data directory", [ms for ms, _ in starts[build.name]], "-", " ms")
         row(f"{build.name}: processor time of that start", [cpu for _, cpu in starts[build.name]], "-", " ms")
-        row(f"{build.name}: resident with 100000 queued jobs", [resident_with_queue(build.binary)], "100", " MiB")
+        show_restarts(build, options.rounds)
 
 
 def measure_calls(options, figures):
@@ -56,7 +57,7 @@ def measure_calls(options, figures):
                 stack.callback(nodes[build.name].stop)
             time.sleep(0.5)
             for name, node in nodes.items():
-                idle[name].append(node.resident_mib())
+                idle[name].append((node.resident_mib(), resident_mib(node.pid, "RssAnon")))
                 node.rpc("job.run", {"secret": node.secret, "job": job("known", "echo", "hello")})
             measure_round(options, figures, nodes, n, stack)
     return idle
@@ -174,20 +175,22 @@ def show_ratios(figures):
     ratio("list_runners by TLS / list_runners: calls/s", SECURE, LISTING, "0.6", "rate", "node")
     ratio("job.status / ceiling: calls/s", STATUS, CEILING, "0.45", "rate")
     ratio("job.run echo / list_runners: calls/s", ECHO, LISTING, "0.167", "rate", "node")
-    ratio("/bin/true from a filled queue / launcher (C): jobs/s", BACKLOG, BACKLOG, "0.8", "rate", LAUNCHED)
+    ratio("/bin/true from a filled queue / launcher (C): jobs/s", BACKLOG, BACKLOG, "0.85", "rate", LAUNCHED)
     ratio("/bin/true from a filled queue / posix_spawn (C): jobs/s", BACKLOG, BACKLOG, "0.5", "rate", BARE)
-    ratio("list_runners / ceiling: processor time", LISTING, CEILING, "-", "cpu")
+    ratio("list_runners / ceiling: processor time", LISTING, CEILING, "2.0", "cpu")
     ratio("list_runners by TLS / list_runners: processor time", SECURE, LISTING, "-", "cpu", "node")
-    ratio("job.status / ceiling: processor time", STATUS, CEILING, "-", "cpu")
-    ratio("job.run echo / ceiling: processor time", ECHO, CEILING, "-", "cpu")
+    ratio("job.status / ceiling: processor time", STATUS, CEILING, "2.3", "cpu")
+    ratio("job.run echo / ceiling: processor time", ECHO, CEILING, "9", "cpu")
     ratio("/bin/true from a filled queue / launcher (C): processor time", BACKLOG, BACKLOG, "-", "cpu", LAUNCHED)
     ratio("/bin/true from a filled queue / posix_spawn (C): processor time", BACKLOG, BACKLOG, "-", "cpu", BARE)
 
 
-def resident_with_queue(binary):
-    with Node.standalone(binary, runners=[{"name": "bench", "queue": "bench", "concurrency": 1}]) as node:
+def show_restarts(build, rounds):
+    with Node.standalone(build.binary, runners=[{"name": "bench", "queue": "bench", "concurrency": 1}]) as node:
+        row(f"{build.name}: exec to ready, an empty store", [node.restart_ms() for _ in range(rounds)], "20", " ms")
         node.rpc("stop_runner", ["bench", False])
         node.fill([job(f"q-{n:06}-{'i' * 28}", "echo", "x" * 100) for n in range(100_000)])
         if node.rpc("get_runner_status", ["bench"])["queued"] != 100_000:
             raise SystemExit("no figure: not all jobs are queued")
-        return node.resident_mib()
+        row(f"{build.name}: resident with 100000 queued jobs", [node.resident_mib()], "100", " MiB")
+        row(f"{build.name}: exec to ready with those jobs", [node.restart_ms() for _ in range(rounds)], "60", " ms")
