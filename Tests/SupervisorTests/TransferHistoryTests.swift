@@ -51,7 +51,8 @@ struct TransferHistoryTests {
   @Test("each rule of the protocol is needed", arguments: TransferModel.Fault.allCases)
   func faults(_ fault: TransferModel.Fault) {
     let start = Self.starts[fault] ?? 0
-    let isNoticed = (start..<start + 5000).contains { !history($0, fault: fault).violations.isEmpty }
-    #expect(isNoticed, "\(fault) breaks nothing")
+    let seed = (start..<start + 5000).first { !history($0, fault: fault).violations.isEmpty }
+    if let seed { print("\(fault) is noticed with seed \(seed)") }
+    #expect(seed != nil, "\(fault) breaks nothing")
   }
 }

@@ -118,7 +118,7 @@ struct TransferModel {
   /// What is left out on purpose, to show that the checks notice it.
   enum Fault: String, CaseIterable {
     case runsWhatCame, movesWhatChanged, movesTwice, startsBesideFormer, startsBeforeAllCame, forgetsRequeued,
-      dropsUnanswered
+      dropsUnanswered, admitsInAnyOrder, pullsPastStaged
   }
 
   let concurrency: Int
@@ -138,6 +138,8 @@ struct TransferModel {
   /// Jobs that became a node's own when it had lost the runner to a third: until then nobody could say whose they were, so
   /// that what was queued later may have started.
   private var late: Set<Int> = []
+  /// For each job, the transfers from the same giver that were still staged when it was last admitted.
+  private var stagedBeside: [Int: Set<TransferID>] = [:]
   private let runner = RunnerName(trusted: "r")
   /// For statistics.
   var moves = 0
@@ -412,9 +414,15 @@ struct TransferModel {
     case .keeping, .ending: return
     }
     let call = newCall()
+    let staged = nodes[node].incoming.unresolved(from: name(giver))
     if case .claiming = pull.state {
       pull.state = .claiming(call: call)
       send(.claim(pull.batch), from: node, to: giver, call: call)
+    } else if nodes[node].writes.contains(where: { if case .keep(_, giver) = $0 { true } else { false } }) {
+      // The previous pull has not ended yet.
+      return
+    } else if !staged.isEmpty, fault != .pullsPastStaged {
+      send(.claim(staged), from: node, to: giver, call: call)
     } else {
       pull.state = .asking(call: call)
       send(
@@ -623,18 +631,21 @@ struct TransferModel {
         pull.state = .ending
         nodes[node].pulls[from] = pull
       }
-      for (id, isMoved) in verdicts.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-        finishTransfer(id, isMoved: isMoved, at: node)
-      }
+      for id in admissionOrder(Array(verdicts.keys), at: node) { finishTransfer(id, isMoved: verdicts[id]!, at: node) }
       endEmptyPull(from, at: node)
     case .confirm(let ids):
-      for id in ids { finishTransfer(id, isMoved: true, at: node) }
+      for id in admissionOrder(ids, at: node) { finishTransfer(id, isMoved: true, at: node) }
       nodes[node].confirmations.append((call, from, ids))
       answerConfirmations(node)
     case .confirmed(let ids):
       let forgotten = nodes[node].out.acknowledged(ids)
       if !forgotten.isEmpty { nodes[node].writes.append(.erase(forgotten)) }
     }
+  }
+
+  private func admissionOrder(_ ids: [TransferID], at node: Int) -> [TransferID] {
+    let ordered = nodes[node].incoming.inQueueOrder(ids)
+    return fault == .admitsInAnyOrder ? ordered.reversed() : ordered
   }
 
   /// All of a batch may have ended on another way before.
@@ -717,6 +728,7 @@ struct TransferModel {
       let job = number(incoming.record.job.id)
       nodes[node].disk.rows[job] = Row(
         status: .queued, attempt: incoming.record.attempt, position: incoming.record.position!)
+      stagedBeside[job] = Set(nodes[node].disk.incoming.filter { $0.value.giver == incoming.giver }.keys)
       note("\(job) is n\(node)'s by \(id.rawValue)")
       if owns(node) { nodes[node].backlog.insert(ticket(job, at: node)) } else { late.insert(job) }
       ended(id, giver: index(incoming.giver), isMoved: true, at: node)
@@ -754,6 +766,12 @@ struct TransferModel {
       running += nodes[giver].executing.count
       before += nodes[giver].disk.rows.filter { $0.value.status == .queued && $0.value.position < position }.map(\.key)
         .filter { !nodes[giver].starting.contains($0) && !late.contains($0) }
+    }
+    // A job that was moved but is still staged has a row nowhere.
+    for (transfer, staged) in nodes[node].disk.incoming where staged.record.position! < position {
+      let (giver, earlier) = (index(staged.giver), number(staged.record.job.id))
+      guard nodes[giver].disk.outgoing[transfer] != nil, !late.contains(earlier) else { continue }
+      if nodes[node].pulls[giver] != nil || stagedBeside[job]?.contains(transfer) == true { before.append(earlier) }
     }
     if running >= concurrency { violations.append("\(job) starts at n\(node) as number \(running + 1) at a time") }
     if concurrency == 1, !before.isEmpty { violations.append("\(job) starts at n\(node) before \(before)") }

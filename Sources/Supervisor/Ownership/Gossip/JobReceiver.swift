@@ -88,6 +88,8 @@ actor JobReceiver: NodeActor {
     var deadline: ContinuousClock.Instant?
     while await local.runners[runner.name] === runner, !Task.isCancelled {
       do throws(SupervisorError) {
+        // Jobs from an interrupted round precede those that the giver offers next.
+        try await claimStaged(from: giver, of: runner.name)
         let sentRequest = request
         let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
           try await $0.release(sentRequest)
@@ -151,8 +153,11 @@ actor JobReceiver: NodeActor {
     try await staged.add(jobs)
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)
-    let verdicts = try await peers.ask(transfer.giver, "jobs of runner \(runner.name)") { try await $0.claim(ids) }
-    try await resolve(ids, verdicts)
+    let verdicts = try await claim(ids, from: transfer.giver)
+    // The queue starts none of them before `advance`, so they may share commits and arrive in any order.
+    try await withEach(Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
+      try await resolve(id, isMoved: isMoved)
+    }
     request.acknowledged = zip(ids, verdicts).filter(\.1).map(\.0)
     // The backlog is complete up to the first job that was not moved.
     let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
@@ -164,15 +169,15 @@ actor JobReceiver: NodeActor {
   /// Admits staged jobs that the giver confirms as moved.
   func confirm(_ ids: [TransferID]) async throws(SupervisorError) {
     guard context.lifecycle.opened != nil else { throw SupervisorError.joining }
-    try await resolve(ids, ids.map { _ in true })
+    let ordered = await staged.incoming.inQueueOrder(ids)
+    if let error = await resolveInOrder(ordered.map { ($0, true) }).first { throw error }
   }
 
   /// Asks the givers of all staged jobs for their decisions, and returns whether any job is still staged.
   private func claimStaged() async -> Bool {
     for giver in await staged.incoming.givers.sorted() {
-      let ids = await staged.incoming.unresolved(from: giver)
       do {
-        try await resolve(ids, try await peers.ask(giver, "its decision") { try await $0.claim(ids) })
+        try await claimStaged(from: giver)
       } catch {
         context.logger.debug(
           "cannot reach a node that may have moved jobs here",
@@ -182,16 +187,43 @@ actor JobReceiver: NodeActor {
     return await staged.incoming.count > 0
   }
 
-  /// Admits or discards staged jobs as the giver decided; returns once that is committed.
-  private func resolve(_ ids: [TransferID], _ verdicts: [Bool]) async throws(SupervisorError) {
+  /// Asks one giver for its decisions and carries them out. A job whose id is taken stays staged without an error.
+  private func claimStaged(from giver: NodeName, of runner: RunnerName? = nil) async throws(SupervisorError) {
+    let ids = await staged.incoming.unresolved(from: giver, of: runner)
+    guard !ids.isEmpty else { return }
+    let verdicts = try await claim(ids, from: giver)
+    for error in await resolveInOrder(Array(zip(ids, verdicts))) where !error.isIDConflict { throw error }
+  }
+
+  /// Returns for each transfer whether the giver has moved its job.
+  private func claim(_ ids: [TransferID], from giver: NodeName) async throws(SupervisorError) -> [Bool] {
+    let verdicts = try await peers.ask(giver, "its decision") { try await $0.claim(ids) }
     guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for the wrong number of jobs") }
-    let errors = await failures(of: Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
-      try await staged.resolve(id) { (job) async throws(SupervisorError) in
-        if isMoved { try await admit(job) } else { try await mappingStoreErrors(await store.drop([id])) }
+    return verdicts
+  }
+
+  /// Resolves transfers one at a time, because without a pull the queue starts each job as soon as it is admitted. After
+  /// a failure the later jobs of that runner stay staged, except after an id conflict, which may last for ever.
+  /// - Returns: the errors.
+  private func resolveInOrder(_ decisions: [(TransferID, Bool)]) async -> [SupervisorError] {
+    var errors: [SupervisorError] = []
+    var blocked: Set<RunnerName> = []
+    for (id, isMoved) in decisions {
+      guard let runner = await staged.incoming[id]?.record.job.runner, !blocked.contains(runner) else { continue }
+      do { try await resolve(id, isMoved: isMoved) } catch {
+        errors.append(error)
+        if !error.isIDConflict { blocked.insert(runner) }
       }
     }
+    return errors
+  }
+
+  /// Admits or discards a staged job as the giver decided; returns once that is committed.
+  private func resolve(_ id: TransferID, isMoved: Bool) async throws(SupervisorError) {
+    try await staged.resolve(id) { [self] (job) async throws(SupervisorError) in
+      if isMoved { try await admit(job) } else { try await mappingStoreErrors(await store.drop([id])) }
+    }
     await forwarder.changed()
-    for case let error? in errors { throw error }
   }
 
   private func admit(_ job: IncomingJob) async throws(SupervisorError) {
@@ -256,4 +288,8 @@ actor JobReceiver: NodeActor {
       }
     }
   }
+}
+
+extension SupervisorError {
+  fileprivate var isIDConflict: Bool { if case .store(.conflict) = self { true } else { false } }
 }

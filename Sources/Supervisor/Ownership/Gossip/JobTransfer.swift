@@ -15,6 +15,8 @@ import ExactText
 // one node. The giver keeps undecided offers in memory only, so a crash withdraws them. After a lost response either
 // side retries: the receiver claims what it has staged, and the giver confirms what it has moved. Both are safe to
 // repeat, since the receiver stages offers only from the response to a request that it has just made.
+//
+// Retries keep the queue order: the receiver resolves staged jobs by position, and before it asks for further offers.
 
 /// Names one offer of one job to one node.
 public struct TransferID: Hashable, Sendable {
@@ -246,8 +248,18 @@ struct IncomingTransfers: Sendable {
     if isWritten { staged[id] = nil }
   }
 
-  /// Returns the transfers still to be claimed from a giver.
-  func unresolved(from giver: NodeName) -> [TransferID] { staged.filter { $0.value.giver == giver }.map(\.key) }
+  /// Returns the transfers still to be claimed from a giver, in queue order.
+  /// - Parameter runner: restricts them to one runner's jobs.
+  func unresolved(from giver: NodeName, of runner: RunnerName? = nil) -> [TransferID] {
+    let jobs = staged.values.filter { $0.giver == giver && (runner == nil || $0.record.job.runner == runner) }
+    return inQueueOrder(jobs.map(\.transfer))
+  }
+
+  /// Sorts transfers by their jobs' positions, and leaves out those that are already resolved.
+  func inQueueOrder(_ ids: [TransferID]) -> [TransferID] {
+    func rank(_ job: IncomingJob) -> (Int64, String) { (job.record.position ?? .max, job.transfer.rawValue) }
+    return ids.compactMap { staged[$0] }.sorted { rank($0) < rank($1) }.map(\.transfer)
+  }
 
   /// The nodes whose decisions are outstanding.
   var givers: Set<NodeName> { Set(staged.values.map(\.giver)) }
