@@ -43,9 +43,10 @@ struct TransferHistoryTests {
     #expect(moves > Self.histories / 4)
   }
 
-  /// Seeds a little before the first that shows a rare fault. Any start would do, and take longer.
+  /// Seeds a little before the first that shows a rare fault. A change of the model may need new ones.
   private static let starts: [TransferModel.Fault: UInt64] = [
-    .movesWhatChanged: 670, .forgetsRequeued: 690, .dropsUnanswered: 80,
+    .movesWhatChanged: 670, .forgetsRequeued: 690, .dropsUnanswered: 80, .admitsInAnyOrder: 3510,
+    .pullsPastStaged: 17_950,
   ]
 
   @Test("each rule of the protocol is needed", arguments: TransferModel.Fault.allCases)

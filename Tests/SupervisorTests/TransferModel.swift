@@ -415,10 +415,9 @@ struct TransferModel {
     }
     let call = newCall()
     let staged = nodes[node].incoming.unresolved(from: name(giver))
-    if case .claiming = pull.state {
-      pull.state = .claiming(call: call)
-      send(.claim(pull.batch), from: node, to: giver, call: call)
-    } else if nodes[node].writes.contains(where: { if case .keep(_, giver) = $0 { true } else { false } }) {
+    // A claim without an answer ends its round.
+    (pull.state, pull.batch) = (.idle, [])
+    if nodes[node].writes.contains(where: { if case .keep(_, giver) = $0 { true } else { false } }) {
       // The previous pull has not ended yet.
       return
     } else if !staged.isEmpty, fault != .pullsPastStaged {
