@@ -49,9 +49,7 @@ extension Runner {
       recording.cancel()
       await context.processes.clear(after: process, of: id)
       if case .notStarted(let error) = ending { throw error }
-      await ClusterSystem.$origin.withValue(running[id]?.stoppedBy) {
-        await end(record, ending, of: process, timeoutSeconds: seconds)
-      }
+      await end(record, ending, of: process, timeoutSeconds: seconds)
     } catch {
       await workspace.remove(group)
       return try await handleSpawnFailure(record, executor, error)
@@ -103,8 +101,16 @@ extension Runner {
     _ = try? await context.store.transition(id, .spawned(identity, at: .now))
   }
 
-  /// Records the end of an attempt: finishes, retries or requeues the job.
+  /// Records the end of an attempt: finishes, retries or requeues the job. If a caller stopped it, its history says who.
   func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?, timeoutSeconds: Double = 0) async {
+    await ClusterSystem.$origin.withValue(running[record.job.id]?.stoppedBy) {
+      await recordEnd(record, ending, of: process, timeoutSeconds: timeoutSeconds)
+    }
+  }
+
+  private func recordEnd(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?, timeoutSeconds: Double)
+    async
+  {
     let id = record.job.id
     noteProcessesExited(id)
     let output = await process?.output
