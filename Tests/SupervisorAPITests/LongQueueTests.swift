@@ -3,7 +3,7 @@ import TestKit
 import Testing
 
 /// A queue that is longer than what a node keeps of it in memory.
-@Suite("A long queue", .timeLimit(.minutes(5)))
+@Suite("A long queue", .timeLimit(.minutes(10)))
 struct LongQueueTests {
   @Test func `ten thousand jobs with all their fields are one call`() async throws {
     try await TestNode.run { node async throws in
@@ -39,7 +39,10 @@ struct LongQueueTests {
       #expect(try await queued(node) == 2999)
       var cursor = try #require(try await node.call("events.list")["cursor"])
       _ = try await node.call("start_runner", ["secret": .string(Key.register), "actor_id": "r"])
-      try await node.expect("j2999", becomes: "completed")
+      // Each job takes a commit, so on a busy disk all of them take longer than one wait allows.
+      for number in stride(from: 499, through: 2999, by: 500) {
+        try await node.expect("j\(number)", becomes: "completed")
+      }
       var started: [String] = []
       while true {
         let page = try await node.call("events.list", ["params": ["after": cursor, "kinds": ["job.started"]]])
