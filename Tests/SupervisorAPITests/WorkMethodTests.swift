@@ -141,6 +141,7 @@ struct WorkMethodTests {
       #expect(try await node.finish(work, ["error": "stopped"]) == .null)
       #expect(try await stopped == .null)
       #expect(try await node.call("job.result", ["j"]) == ["error": "stopped"])
+      #expect(try await node.call("job.history", ["j"]).arrayValue?.last?["by"] == "a key")
     }
   }
 

@@ -1,3 +1,4 @@
+import Cluster
 import EventLoop
 import Logging
 
@@ -49,7 +50,10 @@ extension Runner {
     attach(work, to: ticket.id)
     Task(executorPreference: context.loop) {
       await self.carryOut(ticket) { () async throws(NotExecuted) in
-        await self.recordLeaseEnd(await work.ended(), record)
+        let hold = await work.ended()
+        await ClusterSystem.$origin.withValue(await self.running[ticket.id]?.stoppedBy ?? ClusterSystem.origin) {
+          await self.recordLeaseEnd(hold, record)
+        }
       }
     }
   }

@@ -149,6 +149,7 @@ public actor Runner: QueueConsumer {
     if let lease = job.lease {
       // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
       if await lease.hasEnded { return false }
+      running[id]?.stoppedBy = job.stoppedBy ?? ClusterSystem.origin
       if requeuesOnStop { await lease.detach() } else { await lease.stop(reason) }
       return true
     }
