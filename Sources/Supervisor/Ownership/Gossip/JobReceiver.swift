@@ -154,7 +154,7 @@ actor JobReceiver: NodeActor {
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)
     let verdicts = try await claim(ids, from: transfer.giver)
-    // The queue starts none of them before `advance`, so they may share commits and arrive in any order.
+    // While this pull lasts, none of them starts before `advance`, so they may share commits and arrive in any order.
     try await withEach(Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
       try await resolve(id, isMoved: isMoved)
     }
@@ -209,13 +209,24 @@ actor JobReceiver: NodeActor {
     var errors: [SupervisorError] = []
     var blocked: Set<RunnerName> = []
     for (id, isMoved) in decisions {
-      guard let runner = await staged.incoming[id]?.record.job.runner, !blocked.contains(runner) else { continue }
+      guard let job = await staged.incoming[id] else { continue }
+      let runner = job.record.job.runner
+      guard !blocked.contains(runner) else { continue }
+      await resumePull(of: runner, from: job.giver)
       do { try await resolve(id, isMoved: isMoved) } catch {
         errors.append(error)
         if !error.isIDConflict { blocked.insert(runner) }
       }
     }
     return errors
+  }
+
+  /// Pulls again from a giver that is back, since it may still run or have requeued a job that precedes the staged ones.
+  private func resumePull(of name: RunnerName, from giver: NodeName) async {
+    guard pulls[Backlog.Transfer(runner: name, giver: giver)] == nil, view.isPresent(giver.member),
+      (try? context.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
+    else { return }
+    await beginPull(runner, from: giver)
   }
 
   /// Admits or discards a staged job as the giver decided; returns once that is committed.
