@@ -128,8 +128,17 @@ extension RunnerRegistry {
           try await operation == .start ? $0.start(sent) : $0.submit(sent, starts: operation == .createAndStart)
         }
         answers += zip(part, errors)
+        // Later jobs of a runner are retried with those that it could not take, so as not to overtake them.
+        var absent: [RunnerName: SupervisorError] = [:]
+        for case (let job, let error?) in zip(sent, errors) where Router.mayBeElsewhere(error, job.runner) {
+          absent[job.runner] = error
+        }
+        if absent.isEmpty { continue }
+        answers += rest.compactMap { index in absent[jobs[index].runner].map { (index, $0) } }
+        rest.removeAll { absent[jobs[$0].runner] != nil }
       } catch {
-        answers += part.map { ($0, error) }
+        // Later batches would overtake this one when it is retried, or each wait for the same timeout.
+        return answers + (part + rest).map { ($0, error) }
       }
     }
     return answers
