@@ -51,7 +51,7 @@ struct ReferenceResolver {
       let setting = "store.postgres.url"
       let url = secrets(reference, setting, reading.source).first
       if let problem = ClientLibrary.problem {
-        findings.problem(setting, problem, reading.source)
+        report(setting, problem, reading.source, mayWorkElsewhere: true)
       } else if let url, let problem = ConnectionString.problem(with: url.reveal()) {
         findings.problem(setting, "expected a connection string of libpq: \(problem)", reading.source)
       }
