@@ -93,17 +93,17 @@ actor RPCSession {
 
   /// - Parameter parsed: resolved once the message is parsed or has been rejected.
   private func answer(_ message: WebSocketMessage, parsed: Promise<Void>?) async {
-    defer { parsed?.resolve(()) }
     lastMessageNumber += 1
     let opener = Subscriptions.Opener(subscriptions, message: lastMessageNumber)
     let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
-    if await authenticate(message, call) {
+    if await authenticate(message, call, parsed: parsed) {
       let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity) {
         [parsing = service.parsing] parse in
         let body = await parsing.run(parse)
         parsed?.resolve(())
         return body
       }
+      parsed?.resolve(())
       if !call.wrongKeys.isEmpty { await service.authenticator.delayResponse(call) }
       if let answer {
         await connection.send(answer.bytes, rest: answer.rest.map(Self.rest), capacity: message.capacity)
@@ -116,7 +116,7 @@ actor RPCSession {
   }
 
   /// Authenticates a large message before parsing. Sends any error response and returns `false` if it is rejected.
-  private func authenticate(_ message: WebSocketMessage, _ call: APICall) async -> Bool {
+  private func authenticate(_ message: WebSocketMessage, _ call: APICall, parsed: Promise<Void>?) async -> Bool {
     guard await connection.needsKey(message) else { return true }
     switch service.keys.judge(message.bytes, call) {
     case .needsNoKey: return true
@@ -124,6 +124,7 @@ actor RPCSession {
       message.capacity.markAuthenticated()
       return true
     case .refused(let response, let pause):
+      parsed?.resolve(())
       if pause > .zero { try? await service.loop.sleep(for: pause) }
       if !response.body.isEmpty { await connection.send(response.body) }
       return false
