@@ -147,7 +147,7 @@ public actor HTTPServer {
     shutdownDeadline = deadline
     for connection in connections.values { connection.drainOnLoop() }
     for connection in rejections.values { connection.abortOnLoop() }
-    sweep()
+    sweep(now: loop.nowMilliseconds)
   }
 
   private func accept(_ stream: LocalStream, servedUsers: Set<UInt32>, _ setup: ConnectionSetup) {
@@ -230,11 +230,19 @@ public actor HTTPServer {
     let sweeper = self.sweeper ?? Timer(on: loop)
     self.sweeper = sweeper
     let pause = Duration.milliseconds(Int64(interval))
-    sweeper.schedule(after: pause, repeating: pause) { [self] in assumeIsolated { $0.sweep() } }
+    sweeper.schedule(after: pause, repeating: pause) { [self] in assumeIsolated { $0.sweepAfterPoll() } }
   }
 
-  private func sweep() {
+  /// Reads pending input before it applies timeouts, so that clients are not blamed for a pause of this process.
+  private func sweepAfterPoll() {
     let now = loop.nowMilliseconds
+    // libuv runs timers, then deferred work, then polls. Only work that is deferred twice follows the poll.
+    loop.executeInNextTurn { [self] in
+      loop.executeInNextTurn { self.assumeIsolated { $0.sweep(now: now) } }
+    }
+  }
+
+  private func sweep(now: UInt64) {
     let isGraceOver = now >= shutdownDeadline
     // The loops iterate over copies, so a connection can safely remove itself when it closes.
     for connection in connections.values {

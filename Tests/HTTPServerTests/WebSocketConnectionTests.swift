@@ -1,5 +1,7 @@
 import EventLoop
 import Foundation
+import Glibc
+import Synchronization
 import TLS
 import TLSFixtures
 import TestKit
@@ -223,6 +225,31 @@ struct WebSocketConnectionTests {
       await client.send(ClientFrame(opcode: 0, payload: Array("fore".utf8)))
       gate.open()
       for _ in 0..<500 { try #require(try await client.frame().text == "a") }
+      #expect(try await client.frame().text == "before")
+    }
+  }
+
+  @Test("a message that arrived while the server was paused has not timed out")
+  func pausedServer() async throws {
+    let paused = Gate()
+    let isSent = Atomic(false)
+    var configuration = HTTPServerConfiguration.echoing { connection in
+      if let first = await connection.next() { await connection.finish(first) }
+      paused.open()
+      // Block the loop until the rest is in the socket and the timeout has passed.
+      while !isSent.load(ordering: .relaxed) { usleep(1000) }
+      usleep(500_000)
+      await connection.echo()
+    }
+    configuration.bodyTimeout = .milliseconds(200)
+    try await ServerFixture.run(configuration) { fixture in
+      defer { isSent.store(true, ordering: .relaxed) }
+      let client = try fixture.client()
+      try await client.open()
+      await client.send(ClientFrame.text("a").bytes + ClientFrame.text("be", isFinal: false).bytes)
+      await paused.wait()
+      await client.send(ClientFrame(opcode: 0, payload: Array("fore".utf8)))
+      isSent.store(true, ordering: .relaxed)
       #expect(try await client.frame().text == "before")
     }
   }
