@@ -1,5 +1,6 @@
 import EventLoop
 import Foundation
+import TestKit
 import Testing
 
 /// The promise that everything else rests on: what was acknowledged is on disk, and nothing outlives its node.
@@ -28,6 +29,8 @@ struct CrashTests {
           for client in 0..<4 {
             group.addTask { await scene.client(endpoint, chaos.generator("round \(round), client \(client)")) }
           }
+          // A busy machine starts few processes between two kills, so some rounds wait for one.
+          if round % 5 == 1 { #expect(await eventually { await scene.countRuns().count > round / 5 }) }
           let pause = Int64.random(in: 1...120, using: &dice)
           try? await loop.sleep(for: .milliseconds(pause))
           chaos.note("round \(round): killed after \(pause) ms")
@@ -47,7 +50,6 @@ struct CrashTests {
     try await scene.check(endpoint, all: true)
 
     let runs = await scene.countRuns()
-    // A busy machine gets to few between two kills.
     #expect(runs.count > kills / 10)
     for (id, count) in runs {
       if id.hasPrefix("once") { #expect(count == 1, "\(id) must not run again") }
