@@ -55,6 +55,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     guard router.isClustered else { return try await jobs.summary(id) }
+    // The commonest case skips the router, which handles every failure.
+    if locations[id] == nil, let summary = try? await jobs.summary(id) { return summary }
     return try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) { try await $0.summary(id) }
   }
 
