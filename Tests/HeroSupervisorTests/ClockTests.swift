@@ -164,7 +164,8 @@ extension ISO8601DateFormatter {
 extension ClusterScene {
   /// What a path answers, by curl(1).
   func get(_ name: String, _ path: String) async throws -> String {
-    let words = ["-sS", "-H", "Authorization: Bearer \(secret)", "http://\(endpoints[name] ?? "")\(path)"]
+    let key = try secret(of: name)
+    let words = ["-sS", "-H", "Authorization: Bearer \(key)", "http://\(endpoints[name] ?? "")\(path)"]
     let curl = try CommandLineTool(words, program: "/usr/bin/curl")
     try curl.start()
     return await curl.outcome().output

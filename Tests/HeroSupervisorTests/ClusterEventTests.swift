@@ -59,6 +59,8 @@ struct ClusterEventTests {
       }
       while !isDone.load(ordering: .relaxed) { _ = try await readOn() }
       let time = try await work.value
+      try await scene.connected(names)
+      try await scene.agree(names)
       func jobs(_ filter: JSONObject) async throws -> [JSON] {
         var (found, query) = ([JSON](), filter)
         repeat {

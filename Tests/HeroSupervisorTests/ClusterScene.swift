@@ -141,7 +141,19 @@ actor ClusterScene {
 
   func start(_ names: [String]) async throws {
     for name in names { try await start(name) }
-    for name in names { try await sees(name, Dictionary(uniqueKeysWithValues: names.map { ($0, "alive") })) }
+    try await connected(names)
+  }
+
+  /// Waits until the nodes see each other alive and have their links. A node is ready as soon as one peer knows it;
+  /// the others follow by gossip, and only linked peers learn of a new runner or key before its call returns.
+  func connected(_ names: [String]) async throws {
+    for name in names {
+      try await sees(name, Dictionary(uniqueKeysWithValues: names.map { ($0, "alive") }))
+      try await eventually("\(name) has its links") {
+        let links = try await self.metrics(name).firstMatch(of: /\nhero_cluster_links ([0-9]+)/).flatMap { Int($0.1) }
+        return links ?? 0 >= names.count - 1
+      }
+    }
   }
 
   func ready(_ name: String) async throws {
@@ -150,9 +162,15 @@ actor ClusterScene {
     endpoints[name] = endpoint
     ports[name] = node.log.firstMatch(of: /cluster port open.* listen=([0-9.:]+)/).map { String($0.1) }
     await clients[name]?.close()
-    let own = hasKeys ? secret : try String(contentsOfFile: "\(dataDirectory(name))/admin.secret", encoding: .utf8)
     clients[name] = SupervisorClient(
-      endpoints: [try Endpoint(parsing: endpoint)], secret: own.trimmingCharacters(in: .newlines), loop: loop)
+      endpoints: [try Endpoint(parsing: endpoint)], secret: try secret(of: name), loop: loop)
+  }
+
+  /// The admin key that a node accepts.
+  func secret(of name: String) throws -> String {
+    if hasKeys { return secret }
+    return try String(contentsOfFile: "\(dataDirectory(name))/admin.secret", encoding: .utf8).trimmingCharacters(
+      in: .newlines)
   }
 
   func kill(_ name: String) async {

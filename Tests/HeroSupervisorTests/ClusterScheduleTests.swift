@@ -30,7 +30,7 @@ struct ClusterScheduleTests {
         await scene.kill(owner)
         try await scene.loop.sleep(for: .milliseconds(1500))
         try await scene.start(owner)
-        try await scene.ready(owner)
+        try await scene.connected(names)
         // The next round needs an owner to kill.
         try await scene.agree(names)
       }

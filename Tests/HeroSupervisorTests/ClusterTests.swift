@@ -141,8 +141,7 @@ struct ClusterTests {
       #expect(try await scene.unreachable("n1", "jobs.list") == ["n3"])
       _ = scene.write("", to: "runs.gate")
       try await scene.start("n3")
-      // That it is back is heard a moment after it is ready.
-      try await scene.sees("n1", ["n3": "alive"])
+      try await scene.connected(names)
       for number in 0..<5 {
         #expect(try await scene.call("n1", "job.result", [.string("job-\(number)")]) == ["success": "done\n"])
       }

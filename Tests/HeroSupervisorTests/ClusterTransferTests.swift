@@ -50,6 +50,7 @@ struct ClusterTransferTests {
       }
       await scene.kill("n1")
       try await scene.start("n1")
+      try await scene.connected(names)
       open(scene)
       for id in ["long"] + ids {
         #expect(
@@ -88,6 +89,7 @@ struct ClusterTransferTests {
       _ = try await scene.admin("runner.move", ["name": "r", "node": "n3"], at: "n3")
       open(scene)
       try await scene.start("n1")
+      try await scene.connected(names)
       for id in ["long", "next"] {
         #expect(
           try await scene.call("n2", "job.result", [.string(id)], timeout: .seconds(100)) == ["success": "done\n"])

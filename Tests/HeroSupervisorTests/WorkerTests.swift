@@ -97,6 +97,7 @@ struct WorkerTests {
         try await scene.eventually("all ended") { try await ended(scene, "n1") == jobs.count }
       }
       try await scene.start("n3")
+      try await scene.connected(names)
       try await scene.eventually("all ended") { try await ended(scene, "n1") == jobs.count }
       for job in jobs { #expect(try await scene.call("n2", "job.result", [.string(job)]) == ["success": ""]) }
       let doubled = try? String(contentsOfFile: scene.runs + ".doubled", encoding: .utf8)
