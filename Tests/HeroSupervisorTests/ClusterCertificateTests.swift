@@ -65,9 +65,10 @@ struct ClusterCertificateTests {
       let welcome = try await client(port, member[0], member[1], member[2], member[3])
       #expect(welcome.contains("TLSv1.3") && welcome.contains("Verification: OK"), "\(welcome)")
       #expect(!welcome.contains("alert"), "\(welcome)")
-      let anonymous = try await client(port)
+      // In TLS 1.3 the refusal follows the handshake, so these wait for the node to close the connection.
+      let anonymous = try await client(port, "-ign_eof")
       #expect(anonymous.contains("alert"), "\(anonymous)")
-      let foreign = try await client(port, "-cert", "\(other)/n2.pem", "-key", "\(other)/n2.key")
+      let foreign = try await client(port, "-ign_eof", "-cert", "\(other)/n2.pem", "-key", "\(other)/n2.key")
       #expect(foreign.contains("alert"), "\(foreign)")
       let old = try await client(port, "-tls1_2", member[0], member[1], member[2], member[3])
       #expect(old.contains("alert") && !old.contains("CONNECTION ESTABLISHED"), "\(old)")

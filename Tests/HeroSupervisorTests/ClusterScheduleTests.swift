@@ -49,8 +49,9 @@ struct ClusterScheduleTests {
         try await eventually {
           try await jobs().allSatisfy { $0.status == "completed" || $0.status == "failed" }
         })
-      let made = try await jobs().map(\.id)
       let ran = try String(contentsOfFile: scene.runs, encoding: .utf8).split(separator: "\n").map(String.init)
+      // Read second, because a firing that was due before the pause may still create a job.
+      let made = try await jobs().map(\.id)
       #expect(Set(made).count == made.count && made.count > 3 * kills)
       #expect(Set(ran).isSubset(of: made))
       // What ran when its node was killed runs again, as an attempt of the same job; all others ran once.

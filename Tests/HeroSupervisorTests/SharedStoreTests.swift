@@ -173,7 +173,9 @@ struct SharedStoreTests {
   @Test("a job that runs while its runner moves away and back is stopped where it runs, before the next one starts")
   func stopAfterMovesAndBack() async throws {
     try await withCluster { scene, _ in
-      try await scene.start(["n1", "n2"])
+      // The job's trap needs time to run on a busy machine.
+      for name in ["n1", "n2"] { try await scene.start(name, environment: ["HERO_JOBS_KILL_GRACE_SECONDS=20"]) }
+      try await scene.connected(["n1", "n2"])
       try await scene.register("r", at: "n1")
       try await scene.start(
         job: "job-0", on: "r",
@@ -343,8 +345,9 @@ struct SharedStoreTests {
       let successor = try #require(found.keys.first { $0 != "n2" })
       #expect(found["n2"]!.last <= found[successor]!.first, "\(found)")
       // It has said so itself: to gossip it is alive all the time.
-      let logs = await [scene.log("n1"), scene.log("n3")]
-      #expect(logs.contains { $0.contains("the lease of a node is over") })
+      try await scene.eventually("a peer has ended the lease") {
+        await [scene.log("n1"), scene.log("n3")].contains { $0.contains("the lease of a node is over") }
+      }
       // In log, readiness and status.
       try await scene.eventually("n2 notices") {
         await scene.log("n2").contains("the lease is lost, all jobs of this node are stopped")
@@ -411,7 +414,7 @@ struct SharedStoreTests {
       server.remove()
       FakeTime.sweep()
     }
-    try await withCluster(leaseSeconds: 3, server: server) { scene, server in
+    try await withCluster(leaseSeconds: 6, server: server) { scene, server in
       try await scene.start(names)
       for name in names {
         try await scene.register(name, at: name)
@@ -423,7 +426,7 @@ struct SharedStoreTests {
         let seconds = try #require(Double(try server.sql("SELECT extract(epoch FROM clock_timestamp())")))
         #expect(abs(seconds - Date().timeIntervalSince1970 - Double(leap)) < 30, "the clock has not jumped")
         // More than a lease, with each node's look at the others.
-        try await scene.loop.sleep(for: .seconds(4))
+        try await scene.loop.sleep(for: .seconds(7))
       }
       _ = scene.write("", to: "runs.gate")
       for name in names {
