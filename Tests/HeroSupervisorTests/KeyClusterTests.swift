@@ -160,9 +160,10 @@ struct KeyClusterTests {
   func oldDisk() async throws {
     try await ClusterScene.run { scene in
       try await scene.start(["n1", "n2", "n3"])
-      let key = try await create("ci", scopes: ["read"], at: "n2", in: scene)
+      let key = try await create("nightly", scopes: ["read"], at: "n2", in: scene)
       try await scene.eventually("it is on the disk of n3") {
-        FileManager.default.contents(atPath: scene.dataDirectory("n3") + "/records") != nil
+        FileManager.default.contents(atPath: scene.dataDirectory("n3") + "/records")?.range(of: Data("nightly".utf8))
+          != nil
       }
       await scene.kill("n3")
       let (directory, copy) = (scene.dataDirectory("n3"), scene.dataDirectory("n3.copy"))
@@ -172,7 +173,7 @@ struct KeyClusterTests {
       let old = try #require(FileManager.default.contents(atPath: directory + "/records"))
       try await scene.start("n3")
       try await scene.sees("n3", ["n1": "alive", "n2": "alive"])
-      _ = try await scene.admin("key.revoke", ["name": "ci"], at: "n1")
+      _ = try await scene.admin("key.revoke", ["name": "nightly"], at: "n1")
       await scene.kill("n3")
       try FileManager.default.removeItem(atPath: directory)
       try FileManager.default.moveItem(atPath: copy, toPath: directory)
