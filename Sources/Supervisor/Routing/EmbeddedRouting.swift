@@ -111,12 +111,19 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     guard router.isClustered else { return try await router.ask(node, "job \(id)", body) }
     let deadline = ContinuousClock.now + Router.takeoverTime
     var holder = locations[id] ?? node
+    var isSecondSearch = false
     while true {
       do throws(SupervisorError) {
         return try await router.ask(holder, within: limit, "job \(id)", body)
       } catch .store(.notFound) {
         locations[id] = nil
-        holder = try await find(id, besides: holder)
+        do throws(SupervisorError) {
+          holder = try await find(id, besides: holder)
+        } catch .store(.notFound) where !isSecondSearch {
+          // A search is no snapshot: the receiver of a job may have answered before the move, and the giver after it.
+          isSecondSearch = true
+          holder = node
+        }
         if holder != node { locations[id] = holder }
       } catch .nodeNotReached(let gone, let reason) {
         // The node may have transferred the job before it went away. If not, the error names that node.
