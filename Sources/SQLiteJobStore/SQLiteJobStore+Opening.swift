@@ -39,6 +39,26 @@ extension SQLiteJobStore {
     return store
   }
 
+  /// Returns the highest position counter among queued (1) and running (2) jobs, or 0 if there are none.
+  ///
+  /// A loose index scan: it reads only the last queued job of each runner and generation, not the whole backlog.
+  private nonisolated static func lastOrder(_ database: Database) throws -> Int64 {
+    let mask = QueuePosition.orderMask
+    let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
+    let sql = """
+      WITH RECURSIVE
+        queues (name) AS (
+          SELECT min(runner) \(waiting)
+          UNION ALL SELECT (SELECT min(runner) \(waiting) AND runner > name) FROM queues WHERE name NOT NULL),
+        tails (name, place) AS (
+          SELECT name, (SELECT max(queue_order) \(waiting) AND runner = name) FROM queues
+          UNION ALL SELECT name, (SELECT max(queue_order) \(waiting) AND runner = name AND queue_order < (place & ~\(mask)))
+          FROM tails WHERE place NOT NULL)
+      SELECT max(place & \(mask)) FROM (SELECT place FROM tails UNION ALL SELECT queue_order FROM jobs WHERE status = 2)
+      """
+    return try Int64.fetchOne(database, sql: sql) ?? 0
+  }
+
   private nonisolated static func open(_ path: String) throws -> OpenedDatabase {
     let lock: FileLock
     do throws(FileLock.Failure) { lock = try FileLock(path: "\(path).lock") } catch {
@@ -62,19 +82,11 @@ extension SQLiteJobStore {
         try Schema.migrate(database)
         try checkIntegrity(database)
         try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
-        // The highest position counter among queued (1) and running (2) jobs.
-        let last = try Int64.fetchOne(
-          database,
-          sql: """
-            SELECT max(place & \(QueuePosition.orderMask)) FROM (
-              SELECT queue_order AS place FROM jobs INDEXED BY jobs_waiting WHERE status = 1
-              UNION ALL SELECT queue_order FROM jobs WHERE status = 2)
-            """)
         let instance = try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'instance'")
         let clock = try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'clock'")
         let lastEnd = try Int64.fetchOne(database, sql: "SELECT max(ended) FROM jobs WHERE status >= 3")
         return OpenedDatabase(
-          pool: pool, lock: lock, instance: instance ?? "", nextOrder: (last ?? 0) + 1,
+          pool: pool, lock: lock, instance: instance ?? "", nextOrder: try lastOrder(database) + 1,
           clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: ProcessTable.bootID())
       }
     } catch {

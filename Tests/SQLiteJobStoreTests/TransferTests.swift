@@ -54,6 +54,26 @@ struct TransferTests {
     }
   }
 
+  @Test(arguments: 0..<6)
+  func `positions continue after the highest counter of any runner and generation`(highest: Int) async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      for number in 0..<6 {
+        var record = JobRecord.queued(.sample("j\(number)", runner: "r\(number / 3)"))
+        record.position = QueuePosition.first(of: UInt64(number % 3)) + Int64(number == highest ? 100 : number + 1)
+        let job = IncomingJob(transfer: id(number), record: record, giver: giver)
+        try await store.keep([job])
+        _ = try await store.admit(job)
+      }
+      await fixture.close(store)
+      let again = try await fixture.open()
+      let next = JobRecord.queued(.sample("next"))
+      _ = try await again.create(next, output: nil)
+      #expect(try await again.record(next.job.id).position == 101)
+      await fixture.close(again)
+    }
+  }
+
   @Test("what its attempts wrote goes along, the last attempts first where it is much")
   func pieces() async throws {
     try await StoreFixture.with { fixture in
