@@ -226,8 +226,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   @inline(__always)
   func runOrExecute(_ body: @escaping @Sendable () -> Void) { if isCurrent { body() } else { execute(body) } }
 
-  /// Runs `body` in libuv's next iteration: after all I/O events of this one, and before the loop waits again. Repeated
-  /// calls therefore do not starve I/O. Call it on the loop.
+  /// Runs `body` after all callbacks of libuv's current phase, and before it next polls for I/O. Work that `body` defers
+  /// in turn runs after that poll, so repeated calls do not starve I/O. Call it on the loop.
   public func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
     preconditionCurrent()
     deferred.append(.body(body))
