@@ -44,12 +44,12 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-    .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
   ],
   targets: [
     .systemLibrary(name: "CLibUV", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
     .systemLibrary(name: "CJansson", pkgConfig: "jansson", providers: [.apt(["libjansson-dev"])]),
     .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+    .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
     .systemLibrary(name: "CSeccomp", pkgConfig: "libseccomp", providers: [.apt(["libseccomp-dev"])]),
     // Debian's package has no file for pkg-config.
     .systemLibrary(name: "CWslay", providers: [.apt(["libwslay-dev"])]),
@@ -115,8 +115,7 @@ let package = Package(
     .target(
       name: "SQLiteJobStore",
       dependencies: [
-        "EventLoop", "ExactText", "JobStoreSupport", "Supervisor", .product(name: "GRDB", package: "GRDB.swift"),
-        .product(name: "GRDBSQLite", package: "GRDB.swift"),
+        "CSQLite", "EventLoop", "ExactText", "JobStoreSupport", "Supervisor",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     .target(
@@ -231,14 +230,12 @@ let package = Package(
       name: "SQLiteJobStoreTests",
       dependencies: [
         "SQLiteJobStore", "JobStoreConformance", "JobStoreSupport", "Supervisor", "Gossip", "EventLoop", "TestKit",
-        .product(name: "GRDB", package: "GRDB.swift"),
       ],
       swiftSettings: swift),
     .testTarget(
       name: "SupervisorAPITests",
       dependencies: [
         "COpenSSL", "Dashboard", "SupervisorAPI", "SupervisorClient", "SQLiteJobStore", "TestKit", "TLSFixtures",
-        .product(name: "GRDB", package: "GRDB.swift"),
       ],
       resources: [.copy("Fixtures")], swiftSettings: swift),
     .testTarget(
@@ -253,7 +250,7 @@ let package = Package(
         "hero-supervisor", "Commands", "Configuration", "JobStoreConformance", "Node", "StoreTransfer",
         "PostgresJobStore", "PostgresServer",
         "SQLiteJobStore",
-        "SupervisorClient", "TestKit", "TLSFixtures", .product(name: "GRDB", package: "GRDB.swift"),
+        "SupervisorClient", "TestKit", "TLSFixtures",
       ],
       swiftSettings: swift),
   ],

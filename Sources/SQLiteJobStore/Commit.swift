@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -173,19 +172,7 @@ struct Commit: Sendable {
 
   /// Writes all changes in one transaction.
   /// - Returns: the jobs that were not created because they already exist.
-  func write(to database: Database) throws -> Set<JobID> {
-    // GRDB's `inTransaction` compiles both statements anew each time, which takes as long as writing a job.
-    try database.run("BEGIN IMMEDIATE")
-    do {
-      let existing = try apply(to: database)
-      try database.run("COMMIT")
-      return existing
-    } catch {
-      // SQLite rolls back by itself after some errors. Report the original error either way.
-      if database.isInsideTransaction { try? database.rollback() }
-      throw error
-    }
-  }
+  func write(to database: Database) throws -> Set<JobID> { try database.transaction { try apply(to: database) } }
 
   /// Like `write`, but inside the caller's transaction.
   func apply(to database: Database) throws -> Set<JobID> {
@@ -205,9 +192,9 @@ struct Commit: Sendable {
     let insertEvents: Statement
 
     init(_ database: Database) throws {
-      insert = try database.cachedStatement(sql: JobRow.insert)
-      update = try database.cachedStatement(sql: JobRow.update)
-      insertEvents = try database.cachedStatement(sql: JobRow.insertEvents)
+      insert = try database.statement(JobRow.insert)
+      update = try database.statement(JobRow.update)
+      insertEvents = try database.statement(JobRow.insertEvents)
     }
   }
 
@@ -228,7 +215,7 @@ struct Commit: Sendable {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))
       } else {
         try statements.insert.run(JobRow.insertValues(record, history: history, at: time))
-        if database.changesCount == 0 { return false }
+        if database.changedRows == 0 { return false }
       }
       if let output = change.output {
         if let values = JobRow.outputValues(record, output) { try database.run(JobRow.insertOutput, values) }
@@ -244,15 +231,15 @@ struct Commit: Sendable {
   private func write(_ change: RowChange, to database: Database) throws {
     switch change {
     case .save(let runner):
-      try database.execute(
-        sql: """
-          INSERT INTO runners (name, queue, is_stopped, epoch, new_owner) VALUES (?, ?, ?, ?, ?)
-          ON CONFLICT (name) DO UPDATE SET queue = excluded.queue, is_stopped = excluded.is_stopped,
-            epoch = excluded.epoch, new_owner = excluded.new_owner
-          """,
-        arguments: [
-          runner.name.rawValue, runner.queue.rawValue, runner.isStopped, Int64(clamping: runner.epoch),
-          runner.newOwner?.rawValue,
+      try database.run(
+        """
+        INSERT INTO runners (name, queue, is_stopped, epoch, new_owner) VALUES (?, ?, ?, ?, ?)
+        ON CONFLICT (name) DO UPDATE SET queue = excluded.queue, is_stopped = excluded.is_stopped,
+          epoch = excluded.epoch, new_owner = excluded.new_owner
+        """,
+        [
+          .text(runner.name.rawValue), .text(runner.queue.rawValue), .integer(runner.isStopped ? 1 : 0),
+          .integer(Int64(clamping: runner.epoch)), .text(runner.newOwner?.rawValue),
         ])
     case .forget(let name): try database.run("DELETE FROM runners WHERE name = ?", [.text(name.rawValue)])
     case .forgetReleased(let name):

@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import Supervisor
 import Synchronization
 
@@ -29,7 +28,7 @@ final class Connections: Sendable {
   func beginUse() { useCount.add(1, ordering: .relaxed) }
   func endUse() { if useCount.subtract(1, ordering: .relaxed).newValue == 0 { progress.resumeAll() } }
 
-  /// Reads on one of GRDB's reader connections, and answers on the loop.
+  /// Reads on a reader connection, and answers on the loop.
   func read<Value: Sendable>(
     _ body: @escaping @Sendable (Database) throws -> Value,
     _ answer: @escaping @Sendable (Result<Value, JobStoreError>) -> Void
@@ -52,8 +51,8 @@ final class Connections: Sendable {
     while let read = readers.withLock({ $0.begin() }) { onThreadPool(read) }
   }
 
-  /// Runs work on libuv's thread pool, whose threads exist from startup. GRDB's asynchronous calls may need a new
-  /// Dispatch thread, and if the system cannot create one, Dispatch blocks the calling thread, which is the loop's.
+  /// Runs work on libuv's thread pool, whose threads exist from startup, so it also runs while the process table is
+  /// full.
   private func onThreadPool(_ work: @escaping @Sendable () -> Void) {
     loop.submit {
       work()
@@ -63,23 +62,18 @@ final class Connections: Sendable {
 
   /// Runs work with exclusive use of the writer connection. The order of concurrent calls is unspecified.
   func write(_ work: @escaping @Sendable (Database) -> Void) {
-    onThreadPool { [pool] in pool.writeWithoutTransaction(work) }
+    onThreadPool { [pool] in pool.write(work) }
   }
 
   /// Like `write`, but waits for the result.
   func writing<Value: Sendable>(_ work: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
-    try await loop.blocking { [pool] in try pool.writeWithoutTransaction(work) }
+    try await loop.blocking { [pool] in try pool.write(work) }
   }
 
   /// Tries a test write, and returns why it failed, or `nil` if it succeeded.
   func probe() async -> String? {
     do {
-      try await writing { database in
-        try database.inTransaction(.immediate) {
-          try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('probe', lower(hex(randomblob(2048))))")
-          return .commit
-        }
-      }
+      try await writing { try $0.run("INSERT OR REPLACE INTO meta VALUES ('probe', lower(hex(randomblob(2048))))") }
       return nil
     } catch {
       return error.storeReason

@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -9,10 +8,8 @@ struct FinishedJobs: RowCount {
 
   /// Counts the finished jobs (`JobStatus.number` 3 and up) from an index.
   init(in database: Database) throws {
-    let rows = try Row.fetchCursor(
-      database, sql: "SELECT runner, status, count(*) AS count FROM jobs WHERE status >= 3 GROUP BY runner, status")
-    while let row = try rows.next() {
-      add(row["count"], RunnerName(trusted: row["runner"]), JobStatus(number: row["status"]))
+    try database.run("SELECT runner, status, count(*) FROM jobs WHERE status >= 3 GROUP BY runner, status") {
+      add(Int($0.int(2)!), RunnerName(trusted: $0.text(0)!), JobStatus(number: $0.int(1)!))
     }
   }
 

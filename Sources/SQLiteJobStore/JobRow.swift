@@ -1,17 +1,14 @@
-import Foundation
-import GRDB
 import JobStoreSupport
 import Supervisor
 
 /// Converts between job records and SQLite columns.
 ///
-/// GRDB passes text to SQLite as a C string, which ends at the first NUL, so client text is bound and read as bytes.
-/// Payload, environment and result are blobs; `caller_id` and `context_id`, which queries compare, are cast to text
-/// inside SQLite. Names (`Name`) and the kernel's boot ID cannot contain control characters.
+/// SQLite's text functions end at the first NUL, so client text is bound and read as bytes. Payload, environment and
+/// result are blobs; `caller_id` and `context_id`, which queries compare, are cast to text inside SQLite. Names (`Name`)
+/// and the kernel's boot ID cannot contain control characters.
 enum JobRow {
   /// A parameter that is bound as `bytes` and becomes text, whatever it contains.
   static let text = "CAST(? AS TEXT)"
-  static func bytes(_ text: String) -> Data { Data(text.utf8) }
 
   /// Inserts a job, unless its ID already exists.
   static let insert =
@@ -156,10 +153,13 @@ enum JobRow {
     ]
   }
 
-  /// Returns a query for a job's output. It finds no row if the output can be reconstructed from the result.
-  /// - Parameter job: an SQL expression for the job's `seq`.
-  static func output(of job: String) -> String {
-    "SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = \(job)"
+  /// Reads the output of a finished job; `nil` if the job has not ended, or if its result implies the output.
+  static func storedOutput(of record: JobRecord, in database: Database) throws -> JobOutput? {
+    guard record.status.isFinal else { return nil }
+    let sql = """
+      SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = (SELECT seq FROM jobs WHERE id = ?)
+      """
+    return try database.fetch(sql, [.text(record.job.id.rawValue)]) { JobOutput($0, at: 0, result: record.result) }.first
   }
 
   static let pieces = """
@@ -171,19 +171,7 @@ enum JobRow {
   static let select = "SELECT \(columns) FROM jobs WHERE id = ?"
   /// Returns the column list of a SELECT that reads these parts of a job.
   static func list(_ parts: JobParts) -> String { JobColumns.list(parts, bytes: "BLOB") }
-  static func record(_ row: some StoredRow) throws -> JobRecord {
+  static func record(_ row: Row) throws -> JobRecord {
     try JobRecord(row, environment: JobColumns.environment(row))
   }
-}
-
-extension Row: StoredRow {
-  public func text(_ column: Int) -> String? { self[column] }
-  public func encodedText(_ column: Int) -> String? {
-    (self[column] as Data?).map { String(decoding: $0, as: UTF8.self) }
-  }
-  public func data(_ column: Int) -> [UInt8]? { (self[column] as Data?).map { [UInt8]($0) } }
-  public func int(_ column: Int) -> Int64? { self[column] }
-  public func bool(_ column: Int) -> Bool? { self[column] }
-  public func double(_ column: Int) -> Double? { self[column] }
-  public func time(_ column: Int) -> Int64? { self[column] }
 }

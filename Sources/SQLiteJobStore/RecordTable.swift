@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -45,7 +44,7 @@ final class RecordTable {
   func beginBatch() -> [JobID] { reads.begin() }
 
   static func fetch(_ ids: [JobID], from database: Database) throws -> [RecordReads.Answer] {
-    let statement = try database.cachedStatement(sql: JobRow.select)
+    let statement = try database.statement(JobRow.select)
     return ids.map { id in
       // An unreadable record does not fail the others.
       var record: JobRecord?

@@ -1,4 +1,3 @@
-import GRDB
 import Logging
 import Synchronization
 
@@ -56,6 +55,6 @@ final class RetentionClock: Sendable {
   }
 
   static func save(_ clock: StoreClock, in database: Database) throws {
-    try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('clock', ?)", arguments: [clock.text])
+    try database.run("INSERT OR REPLACE INTO meta VALUES ('clock', ?)", [.text(clock.text)])
   }
 }

@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import JobStoreSupport
 import Logging
 import Supervisor
@@ -93,10 +92,12 @@ final class RetentionSweeper {
   private static func expired(excess: Int, before cutoff: Int64, in pool: DatabasePool) throws -> [FinishedJob] {
     // The final statuses are numbered from 3 (`JobStatus.number`).
     let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"
-    let jobs = try pool.read { try Row.fetchAll($0, sql: "\(sql) LIMIT \(batchSize)") }.map {
-      FinishedJob(
-        seq: $0["seq"], id: JobID(trusted: $0["id"]), runner: RunnerName(trusted: $0["runner"]),
-        status: JobStatus(number: $0["status"]), ended: $0["ended"])
+    let jobs = try pool.read { database in
+      try database.fetch("\(sql) LIMIT \(batchSize)") {
+        FinishedJob(
+          seq: $0.int(0)!, id: JobID(trusted: $0.text(1)!), runner: RunnerName(trusted: $0.text(3)!),
+          status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!)
+      }
     }
     return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
   }
@@ -104,19 +105,15 @@ final class RetentionSweeper {
   /// Deletes jobs that are still finished, and returns these.
   private static func delete(_ expired: [FinishedJob], from pool: DatabasePool) throws -> [FinishedJob] {
     guard !expired.isEmpty else { return [] }
-    return try pool.writeWithoutTransaction { database in
-      var deleted: [FinishedJob] = []
-      try database.inTransaction(.immediate) {
-        // A job may have been deleted and recreated since it was selected.
-        let statement = try database.cachedStatement(
-          sql: "DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
-        for job in expired {
-          try statement.execute(arguments: [job.seq, job.id.rawValue, job.ended])
-          if database.changesCount > 0 { deleted.append(job) }
+    return try pool.write { database in
+      // A job may have been deleted and recreated since it was selected.
+      let delete = try database.statement("DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
+      return try database.transaction {
+        try expired.filter { job in
+          try delete.run([.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)])
+          return database.changedRows > 0
         }
-        return .commit
       }
-      return deleted
     }
   }
 
@@ -125,11 +122,10 @@ final class RetentionSweeper {
     let limit = Int64(clamping: policy.events)
     while !connections.isClosed {
       let hasMore = try? await connections.writing { database in
-        try database.execute(
-          sql:
-            "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
-          arguments: [limit])
-        return database.changesCount == 5000
+        try database.run(
+          "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
+          [.integer(limit)])
+        return database.changedRows == 5000
       }
       guard hasMore == true else { return }
     }

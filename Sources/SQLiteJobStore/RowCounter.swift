@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import JobStoreSupport
 import Supervisor
 import Synchronization

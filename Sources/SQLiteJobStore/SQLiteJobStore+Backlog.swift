@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -11,8 +10,9 @@ struct WaitingJobs: RowCount {
 
   /// Counts the waiting jobs from their partial index.
   init(in database: Database) throws {
-    try database.cachedStatement(sql: "SELECT runner, count(*) \(SQLiteJobStore.waiting) GROUP BY runner")
-      .run { byRunner[RunnerName(trusted: $0.text(0)!)] = Int($0.int(1)!) }
+    try database.run("SELECT runner, count(*) \(SQLiteJobStore.waiting) GROUP BY runner") {
+      byRunner[RunnerName(trusted: $0.text(0)!)] = Int($0.int(1)!)
+    }
   }
 
   mutating func replace(_ before: JobRecord?, by after: JobRecord?) {
@@ -45,8 +45,8 @@ extension SQLiteJobStore {
     of runners: [RunnerName], before position: Int64, atMost limit: Int
   ) async throws(JobStoreError) -> Int {
     try await reading { database in
-      let statement = try database.cachedStatement(
-        sql: "SELECT count(*) FROM (SELECT 1 \(Self.waiting) AND runner = ? AND queue_order < ? LIMIT ?)")
+      let statement = try database.statement(
+        "SELECT count(*) FROM (SELECT 1 \(Self.waiting) AND runner = ? AND queue_order < ? LIMIT ?)")
       var count = 0
       for runner in runners {
         let rest = Int64(limit - count)

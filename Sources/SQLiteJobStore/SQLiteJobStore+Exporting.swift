@@ -1,6 +1,4 @@
 import EventLoop
-import Foundation
-import GRDB
 import Glibc
 import JobStoreSupport
 import Logging
@@ -22,13 +20,10 @@ extension SQLiteJobStore {
   private nonisolated static func openReadOnly(_ path: String) throws -> OpenedDatabase {
     guard access(path, R_OK) == 0 else { throw SQLiteJobStoreError.cannotOpen(String(cString: strerror(errno))) }
     do {
-      var configuration = GRDB.Configuration()
-      configuration.readonly = true
-      configuration.maximumReaderCount = 1
-      let pool = try DatabasePool(path: path, configuration: configuration)
+      let pool = try DatabasePool(path: path, isReadOnly: true)
       let instance = try pool.read { database in
         try Schema.check(database)
-        return try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'instance'")
+        return try database.text("SELECT value FROM meta WHERE key = 'instance'")
       }
       // The queue counter, clock and boot ID are placeholders: only writes need them.
       return OpenedDatabase(
@@ -55,28 +50,22 @@ extension SQLiteJobStore {
     if !position.place.isEmpty {
       filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))"
     }
-    let sql = "SELECT \(JobRow.columns) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
+    let sql = "SELECT \(JobRow.columns), \(order) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
     return try await reading { database in
       var jobs: [ExportedJob] = []
       var last = position.place
       var bytes = 0
-      let rows = try Row.fetchCursor(database, sql: sql, arguments: StatementArguments(position.place))
-      let outputs = try database.cachedStatement(sql: JobRow.output(of: "?"))
-      while let row = try rows.next() {
-        if jobs.count == limit || bytes > maximumBytes {
-          return ExportPage(jobs, of: part, isLastOfPart: false, lastPlace: last)
-        }
+      let isLast = try database.statement(sql).scan(position.place.map(BoundValue.integer)) { row in
+        if jobs.count == limit || bytes > maximumBytes { return false }
         let record = try JobRow.record(row)
-        var output: JobOutput?
-        if record.status.isFinal {
-          let stored = try Row.fetchOne(outputs, arguments: [row["seq"] as Int64])
-          output = stored.map { JobOutput($0, at: 0, result: record.result) } ?? JobOutput(impliedBy: record.result)
-        }
-        last = sortColumns.map { row[$0] }
+        let output = try JobRow.storedOutput(of: record, in: database)
+          ?? (record.status.isFinal ? JobOutput(impliedBy: record.result) : nil)
+        last = sortColumns.indices.map { row.int(JobColumns.count + $0)! }
         jobs.append(ExportedJob(record: record, output: output))
         bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
+        return true
       }
-      return ExportPage(jobs, of: part, isLastOfPart: true, lastPlace: last)
+      return ExportPage(jobs, of: part, isLastOfPart: isLast, lastPlace: last)
     }
   }
 }

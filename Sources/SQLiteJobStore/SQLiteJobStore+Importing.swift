@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -33,26 +32,21 @@ extension SQLiteJobStore {
   private nonisolated static func insertImported(
     _ jobs: [ExportedJob], firstOrder: Int64, at time: Int64, node: NodeName, in database: Database
   ) throws -> [Result<JobCreation, JobStoreError>] {
-    var results: [Result<JobCreation, JobStoreError>] = []
-    var commit = Commit(at: time)
-    try database.inTransaction(.immediate) {
-      let find = try database.cachedStatement(sql: JobRow.select)
-      for (number, job) in jobs.enumerated() {
+    try database.transaction {
+      try jobs.enumerated().map { number, job in
         let (record, id) = (job.record, job.record.job.id)
-        if let present = try Row.fetchOne(find, arguments: [id.rawValue]).map(JobRow.record) {
-          results.append(present.job == record.job ? .success(.existed(present)) : .failure(.conflict(id)))
-          continue
+        if let present = try database.fetch(JobRow.select, [.text(id.rawValue)], JobRow.record).first {
+          return present.job == record.job ? .success(.existed(present)) : .failure(.conflict(id))
         }
         var created = record
         created.position = record.status == .queued ? firstOrder + Int64(number) : nil
         var change = JobChange(id: id, exists: false, record: created, output: job.output, job: created.job)
         change.events = JobEvent.creation(of: created, at: node)
+        var commit = Commit(at: time)
         commit.changes = [change]
         _ = try commit.apply(to: database)
-        results.append(.success(.created(created)))
+        return .success(.created(created))
       }
-      return .commit
     }
-    return results
   }
 }

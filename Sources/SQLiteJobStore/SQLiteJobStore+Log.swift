@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -13,27 +12,24 @@ extension SQLiteJobStore {
 
   public func histories(_ ids: [JobID]) async throws(JobStoreError) -> [String?] {
     try await reading { database in
-      let statement = try database.cachedStatement(sql: "SELECT history FROM jobs WHERE id = ?")
-      return try ids.map { try String.fetchOne(statement, arguments: [$0.rawValue]) }
+      try ids.map { try database.text("SELECT history FROM jobs WHERE id = ?", [.text($0.rawValue)]) }
     }
   }
 
   public func pieces(of id: JobID, atMost bytes: Int) async throws(JobStoreError) -> [AttemptPiece] {
     try await reading { database in
-      let rows = try Row.fetchCursor(
-        database,
-        sql: """
-          SELECT stdout, stderr, stdout_dropped, stderr_dropped, attempt, number FROM pieces
-          WHERE job = (SELECT seq FROM jobs WHERE id = ?) ORDER BY attempt DESC, number
-          """, arguments: [id.rawValue])
+      let sql = """
+        SELECT stdout, stderr, stdout_dropped, stderr_dropped, attempt, number FROM pieces
+        WHERE job = (SELECT seq FROM jobs WHERE id = ?) ORDER BY attempt DESC, number
+        """
       var (pieces, size) = ([AttemptPiece](), 0)
-      while let row = try rows.next() {
-        // The output starts at column 0; columns 4 and 5 are the attempt and the piece's number.
-        let output = JobOutput(row, at: 0, result: nil)
+      try database.statement(sql).scan([.text(id.rawValue)]) { row in
+        let (output, attempt, number) = (JobOutput(row, at: 0, result: nil), Int(row.int(4)!), Int(row.int(5)!))
         size += output.stdout.count + output.stderr.count
         // Stop only between attempts, so that no attempt's output is cut.
-        if size > bytes, let last = pieces.last, last.attempt != row[4] { break }
-        pieces.append(AttemptPiece(attempt: row[4], piece: OutputPiece(number: row[5], output: output)))
+        if size > bytes, let last = pieces.last, last.attempt != attempt { return false }
+        pieces.append(AttemptPiece(attempt: attempt, piece: OutputPiece(number: number, output: output)))
+        return true
       }
       return pieces
     }
@@ -44,49 +40,47 @@ extension SQLiteJobStore {
   ) async throws(JobStoreError) -> LogPage {
     guard node == options.node else { return LogPage(events: [], last: 0, isFull: false) }
     return try await reading { database in
-      let first = try Int64.fetchOne(database, sql: "SELECT min(seq) FROM log") ?? 1
-      let last = try Int64.fetchOne(database, sql: "SELECT max(seq) FROM log") ?? 0
+      let first = try database.int("SELECT min(seq) FROM log") ?? 1
+      let last = try database.int("SELECT max(seq) FROM log") ?? 0
       let start: Int64 =
         switch place {
         case .after(let position): position
         case .end: max(first - 1, last - Int64(limit))
         case .since(let time):
-          try Int64.fetchOne(
-            database, sql: "SELECT seq FROM log WHERE at < ? ORDER BY seq DESC LIMIT 1", arguments: [time.milliseconds])
+          try database.int("SELECT seq FROM log WHERE at < ? ORDER BY seq DESC LIMIT 1", [.integer(time.milliseconds)])
             ?? first - 1
         }
       let (condition, arguments) = Self.condition(filter)
-      let rows = try Row.fetchAll(
-        database,
-        sql: """
-          SELECT seq, job, runner, caller_id, events, trace FROM log WHERE seq > ?\(condition) ORDER BY seq LIMIT \(limit)
-          """, arguments: [start] + arguments)
+      let rows = try database.fetch(
+        "SELECT seq, job, runner, caller_id, events, trace FROM log WHERE seq > ?\(condition) ORDER BY seq LIMIT \(limit)",
+        [.integer(start)] + arguments
+      ) { (position: $0.int(0)!, events: LoggedEvent.list($0)) }
       // Unless the page is full, nothing after its last row matches.
       let isFull = rows.count == limit
       return LogPage(
-        events: rows.flatMap { LoggedEvent.list($0) }, last: isFull ? rows.last![0] : max(start, last), isFull: isFull,
+        events: rows.flatMap(\.events), last: isFull ? rows.last!.position : max(start, last), isFull: isFull,
         oldest: start < first - 1 ? first - 1 : nil)
     }
   }
 
   /// Returns the SQL conditions for `filter` and their arguments.
-  private nonisolated static func condition(_ filter: EventFilter) -> (sql: String, StatementArguments) {
+  private nonisolated static func condition(_ filter: EventFilter) -> (sql: String, [BoundValue]) {
     var sql = ""
-    var arguments = StatementArguments()
-    func add(_ condition: String, _ values: [any DatabaseValueConvertible]) {
+    var arguments: [BoundValue] = []
+    func add(_ condition: String, _ values: [BoundValue]) {
       sql += " AND \(condition)"
-      arguments += StatementArguments(values)
+      arguments += values
     }
-    if let job = filter.job { add("job = ?", [job.rawValue]) }
-    if let caller = filter.callerID { add("caller_id = \(JobRow.text)", [JobRow.bytes(caller)]) }
+    if let job = filter.job { add("job = ?", [.text(job.rawValue)]) }
+    if let caller = filter.callerID { add("caller_id = \(JobRow.text)", [.bytes(caller)]) }
     // For an API key with very many runners, read all events and let the caller filter them.
     if let runners = filter.runners, runners.count <= 1000 {
-      add("runner IN (\(runners.map { _ in "?" }.joined(separator: ", ")))", runners.map(\.rawValue))
+      add("runner IN (\(runners.map { _ in "?" }.joined(separator: ", ")))", runners.map { .text($0.rawValue) })
     }
     // An event's kind stands between tabs in its stored line (`JobEvent.text`).
     if let kinds = filter.kinds {
       add(
-        "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))", kinds.map { "\t\($0.rawValue)\t" })
+        "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))", kinds.map { .text("\t\($0.rawValue)\t") })
     }
     return (sql, arguments)
   }

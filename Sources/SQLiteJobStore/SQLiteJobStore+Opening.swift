@@ -1,6 +1,5 @@
+import CSQLite
 import EventLoop
-import Foundation
-import GRDB
 import Glibc
 import Logging
 import Supervisor
@@ -22,11 +21,8 @@ struct OpenedDatabase: Sendable {
 }
 
 extension SQLiteJobStore {
-  /// SQLite's busy timeout. A reader, even one of this node, briefly takes the write lock to reread the WAL index
-  /// header if it catches a writer updating it. An operator may also have the file open.
-  private static let busyTimeoutSeconds = 1.0
   /// The largest file that gets a `PRAGMA quick_check` after a crash. The check reads the whole file.
-  private static let maximumCheckedBytes = 64 << 20
+  private static let maximumCheckedBytes: Int64 = 64 << 20
 
   /// Opens or creates the file, locks it against other nodes, migrates it and starts retention.
   /// - Throws: `SQLiteJobStoreError`.
@@ -56,7 +52,7 @@ extension SQLiteJobStore {
           FROM tails WHERE place NOT NULL)
       SELECT max(place & \(mask)) FROM (SELECT place FROM tails UNION ALL SELECT queue_order FROM jobs WHERE status = 2)
       """
-    return try Int64.fetchOne(database, sql: sql) ?? 0
+    return try database.int(sql) ?? 0
   }
 
   private nonisolated static func open(_ path: String) throws -> OpenedDatabase {
@@ -69,22 +65,18 @@ extension SQLiteJobStore {
     }
     do {
       makePrivate(path)
-      var configuration = GRDB.Configuration()
-      configuration.maximumReaderCount = Readers.count
-      configuration.busyMode = .timeout(busyTimeoutSeconds)
-      configuration.prepareDatabase { database in
-        // 512 KiB of page cache per connection is enough, because `RecordCache` holds the hot records.
-        try database.execute(sql: "PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY")
-      }
-      let pool = try DatabasePool(path: path, configuration: configuration)
-      return try pool.writeWithoutTransaction { database in
-        try database.execute(sql: "PRAGMA synchronous = FULL")
+      let pool = try DatabasePool(path: path)
+      return try pool.write { database in
+        guard try database.text("PRAGMA journal_mode = WAL") == "wal" else {
+          throw SQLiteJobStoreError.cannotOpen("its file system does not support SQLite's write-ahead log")
+        }
+        try database.execute("PRAGMA synchronous = FULL")
         try Schema.migrate(database)
         try checkIntegrity(database)
-        try database.execute(sql: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
-        let instance = try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'instance'")
-        let clock = try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'clock'")
-        let lastEnd = try Int64.fetchOne(database, sql: "SELECT max(ended) FROM jobs WHERE status >= 3")
+        try database.run("INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
+        let instance = try database.text("SELECT value FROM meta WHERE key = 'instance'")
+        let clock = try database.text("SELECT value FROM meta WHERE key = 'clock'")
+        let lastEnd = try database.int("SELECT max(ended) FROM jobs WHERE status >= 3")
         return OpenedDatabase(
           pool: pool, lock: lock, instance: instance ?? "", nextOrder: try lastOrder(database) + 1,
           clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: ProcessTable.bootID())
@@ -98,9 +90,9 @@ extension SQLiteJobStore {
   /// Maps an SQLite error to `SQLiteJobStoreError`; other errors pass through.
   nonisolated static func openingError(_ error: any Error) -> any Error {
     guard let failure = error as? DatabaseError else { return error }
-    return switch failure.resultCode {
-    case .SQLITE_NOTADB: SQLiteJobStoreError.foreignFile
-    case .SQLITE_CORRUPT: SQLiteJobStoreError.corrupt(failure.message ?? "SQLite cannot read it")
+    return switch failure.code {
+    case SQLITE_NOTADB: SQLiteJobStoreError.foreignFile
+    case SQLITE_CORRUPT: SQLiteJobStoreError.corrupt(failure.message)
     default: SQLiteJobStoreError.cannotOpen(failure.storeReason)
     }
   }
@@ -116,11 +108,11 @@ extension SQLiteJobStore {
 
   /// Checks the file's integrity, unless it was closed cleanly or exceeds `maximumCheckedBytes`.
   private nonisolated static func checkIntegrity(_ database: Database) throws {
-    guard try String.fetchOne(database, sql: "SELECT value FROM meta WHERE key = 'is_open'") != nil else { return }
-    let pages = try Int.fetchOne(database, sql: "PRAGMA page_count") ?? 0
-    let size = try Int.fetchOne(database, sql: "PRAGMA page_size") ?? 0
+    guard try database.text("SELECT value FROM meta WHERE key = 'is_open'") != nil else { return }
+    let pages = try database.int("PRAGMA page_count") ?? 0
+    let size = try database.int("PRAGMA page_size") ?? 0
     guard pages * size <= maximumCheckedBytes else { return }
-    let finding = try String.fetchOne(database, sql: "PRAGMA quick_check(1)")
+    let finding = try database.text("PRAGMA quick_check(1)")
     if let finding, finding != "ok" { throw SQLiteJobStoreError.corrupt(finding) }
   }
 }

@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreSupport
 import Supervisor
 
@@ -10,15 +9,15 @@ extension SQLiteJobStore {
     let attempt = attempt ?? record.attempt
     return try await reading { database in
       if record.status.isFinal, attempt == record.attempt {
-        let row = try Row.fetchOne(
-          database, sql: JobRow.output(of: "(SELECT seq FROM jobs WHERE id = ?)"), arguments: [id.rawValue])
-        if let row { return JobOutput(row, at: 0, result: record.result) }
+        if let output = try JobRow.storedOutput(of: record, in: database) { return output }
         if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
       }
-      let pieces = try Row.fetchAll(database, sql: JobRow.pieces, arguments: [id.rawValue, attempt])
+      let pieces = try database.fetch(JobRow.pieces, [.text(id.rawValue), .integer(Int64(attempt))]) {
+        JobOutput($0, at: 0, result: nil)
+      }
       // A remote worker may have reported only a result.
       if pieces.isEmpty, attempt == record.attempt { return JobOutput(impliedBy: record.result) }
-      return JobOutput(pieces: pieces.map { JobOutput($0, at: 0, result: nil) })
+      return JobOutput(pieces: pieces)
     }
   }
 
@@ -33,14 +32,14 @@ extension SQLiteJobStore {
       guard isHolding || key.seconds > 0 else { return nil }
       return """
         SELECT id FROM jobs WHERE \(Schema.firstOption) = ?1 AND \(Schema.hasUniqueKey) AND status = \(status.number)
-        AND +runner = ?2 AND id <> ?3\(isHolding ? "" : " AND created_at > \(windowStart.milliseconds)")
+        AND +runner = ?2 AND id <> ?4\(isHolding ? "" : " AND created_at > ?3")
         """
     }
     guard !subqueries.isEmpty else { return nil }
     return try await reading { database in
-      try String.fetchOne(
-        database, sql: subqueries.joined(separator: " UNION ALL ") + " LIMIT 1",
-        arguments: [key.word, runner.rawValue, id.rawValue]
+      try database.text(
+        subqueries.joined(separator: " UNION ALL ") + " LIMIT 1",
+        [.text(key.word), .text(runner.rawValue), .integer(windowStart.milliseconds), .text(id.rawValue)]
       ).map { JobID(trusted: $0) }
     }
   }
@@ -60,9 +59,7 @@ extension SQLiteJobStore {
 
   public func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner] {
     try await reading { database in
-      try Row.fetchAll(
-        database, sql: "SELECT name, queue, is_stopped, epoch, new_owner FROM runners ORDER BY seq"
-      ).map { row in
+      try database.fetch("SELECT name, queue, is_stopped, epoch, new_owner FROM runners ORDER BY seq") { row in
         var runner = RegisteredRunner(row)
         runner.newOwner = row.text(4).map { NodeName(trusted: $0) }
         return runner
@@ -76,24 +73,22 @@ extension SQLiteJobStore {
       var jobs: [JobRecord] = []
       var positions: [String] = []
       var bytes = 0
-      let rows = try Row.fetchCursor(database, sql: sql, arguments: arguments)
-      while let row = try rows.next() {
-        if jobs.count == query.limit || (bytes > query.maximumBytes && !jobs.isEmpty) {
-          return JobPage(jobs: jobs, positions: positions, isLast: false)
-        }
+      let isLast = try database.statement(sql).scan(arguments) { row in
+        if jobs.count == query.limit || (bytes > query.maximumBytes && !jobs.isEmpty) { return false }
         let record = try JobRow.record(row)
         jobs.append(record)
         positions.append(JobColumns.cursor(row))
         bytes += record.approximateBytes
+        return true
       }
-      return JobPage(jobs: jobs, positions: positions, isLast: true)
+      return JobPage(jobs: jobs, positions: positions, isLast: isLast)
     }
   }
 
-  static func statement(_ query: JobQuery) throws(JobStoreError) -> (sql: String, StatementArguments) {
+  static func statement(_ query: JobQuery) throws(JobStoreError) -> (sql: String, [BoundValue]) {
     var conditions: [String] = []
-    var arguments: [(any DatabaseValueConvertible)?] = []
-    func add(_ condition: String, _ value: (any DatabaseValueConvertible)?) {
+    var arguments: [BoundValue] = []
+    func add(_ condition: String, _ value: BoundValue?) {
       guard let value else { return }
       conditions.append(condition)
       arguments.append(value)
@@ -102,39 +97,39 @@ extension SQLiteJobStore {
     // For an API key limited to some runners, `+` disables the caller and context indexes, which would scan other
     // runners' jobs.
     let indexSuppressor = query.runners == nil ? "" : "+"
-    add("\(indexSuppressor)caller_id = \(JobRow.text)", query.callerID.map(JobRow.bytes))
-    add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(JobRow.bytes))
+    add("\(indexSuppressor)caller_id = \(JobRow.text)", query.callerID.map(BoundValue.bytes))
+    add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(BoundValue.bytes))
     let coversAllRunners = runners == nil && query.runners == nil
     // Each status gets a subquery. An empty list stands for one subquery without a status condition.
     let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && coversAllRunners ? [] : JobStatus.allCases)
-    add("attempt >= ?", query.minimumAttempts)
-    add("created_at >= ?", query.createdFrom?.milliseconds)
-    add("created_at < ?", query.createdBefore?.milliseconds)
+    add("attempt >= ?", query.minimumAttempts.map { .integer(Int64($0)) })
+    add("created_at >= ?", query.createdFrom.map { .integer($0.milliseconds) })
+    add("created_at < ?", query.createdBefore.map { .integer($0.milliseconds) })
     if let cursor = try query.cursor.map({ (text) throws(JobStoreError) in try JobCursor(text) }) {
       conditions.append("(created_at, seq) < (?, ?)")
-      arguments += [cursor.createdAt.milliseconds, cursor.seq]
+      arguments += [.integer(cursor.createdAt.milliseconds), .integer(cursor.seq)]
     }
     if runners == nil, let many = query.runners {
       return (
         queryOfManyRunners(many.count, statuses, conditions, query),
-        StatementArguments(many.sorted().map(\.rawValue) + arguments)
+        many.sorted().map { .text($0.rawValue) } + arguments
       )
     }
     // Each subquery reads an index in sort order, and SQLite merges them as it goes.
     let columns = JobRow.list(query.parts)
     var parts: [String] = []
-    var values: [(any DatabaseValueConvertible)?] = []
+    var values: [BoundValue] = []
     for runner in runners.map({ $0.map(Optional.some) }) ?? [nil] {
       for status in statuses.isEmpty ? [nil] : statuses.map(Optional.some) {
         let own = [runner.map { _ in "runner = ?" }, status.map { "status = \($0.number)" }].compactMap(\.self)
         let filter = (conditions + own).joined(separator: " AND ")
         parts.append("SELECT \(columns) FROM jobs" + (filter.isEmpty ? "" : " WHERE \(filter)"))
         values += arguments
-        if let runner { values.append(runner.rawValue) }
+        if let runner { values.append(.text(runner.rawValue)) }
       }
     }
     let sql = parts.joined(separator: " UNION ALL ") + " ORDER BY created_at DESC, seq DESC LIMIT \(query.limit + 1)"
-    return (sql, StatementArguments(values))
+    return (sql, values)
   }
 
   /// Builds the query for more runners than can be merged. It takes the newest jobs of each runner and status from the

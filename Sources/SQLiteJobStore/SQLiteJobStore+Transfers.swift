@@ -1,4 +1,4 @@
-import GRDB
+import JobStoreSupport
 import Supervisor
 
 // Jobs that come from other nodes' stores, or go there.
@@ -30,16 +30,15 @@ extension SQLiteJobStore: EmbeddedJobStore {
 
   public func transfers() async throws(JobStoreError) -> (incoming: [IncomingJob], moved: [MovedJob]) {
     try await reading { database in
-      let incoming = try Row.fetchAll(database, sql: "SELECT \(JobRow.columns), transfer, giver, history FROM incoming")
-        .map {
-          try IncomingJob(
-            transfer: TransferID(trusted: $0["transfer"]), record: JobRow.record($0),
-            giver: NodeName(trusted: $0["giver"]), history: $0["history"] ?? "")
-        }
-      let moved = try Row.fetchAll(database, sql: "SELECT transfer, id, runner, receiver FROM moved").map {
+      let incoming = try database.fetch("SELECT \(JobRow.columns), transfer, giver, history FROM incoming") {
+        try IncomingJob(
+          transfer: TransferID(trusted: $0.text(JobColumns.count)!), record: JobRow.record($0),
+          giver: NodeName(trusted: $0.text(JobColumns.count + 1)!), history: $0.text(JobColumns.count + 2) ?? "")
+      }
+      let moved = try database.fetch("SELECT transfer, id, runner, receiver FROM moved") {
         MovedJob(
-          transfer: TransferID(trusted: $0["transfer"]), job: JobID(trusted: $0["id"]),
-          runner: RunnerName(trusted: $0["runner"]), receiver: NodeName(trusted: $0["receiver"]))
+          transfer: TransferID(trusted: $0.text(0)!), job: JobID(trusted: $0.text(1)!),
+          runner: RunnerName(trusted: $0.text(2)!), receiver: NodeName(trusted: $0.text(3)!))
       }
       return (incoming, moved)
     }

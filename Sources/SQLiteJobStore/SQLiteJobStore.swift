@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import JobStoreSupport
 import Logging
 import Supervisor
@@ -119,21 +118,15 @@ public actor SQLiteJobStore: JobStore {
     let pool = connections.pool
     let isWritable = lock != nil
     let clock = clock.read()
-    do {
-      try await loop.blocking {
-        guard isWritable else { return try pool.close() }
-        // On a full disk the file stays marked as open, which only costs an integrity check at the next start.
-        pool.writeWithoutTransaction { database in
-          try? RetentionClock.save(clock, in: database)
-          try? database.execute(sql: "DELETE FROM meta WHERE key = 'is_open'")
-          try? database.execute(sql: "PRAGMA wal_checkpoint(TRUNCATE)")
-        }
-        // The last connection to close removes the WAL, but only if it can write.
-        pool.invalidateReadOnlyConnections()
-        try pool.close()
+    try? await loop.blocking {
+      defer { pool.close() }
+      guard isWritable else { return }
+      // On a full disk the file stays marked as open, which only costs an integrity check at the next start.
+      pool.write { database in
+        try? RetentionClock.save(clock, in: database)
+        try? database.run("DELETE FROM meta WHERE key = 'is_open'")
+        try? database.run("PRAGMA wal_checkpoint(TRUNCATE)")
       }
-    } catch {
-      logger.error("cannot close the store", metadata: ["reason": "\(error.storeReason)"])
     }
     lock?.release()
   }

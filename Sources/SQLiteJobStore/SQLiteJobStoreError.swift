@@ -1,4 +1,4 @@
-import GRDB
+import CSQLite
 
 /// Why a store cannot be opened. The descriptions tell the operator what to do.
 public enum SQLiteJobStoreError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -35,12 +35,12 @@ extension Error {
   /// SQLite's error in words for an operator.
   var storeReason: String {
     guard let error = self as? DatabaseError else { return "\(self)" }
-    return switch error.resultCode {
-    case .SQLITE_FULL: "the disk is full"
-    case .SQLITE_READONLY, .SQLITE_CANTOPEN, .SQLITE_PERM: "the data directory cannot be written"
-    case .SQLITE_IOERR: "the disk reports an input/output error"
-    case .SQLITE_CORRUPT, .SQLITE_NOTADB: "the database file is damaged"
-    default: error.message ?? "SQLite error \(error.resultCode.rawValue)"
+    return switch error.code {
+    case SQLITE_FULL: "the disk is full"
+    case SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_PERM: "the data directory cannot be written"
+    case SQLITE_IOERR: "the disk reports an input/output error"
+    case SQLITE_CORRUPT, SQLITE_NOTADB: "the database file is damaged"
+    default: error.message
     }
   }
 }

@@ -1,5 +1,3 @@
-import GRDB
-
 /// The tables, as an append-only list of migrations. `PRAGMA user_version` counts those applied.
 ///
 /// `seq` is the creation order. `queue_order` is the enqueue order (`QueuePosition`, with a counter in the low bits); a
@@ -10,7 +8,7 @@ import GRDB
 /// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
 enum Schema {
   /// "Hero" in ASCII, by which this program and file(1) recognize the file.
-  static let applicationID = 0x4865_726F
+  static let applicationID: Int64 = 0x4865_726F
 
   /// The first word of a job's options, which is its unique key where it has one.
   static let firstOption = "substr(options, 1, instr(options || ' ', ' ') - 1)"
@@ -189,10 +187,9 @@ enum Schema {
   static func migrate(_ database: Database) throws {
     let version = try version(of: database)
     guard version < migrations.count else { return }
-    try database.inTransaction(.immediate) {
-      for migration in migrations[version...] { try database.execute(sql: migration) }
-      try database.execute(sql: "PRAGMA application_id = \(applicationID); PRAGMA user_version = \(migrations.count)")
-      return .commit
+    try database.transaction {
+      for migration in migrations[version...] { try database.execute(migration) }
+      try database.execute("PRAGMA application_id = \(applicationID); PRAGMA user_version = \(migrations.count)")
     }
   }
 
@@ -206,9 +203,9 @@ enum Schema {
 
   /// Returns the number of migrations applied; 0 for an empty file.
   private static func version(of database: Database) throws -> Int {
-    let application = try Int.fetchOne(database, sql: "PRAGMA application_id") ?? 0
-    let version = try Int.fetchOne(database, sql: "PRAGMA user_version") ?? 0
-    let isEmpty = try Int.fetchOne(database, sql: "SELECT count(*) FROM sqlite_master") == 0
+    let application = try database.int("PRAGMA application_id") ?? 0
+    let version = Int(try database.int("PRAGMA user_version") ?? 0)
+    let isEmpty = try database.int("SELECT count(*) FROM sqlite_master") == 0
     guard application == applicationID || (isEmpty && application == 0) else { throw SQLiteJobStoreError.foreignFile }
     guard version <= migrations.count else {
       throw SQLiteJobStoreError.newerVersion(found: version, known: migrations.count)

@@ -1,8 +1,9 @@
 import Foundation
-import GRDB
 import JSONRPC
 import PostgresServer
 import Testing
+
+@testable import SQLiteJobStore
 
 /// What jobs wrote outlives the node on which they ran.
 @Suite("Output of a killed node", .serialized, .timeLimit(.minutes(5)))
@@ -26,8 +27,8 @@ struct KeptOutputTests {
             query.replacing("pieces", with: "hero_pieces"), database: String(database))
             != "0"
         }
-        let queue = try DatabaseQueue(path: "\(scene.dataDirectory("n1"))/jobs.db")
-        return try await queue.read { try Int.fetchOne($0, sql: query) } ?? 0 > 0
+        let file = try Database(path: "\(scene.dataDirectory("n1"))/jobs.db")
+        return try file.int(query) ?? 0 > 0
       }
       _ = scene.write("", to: "runs.gate")
       await scene.kill("n1")

@@ -1,9 +1,10 @@
 import Foundation
-import GRDB
 import JSONRPC
 import PostgresServer
 import SupervisorClient
 import Testing
+
+@testable import SQLiteJobStore
 
 /// What nodes of earlier versions left when they were killed in the middle of their work (`Tests/OldData/make`), opened by
 /// this one.
@@ -33,8 +34,7 @@ struct OldDataTests {
   }
 
   private func edit(_ name: String, _ sql: String, _ scene: ClusterScene) async throws {
-    let queue = try DatabaseQueue(path: "\(scene.dataDirectory(name))/jobs.db")
-    try await queue.write { try $0.execute(sql: sql) }
+    try Database(path: "\(scene.dataDirectory(name))/jobs.db").execute(sql)
     try queue.close()
   }
 

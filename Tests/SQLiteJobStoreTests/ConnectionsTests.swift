@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import Supervisor
 import Synchronization
 import Testing
@@ -12,9 +11,9 @@ struct ConnectionsTests {
     try await StoreFixture.with { fixture in
       let connections = Connections(try await fixture.open().pool, on: fixture.loop)
       await Task(executorPreference: fixture.loop) {
-        let answers = Mutex<Set<Int?>>([])
+        let answers = Mutex<Set<Int64?>>([])
         for sql in ["nonsense", "SELECT 1", "SELECT 2"] {
-          let read = { @Sendable (database: Database) in try Int.fetchOne(database, sql: sql) }
+          let read = { @Sendable (database: Database) in try database.int(sql) }
           connections.read(read) { result in answers.withLock { _ = $0.insert(try? result.get()) } }
         }
         #expect(connections.uses == 3)

@@ -1,5 +1,4 @@
 import Foundation
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Testing
@@ -33,7 +32,7 @@ struct DamageTests {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
       try await fill(store)
-      try await store.pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+      try store.pool.write { try $0.run("PRAGMA wal_checkpoint(TRUNCATE)") }
       try await fixture.crashed { path in
         try overwrite(path, with: byte)
         let refusal = await fixture.refusal(path: path)
@@ -56,7 +55,7 @@ struct DamageTests {
       let store = try await fixture.open()
       // Ended jobs, of whose rows nothing is read before somebody asks for them.
       try await fill(store, .completed)
-      try await store.pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+      try store.pool.write { try $0.run("PRAGMA wal_checkpoint(TRUNCATE)") }
       try await fixture.crashed { path in
         try damagePayloads(path)
         guard case .corrupt? = await fixture.refusal(path: path) else {
@@ -64,7 +63,7 @@ struct DamageTests {
           return
         }
         // Without the mark of a crash the same file opens: the check is what has found it.
-        try await DatabaseQueue(path: path).write { try $0.execute(sql: "DELETE FROM meta WHERE key = 'is_open'") }
+        try await edit(path, "DELETE FROM meta WHERE key = 'is_open'")
         #expect(await fixture.refusal(path: path) == nil)
       }
     }
@@ -75,7 +74,7 @@ struct DamageTests {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
       try await fill(store)
-      try await store.pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+      try store.pool.write { try $0.run("PRAGMA wal_checkpoint(TRUNCATE)") }
       try await fixture.crashed { path in
         let size = try Data(contentsOf: URL(fileURLWithPath: path)).count
         #expect(truncate(path, size / 2 / 4096 * 4096) == 0)

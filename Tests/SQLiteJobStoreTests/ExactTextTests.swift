@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Testing
@@ -61,8 +60,8 @@ struct ExactTextTests {
           query.createdBefore = .at(1)
           query.cursor = "1-1"
           let (sql, arguments) = try SQLiteJobStore.statement(query)
-          let plan = try await store.pool.read {
-            try Row.fetchAll($0, sql: "EXPLAIN QUERY PLAN \(sql)", arguments: arguments).map { $0["detail"] as String }
+          let plan = try store.pool.read {
+            try $0.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! }
           }
           let reads = plan.filter { $0.contains("SCAN") || $0.contains("SEARCH") }
           #expect(!reads.isEmpty && reads.allSatisfy { $0.contains("SEARCH jobs USING INDEX jobs_by_\(index)") })
@@ -81,8 +80,8 @@ struct ExactTextTests {
       for caller in [nil, "a"] {
         query.callerID = caller
         let (sql, arguments) = try SQLiteJobStore.statement(query)
-        let plan = try await store.pool.read {
-          try Row.fetchAll($0, sql: "EXPLAIN QUERY PLAN \(sql)", arguments: arguments).map { $0["detail"] as String }
+        let plan = try store.pool.read {
+          try $0.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! }
         }
         // Rows by their number are those that the index of the runners has found.
         let reads = plan.filter { $0.contains("jobs") && !$0.contains("INTEGER PRIMARY KEY") }

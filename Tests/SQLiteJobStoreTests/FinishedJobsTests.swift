@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Testing
@@ -7,7 +6,7 @@ import Testing
 
 struct FinishedJobsTests {
   @Test func `a job counts from its end until it is retried`() throws {
-    var finished = try DatabaseQueue().inDatabase { database in
+    var finished = try DatabasePool(path: ":memory:").write { database in
       try Schema.migrate(database)
       return try FinishedJobs(in: database)
     }

@@ -1,5 +1,4 @@
 import Foundation
-import GRDB
 import JobStoreConformance
 import Supervisor
 import TestKit
@@ -216,7 +215,7 @@ struct FullDiskTests {
   }
 
   private func expectWhole(_ store: SQLiteJobStore) async throws {
-    let finding = try await store.pool.read { try String.fetchOne($0, sql: "PRAGMA integrity_check") }
+    let finding = try store.pool.read { try $0.text("PRAGMA integrity_check") }
     #expect(finding == "ok")
   }
 }

@@ -1,5 +1,4 @@
 import Foundation
-import GRDB
 import JobStoreConformance
 import JobStoreSupport
 import Supervisor
@@ -17,15 +16,12 @@ struct OpeningTests {
   func lockedForAMoment() async throws {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
-      var patient = GRDB.Configuration()
-      patient.busyMode = .timeout(10)
-      let beside = try DatabaseQueue(path: fixture.path, configuration: patient)
+      let beside = try Database(path: fixture.path, busyTimeout: .seconds(10))
       let (isLocked, locked) = AsyncStream.makeStream(of: Void.self)
-      async let lock: Void = beside.writeWithoutTransaction { database in
-        try database.inTransaction(.immediate) {
+      async let lock: Void = fixture.loop.blocking {
+        try beside.transaction {
           locked.yield()
           usleep(50_000)
-          return .commit
         }
       }
       _ = await isLocked.first { true }
@@ -149,13 +145,13 @@ struct OpeningTests {
       await expect(.closed) { _ = try await store.query(JobQuery()) }
       await expect(.closed) { _ = try await store.create(.queued(.sample("other"))) }
       // The first thing that closing does to the file is to take its mark away; by then no read is under way.
-      let beside = try DatabaseQueue(path: fixture.path)
+      let beside = try Database(path: fixture.path)
       var marks = 0
       for _ in 0..<100 {
-        marks += try await beside.read { try Int.fetchOne($0, sql: "SELECT count(*) FROM meta WHERE key = 'is_open'")! }
+        marks += Int(try beside.int("SELECT count(*) FROM meta WHERE key = 'is_open'")!)
       }
       #expect(marks == 100)
-      try beside.close()
+      beside.close()
       for _ in busy { gate.signal() }
       await closing.value
       for (number, read) in busy.enumerated() { #expect(await read.value == .success(number)) }
@@ -203,11 +199,11 @@ struct OpeningTests {
   func durability() async throws {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
-      let found = try await store.pool.write { database in
+      let found = try store.pool.write { database in
         try [
-          String.fetchOne(database, sql: "PRAGMA journal_mode"), String.fetchOne(database, sql: "PRAGMA synchronous"),
-          String.fetchOne(database, sql: "PRAGMA foreign_keys"),
-          String.fetchOne(database, sql: "PRAGMA integrity_check"),
+          database.text("PRAGMA journal_mode"), database.text("PRAGMA synchronous"),
+          database.text("PRAGMA foreign_keys"),
+          database.text("PRAGMA integrity_check"),
         ]
       }
       #expect(found == ["wal", "2", "1", "ok"])
@@ -216,11 +212,7 @@ struct OpeningTests {
 }
 
 /// Runs SQL on a file that no store has open.
-func edit(_ path: String, _ sql: String) async throws {
-  let queue = try DatabaseQueue(path: path)
-  try await queue.writeWithoutTransaction { try $0.execute(sql: sql) }
-  try queue.close()
-}
+func edit(_ path: String, _ sql: String) async throws { try Database(path: path).execute(sql) }
 
 extension SQLiteJobStore {
   fileprivate var waitingLoads: Int { records.reads.count }

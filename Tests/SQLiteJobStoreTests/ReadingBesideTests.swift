@@ -1,5 +1,4 @@
 import Foundation
-import GRDB
 import JobStoreConformance
 import Logging
 import Supervisor
@@ -29,8 +28,8 @@ struct ReadingBesideTests {
       await #expect(throws: JobStoreError.self) { _ = try await reader.create(.queued(.sample("third"))) }
       await reader.close()
       _ = try await store.create(.queued(.sample("third")))
-      let marks = try await store.pool.read {
-        try Int.fetchOne($0, sql: "SELECT count(*) FROM meta WHERE key = 'is_open'")
+      let marks = try store.pool.read {
+        try $0.int("SELECT count(*) FROM meta WHERE key = 'is_open'")
       }
       #expect(marks == 1, "a crash of the node is still known as one")
       await fixture.close(store)

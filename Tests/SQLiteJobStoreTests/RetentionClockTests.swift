@@ -1,5 +1,4 @@
 import EventLoop
-import GRDB
 import Logging
 import Testing
 
@@ -18,10 +17,10 @@ struct RetentionClockTests {
       let jumps = await Task(executorPreference: fixture.loop) { await [clock.confirm(), clock.confirm()] }.value
       #expect(jumps == [7_200_000, 0])
       let saved = try await connections.writing {
-        try String.fetchOne($0, sql: "SELECT value FROM meta WHERE key = 'clock'")
+        try $0.text("SELECT value FROM meta WHERE key = 'clock'")
       }
       #expect(saved == "5 7200000 7200005 5 boot - -")
-      try connections.pool.close()
+      connections.pool.close()
     }
   }
 }

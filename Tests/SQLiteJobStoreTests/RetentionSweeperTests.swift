@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Synchronization
@@ -174,9 +173,9 @@ struct RetentionSweeperTests {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open(options(days: 0))
       for number in 0..<10 { try await store.make(.sample("\(number)"), .completed) }
-      try await store.pool.write { database in
+      try store.pool.write { database in
         try database.execute(
-          sql: """
+          """
             DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
             DROP INDEX jobs_waiting; DROP INDEX jobs_with_options; CREATE INDEX jobs_unfinished ON jobs (queue_order);
             ALTER TABLE jobs DROP COLUMN history; ALTER TABLE incoming DROP COLUMN history;
@@ -214,7 +213,7 @@ struct RetentionSweeperTests {
       #expect(await eventually { await !store.isRetaining })
       await expect(.notFound(id)) { _ = try await store.record(id) }
       await expect(.notFound(id)) { _ = try await store.finished(id) }
-      let outputs = try await store.pool.read { try Int.fetchOne($0, sql: "SELECT count(*) FROM outputs") }
+      let outputs = try store.pool.read { try $0.int("SELECT count(*) FROM outputs") }
       #expect(outputs == 0)
       #expect(try await store.create(.queued(.sample("0"))).isNew)
     }

@@ -1,6 +1,5 @@
 import EventLoop
 import Foundation
-import GRDB
 import Logging
 import Supervisor
 

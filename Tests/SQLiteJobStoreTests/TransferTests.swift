@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Testing
@@ -101,7 +100,7 @@ struct TransferTests {
       #expect(try await again.output(b, attempt: 3).stdout == [UInt8](repeating: 3, count: 1000))
       #expect(try await again.output(b, attempt: 2).stdout.first == 2)
       #expect(try await again.output(b, attempt: 1) == JobOutput())
-      let left = try await again.pool.read { try Int.fetchOne($0, sql: "SELECT count(*) FROM incoming_pieces") }
+      let left = try again.pool.read { try $0.int("SELECT count(*) FROM incoming_pieces") }
       #expect(left == 0)
       await fixture.close(again)
     }

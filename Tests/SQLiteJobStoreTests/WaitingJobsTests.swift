@@ -1,4 +1,3 @@
-import GRDB
 import JobStoreConformance
 import Supervisor
 import Testing
@@ -7,7 +6,7 @@ import Testing
 
 struct WaitingJobsTests {
   @Test func `a job counts only while it is queued`() throws {
-    var waiting = try DatabaseQueue().inDatabase { database in
+    var waiting = try DatabasePool(path: ":memory:").write { database in
       try Schema.migrate(database)
       return try WaitingJobs(in: database)
     }

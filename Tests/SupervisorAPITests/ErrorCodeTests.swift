@@ -1,7 +1,6 @@
 // Every error code of the design that one node can give, over HTTP, with an object as its data. (-32005 needs a second
 // node; -32603 would be a defect.)
 
-import GRDB
 import JSONRPC
 import Supervisor
 import Testing
@@ -135,7 +134,7 @@ struct ErrorCodeTests {
     try await TestNode.run { node async throws in
       try await node.create(job("old", "echo old"))
       func execute(_ sql: String) throws {
-        try node.store.connections.pool.writeWithoutTransaction { try $0.execute(sql: sql) }
+        try node.store.connections.pool.write { try $0.execute(sql) }
       }
       for table in ["jobs", "runners", "meta"] {
         for verb in ["INSERT", "UPDATE"] {

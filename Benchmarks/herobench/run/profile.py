@@ -31,7 +31,7 @@ def measure(workload, options, _):
     subprocess.run(["scripts/deps", "linux-perf", "libdevel-nytprof-perl"], check=True)
     with Node.standalone(options.binary) as node:
         stacks = sample(node, workload, 1 if options.quick else 8)
-    modules = [path.name for path in Path("Sources").iterdir()] + ["GRDB"]
+    modules = [path.name for path in Path("Sources").iterdir()]
     own, caused = collections.Counter(), collections.Counter()
     layers = {frame: layer(frame, modules) for frame in set().union(*stacks)}
     for stack, count in stacks.items():

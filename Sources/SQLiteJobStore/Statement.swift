@@ -1,9 +1,5 @@
-import GRDB
-import GRDBSQLite
+import CSQLite
 import JobStoreSupport
-
-// Hot-path statements call SQLite directly. GRDB boxes each value and copies each row, which takes longer than SQLite's
-// own work.
 
 /// A value to bind to a statement parameter.
 enum BoundValue {
@@ -16,44 +12,48 @@ enum BoundValue {
   case real(Double)
 }
 
-extension Database {
-  /// Runs `sql` as a cached statement; see `Statement.run`.
-  func run(_ sql: String, _ values: [BoundValue] = [], _ body: (RawRow) throws -> Void = { _ in }) throws {
-    try cachedStatement(sql: sql).run(values, body)
+/// A prepared statement. Only the thread that has its `Database` may use it.
+final class Statement {
+  private var handle: OpaquePointer?
+
+  init(_ sql: String, on connection: OpaquePointer) throws(DatabaseError) {
+    let code = sqlite3_prepare_v2(connection, sql, -1, &handle, nil)
+    guard code == SQLITE_OK else { throw DatabaseError(code, on: connection) }
   }
 
-  /// Runs `sql` as a cached statement, and decodes each result row.
-  func fetch<Value>(_ sql: String, _ values: [BoundValue], _ decode: (RawRow) -> Value) throws -> [Value] {
-    var rows: [Value] = []
-    try run(sql, values) { rows.append(decode($0)) }
-    return rows
-  }
-}
+  deinit { sqlite3_finalize(handle) }
 
-extension Statement {
   /// Runs the statement with one value per parameter.
-  /// - Parameter body: called for each result row, which is valid only during the call.
+  /// - Parameter body: called for each result row.
   /// - Throws: `DatabaseError`, or the error that `body` throws.
-  func run(_ values: [BoundValue] = [], _ body: (RawRow) throws -> Void = { _ in }) throws {
+  func run(_ values: [BoundValue] = [], _ body: (Row) throws -> Void = { _ in }) throws {
+    try scan(values) { row in
+      try body(row)
+      return true
+    }
+  }
+
+  /// Like `run`, but stops as soon as `body` returns `false`.
+  /// - Returns: whether `body` has accepted every row.
+  @discardableResult
+  func scan(_ values: [BoundValue], while body: (Row) throws -> Bool) throws -> Bool {
     defer {
-      sqlite3_reset(sqliteStatement)
+      sqlite3_reset(handle)
       // Free the bound values, since payloads and outputs may be large.
-      sqlite3_clear_bindings(sqliteStatement)
+      sqlite3_clear_bindings(handle)
     }
     for (index, value) in values.enumerated() { try check(bind(value, at: Int32(index + 1)), expected: SQLITE_OK) }
-    var code = sqlite3_step(sqliteStatement)
+    var code = sqlite3_step(handle)
     while code == SQLITE_ROW {
-      try body(RawRow(statement: sqliteStatement))
-      code = sqlite3_step(sqliteStatement)
+      guard try body(Row(statement: handle)) else { return false }
+      code = sqlite3_step(handle)
     }
     try check(code, expected: SQLITE_DONE)
+    return true
   }
 
-  private func check(_ code: Int32, expected: Int32) throws {
-    guard code != expected else { return }
-    throw DatabaseError(
-      resultCode: ResultCode(rawValue: code),
-      message: String(cString: sqlite3_errmsg(sqlite3_db_handle(sqliteStatement))))
+  private func check(_ code: Int32, expected: Int32) throws(DatabaseError) {
+    if code != expected { throw DatabaseError(code, on: sqlite3_db_handle(handle)) }
   }
 
   private func bind(_ value: BoundValue, at index: Int32) -> Int32 {
@@ -61,32 +61,28 @@ extension Statement {
     case .text(var text?):
       text.withUTF8 { utf8 in
         utf8.withMemoryRebound(to: CChar.self) {
-          sqlite3_bind_text(sqliteStatement, index, $0.baseAddress, Int32($0.count), Self.sqliteTransient)
+          sqlite3_bind_text(handle, index, $0.baseAddress, Int32($0.count), hero_sqlite_transient())
         }
       }
     case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), at: index) }
     case .blob(let bytes?): bytes.withUnsafeBytes { bind($0, at: index) }
-    case .integer(let number?): sqlite3_bind_int64(sqliteStatement, index, number)
-    case .real(let number): sqlite3_bind_double(sqliteStatement, index, number)
-    case .text(nil), .bytes(nil), .blob(nil), .integer(nil): sqlite3_bind_null(sqliteStatement, index)
+    case .integer(let number?): sqlite3_bind_int64(handle, index, number)
+    case .real(let number): sqlite3_bind_double(handle, index, number)
+    // A parameter is NULL until it is bound.
+    case .text(nil), .bytes(nil), .blob(nil), .integer(nil): SQLITE_OK
     }
   }
 
   private func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32) -> Int32 {
     // An empty buffer may have no address, which would be NULL.
-    if bytes.isEmpty { return sqlite3_bind_zeroblob(sqliteStatement, index, 0) }
-    return sqlite3_bind_blob64(sqliteStatement, index, bytes.baseAddress, UInt64(bytes.count), Self.sqliteTransient)
+    if bytes.isEmpty { return sqlite3_bind_zeroblob(handle, index, 0) }
+    return sqlite3_bind_blob64(handle, index, bytes.baseAddress, UInt64(bytes.count), hero_sqlite_transient())
   }
-
-  /// `SQLITE_TRANSIENT`, a macro that Swift does not import, makes SQLite copy the value. The cast is safe because
-  /// SQLite never calls this sentinel.
-  private static let sqliteTransient = unsafeBitCast(
-    OpaquePointer(bitPattern: -1), to: sqlite3_destructor_type.self)
 }
 
-/// The current result row, valid until the statement steps or resets.
-struct RawRow: StoredRow {
-  fileprivate let statement: SQLiteStatement
+/// A statement's current result row, valid only in the closure that receives it.
+struct Row: StoredRow {
+  fileprivate let statement: OpaquePointer?
 
   func text(_ column: Int) -> String? { bytes(column) { String(decoding: $0, as: UTF8.self) } }
   func encodedText(_ column: Int) -> String? { text(column) }

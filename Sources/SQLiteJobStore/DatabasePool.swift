@@ -1,0 +1,42 @@
+import Synchronization
+
+/// The connections to one file in WAL mode: one writer, and readers that are opened when needed. All calls block, so
+/// make them off the loop.
+final class DatabasePool: Sendable {
+  /// A reader, even one of this node, briefly takes the write lock to reread the WAL index header if it catches a
+  /// writer updating it. An operator may also have the file open.
+  private static let writerBusyTimeout = Duration.seconds(1)
+  /// A reader waits only while another connection recovers or removes the WAL.
+  private static let readerBusyTimeout = Duration.seconds(10)
+
+  private let path: String
+  private let writer: Mutex<Database>
+  private let idleReaders = Mutex<[Database]>([])
+
+  /// - Parameter isReadOnly: whether every write fails.
+  init(path: String, isReadOnly: Bool = false) throws {
+    self.path = path
+    writer = Mutex(try Database(path: path, isReadOnly: isReadOnly, busyTimeout: Self.writerBusyTimeout))
+  }
+
+  /// Runs `body` with exclusive use of the writer, outside a transaction.
+  func write<Value: Sendable>(_ body: (Database) throws -> Value) rethrows -> Value {
+    try writer.withLock { try body($0) }
+  }
+
+  /// Runs `body` on a reader, which sees one snapshot of the committed state throughout.
+  func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
+    let reader =
+      try idleReaders.withLock { $0.popLast() }
+      ?? Database(path: path, isReadOnly: true, busyTimeout: Self.readerBusyTimeout)
+    defer { idleReaders.withLock { $0.append(reader) } }
+    return try reader.transaction(isWriting: false) { try body(reader) }
+  }
+
+  /// Closes all connections. No read may be in progress or follow.
+  func close() {
+    // The last connection to close removes the WAL, but only if it can write.
+    idleReaders.withLock { $0 = [] }
+    write { $0.close() }
+  }
+}

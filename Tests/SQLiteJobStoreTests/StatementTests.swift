@@ -1,0 +1,18 @@
+import Testing
+
+@testable import SQLiteJobStore
+
+struct StatementTests {
+  @Test func `empty values differ from NULL, and client text keeps its NUL`() throws {
+    let values: [BoundValue] = [.blob([]), .bytes(""), .bytes(nil), .bytes("a\0b")]
+    let rows = try DatabasePool(path: ":memory:").write { try $0.fetch("VALUES (?), (?), (?), (?)", values) { $0.data(0) } }
+    #expect(rows == [[], [], nil, [97, 0, 98]])
+  }
+
+  @Test func `a scan that stops early leaves no position and no bound value behind`() throws {
+    let database = try Database(path: ":memory:")
+    let sql = "VALUES (?), (2)"
+    #expect(try !database.statement(sql).scan([.integer(1)]) { _ in false })
+    #expect(try database.fetch(sql, [.integer(nil)]) { $0.int(0) } == [nil, 2])
+  }
+}
