@@ -42,54 +42,21 @@ extension SQLiteJobStore {
   }
 
   public func countWaiting(
-    of runners: [RunnerName], before position: Int64, atMost limit: Int
+    of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
   ) async throws(JobStoreError) -> Int {
     try await reading { database in
-      let statement = try database.statement(
-        "SELECT count(*) FROM (SELECT 1 \(Self.waiting) AND runner = ? AND queue_order < ? LIMIT ?)")
-      var count = 0
-      for runner in runners {
-        let rest = Int64(limit - count)
-        try statement.run([.text(runner.rawValue), .integer(position), .integer(rest)]) { count += Int($0.int(0)!) }
+      try runners.reduce(0) { count, runner in
+        try count + BacklogReader(runner, in: database).count(before: position, priority: priority, atMost: limit - count)
       }
-      return count
     }
   }
 
   public func backlog(
-    behind positions: [RunnerName: Int64], limit: Int
+    _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage] {
     try await reading { database in
-      var pages: [RunnerName: BacklogPage] = [:]
-      for (runner, position) in positions {
-        pages[runner] = try Self.page(of: runner, behind: position, limit: limit, database)
-      }
-      return pages
+      try Dictionary(
+        uniqueKeysWithValues: queries.map { ($0, try BacklogReader($0, in: database).page($1, limit: limit)) })
     }
-  }
-
-  /// Reads the waiting jobs after `position`. Jobs with a `timing` all come with the first page, at position `.min`.
-  private nonisolated static func page(
-    of runner: RunnerName, behind position: Int64, limit: Int, _ database: Database
-  ) throws -> BacklogPage {
-    func read(_ indexAndFilter: String, _ values: [BoundValue] = []) throws -> [WaitingJob] {
-      let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB)"
-      let sql = "SELECT \(columns) FROM jobs INDEXED BY \(indexAndFilter)"
-      return try database.fetch(sql, [.text(runner.rawValue)] + values) { WaitingJob($0) }
-    }
-    let isFirstPage = position == .min
-    let withOptions = isFirstPage ? try read("jobs_with_options WHERE \(Schema.waitsWithOptions) AND runner = ?") : []
-    // Delayed jobs are skipped in SQL, or a queue that has only those would page through all of them a second time.
-    let wherePosition = "jobs_waiting WHERE status = 1 AND not_before IS NULL AND runner = ? AND queue_order"
-    var next = try read(
-      "\(wherePosition) > ? ORDER BY queue_order LIMIT ?", [.integer(position), .integer(Int64(limit))])
-    let last = next.count == limit ? next.last?.position : nil
-    if let last {
-      // A transferred job may share its position with a local one, so include all jobs at the last position.
-      next.removeAll { $0.position == last }
-      next += try read("\(wherePosition) = ?", [.integer(last)])
-    }
-    return BacklogPage(
-      jobs: withOptions.filter { $0.timing.value != nil } + next.filter { $0.timing.value == nil }, end: last)
   }
 }

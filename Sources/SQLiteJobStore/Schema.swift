@@ -13,7 +13,13 @@ enum Schema {
   /// The first word of a job's options, which is its unique key where it has one.
   static let firstOption = "substr(options, 1, instr(options || ' ', ' ') - 1)"
   static let hasUniqueKey = "options GLOB 'unique=*'"
-  static let waitsWithOptions = "status = 1 AND (options IS NOT NULL OR not_before IS NOT NULL)"
+  /// A job's priority, from its options (`JobOptions.text`).
+  static let priority = """
+    CASE WHEN instr(' ' || options, ' priority=') > 0
+    THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
+    """
+  /// `JobTiming.isResident`.
+  static let isResident = "(instr(' ' || options, ' start_before=') > 0 OR instr(' ' || options, ' after=') > 0)"
 
   static let migrations = [
     """
@@ -179,7 +185,14 @@ enum Schema {
     """
     DROP INDEX jobs_unfinished;
     CREATE INDEX jobs_waiting ON jobs (runner, queue_order) WHERE status = 1;
-    CREATE INDEX jobs_with_options ON jobs (runner) WHERE \(waitsWithOptions);
+    CREATE INDEX jobs_with_options ON jobs (runner) WHERE status = 1 AND (options IS NOT NULL OR not_before IS NOT NULL);
+    """,
+    // Indexes each runner's backlog by priority and by start time too, so that both can be read in pages.
+    """
+    DROP INDEX jobs_with_options;
+    CREATE INDEX jobs_by_priority ON jobs (runner, \(priority), queue_order, not_before) WHERE status = 1;
+    CREATE INDEX jobs_delayed ON jobs (runner, not_before) WHERE status = 1 AND not_before IS NOT NULL;
+    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isResident);
     """,
   ]
 

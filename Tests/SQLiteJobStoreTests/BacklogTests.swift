@@ -9,7 +9,7 @@ import Testing
 struct BacklogTests {
   private func runner(_ name: String) -> RunnerName { RunnerName(trusted: name) }
 
-  @Test func `a backlog is read page by page, each job once, with those that have a priority at the beginning`()
+  @Test func `a backlog is read page by page for each priority, each job once`()
     async throws
   {
     try await StoreFixture.with { fixture in
@@ -31,35 +31,26 @@ struct BacklogTests {
         IncomingJob(transfer: TransferID(trusted: "t"), record: record, giver: NodeName(trusted: "n")))
 
       let a = runner("a")
-      var page = try await store.backlog(behind: [a: .min], limit: 4)[a]!
-      #expect(page.jobs.map(\.id.rawValue) == ["8", "18", "28", "38", "48", "58", "0", "6", "10", "twin"])
-      #expect(page.end == twin && page.jobs[0].timing.value?.priority == 3 && page.jobs[7].callerID == "who 6")
+      var page = try await store.backlog([a: .first(now: .at(0))], limit: 6)[a]!
       var found = page.jobs.map(\.id.rawValue)
-      while let end = page.end {
-        page = try await store.backlog(behind: [a: end, runner("nobody"): .min], limit: 4)[a]!
+      #expect(found.sorted() == ["0", "10", "18", "28", "6", "8", "twin"])
+      #expect(page.ends.keys.sorted() == [0, 3] && page.ends[0] == twin && page.delayedFrom == nil)
+      #expect(page.jobs.contains { $0.callerID == "who 8" && $0.timing.value?.priority == 3 })
+      while !page.ends.isEmpty {
+        let next = BacklogQuery.next(after: page.ends, delayedFrom: nil)
+        page = try await store.backlog([a: next, runner("nobody"): .first(now: .at(0))], limit: 6)[a]!
         found += page.jobs.map(\.id.rawValue)
       }
       let expected = (0..<60).filter { $0.isMultiple(of: 2) && ![2, 4].contains($0) }.map(String.init) + ["twin"]
       #expect(found.count == expected.count && Set(found) == Set(expected))
 
       #expect(try await store.countWaiting() == [a: 29, runner("b"): 30])
-      #expect(try await store.countWaiting(of: [a, runner("b")], before: .max, atMost: 100) == 59)
-      #expect(try await store.countWaiting(of: [a, runner("b")], before: .max, atMost: 40) == 40)
-      #expect(try await store.countWaiting(of: [a], before: twin!, atMost: 100) == 3)
+      #expect(try await store.countWaiting(of: [a, runner("b")], before: .max, priority: 0, atMost: 100) == 59)
+      #expect(try await store.countWaiting(of: [a, runner("b")], before: .max, priority: 0, atMost: 40) == 40)
+      // The six urgent jobs are ahead of jobs 0 and 6.
+      #expect(try await store.countWaiting(of: [a], before: twin!, priority: 0, atMost: 100) == 8)
+      #expect(try await store.countWaiting(of: [a], before: twin!, priority: 3, atMost: 100) == 1)
       #expect(try await store.waiting(of: a, limit: 3).map(\.rawValue) == ["0", "6", "8"])
-    }
-  }
-
-  @Test func `delayed jobs come with the first page and need no further ones`() async throws {
-    try await StoreFixture.with { fixture in
-      let store = try await fixture.open()
-      for number in 0..<10 {
-        var record = JobRecord.queued(.sample("\(number)", runner: "a"))
-        record.notBefore = number == 9 ? nil : .at(1000)
-        _ = try await store.create(record)
-      }
-      let page = try #require(try await store.backlog(behind: [runner("a"): .min], limit: 4)[runner("a")])
-      #expect(page.jobs.map(\.id.rawValue) == (0..<10).map(String.init) && page.end == nil)
     }
   }
 

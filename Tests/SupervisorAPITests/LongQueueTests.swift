@@ -54,4 +54,37 @@ struct LongQueueTests {
       #expect(try await queued(node) == 0)
     }
   }
+
+  @Test func `delayed and urgent jobs that are only in the store start in their order`() async throws {
+    var options = TestNode.Options()
+    let directory = TemporaryDirectory()
+    options.database = "\(directory.path)/jobs.db"
+    let user: JSON = .string(Key.user)
+    func submit(_ numbers: Range<Int>, at time: JSON, to node: TestNode) async throws {
+      for part in stride(from: numbers.lowerBound, to: numbers.upperBound, by: 700) {
+        let jobs = (part..<part + 700).map { number -> JSON in
+          let fields: [(key: String, value: JSON)] = [("run_at", time), ("priority", .int(Int64(number % 3)))]
+          return .object(JSONObject(members: job("j\(number)", executor: "echo").objectValue!.members + fields))
+        }
+        let answers = try await node.call("jobs.submit", ["secret": user, "jobs": .array(jobs)])
+        #expect(answers.arrayValue?.allSatisfy { $0["error"] == nil } == true)
+      }
+    }
+    try await TestNode.run(options) { node async throws in
+      _ = try await node.call("stop_runner", ["secret": .string(Key.register), "actor_id": "r"])
+      try await submit(0..<2100, at: "2099-01-01T00:00:00Z", to: node)
+      try await submit(2100..<4200, at: "2001-01-01T00:00:00Z", to: node)
+      #expect(try await node.call("get_runner_status", ["r"])["queued"] == 4200)
+    }
+    try await TestNode.run(options) { node async throws in
+      // It is not in memory, and goes first once its delay is lifted.
+      _ = try await node.call("job.start", ["secret": user, "job_id": "j2000", "now": true])
+      let cursor = try #require(try await node.call("events.list")["cursor"])
+      _ = try await node.call("start_runner", ["secret": .string(Key.register), "actor_id": "r"])
+      try await node.expect("j2150", becomes: "completed")
+      let page = try await node.call("events.list", ["params": ["after": cursor, "kinds": ["job.started"]]])
+      let started = try #require(page["events"]?.arrayValue).compactMap { $0["job"]?.stringValue }
+      #expect(Array(started.prefix(4)) == ["j2000", "j2102", "j2105", "j2108"])
+    }
+  }
 }

@@ -198,7 +198,7 @@ struct BacklogTests {
     backlog.insert(ticket(2, priority: 0, from: 50, until: 60))
     backlog.insert(ticket(3, priority: 0, until: 40))
     backlog.insert(ticket(4, priority: 0, from: 70))
-    #expect(backlog.count == 4 && backlog.due == at(40) && backlog.time(of: id(1)) == at(100))
+    #expect(backlog.count == 4 && backlog.due == at(40))
     #expect(backlog.elapsed(at: at(39)).isEmpty)
     #expect(backlog.elapsed(at: at(40)).map(\.id) == [id(3)])
     #expect(backlog.next() == nil && backlog.due == at(50))
@@ -207,7 +207,7 @@ struct BacklogTests {
     // It has started in time.
     #expect(backlog.elapsed(at: at(80)).isEmpty)
     backlog.drop(id(2))
-    backlog.endDelay(id(1))
+    backlog.endDelay(ticket(1, priority: 0))
     #expect(drained(&backlog) == [1, 4])
     #expect(backlog.elapsed(at: at(200)).isEmpty && backlog.isEmpty && backlog.due == nil)
   }

@@ -8,10 +8,56 @@ import Testing
 // A backlog of which most is in the store, beside a model of that store: whatever is queued, stopped, retried and read while
 // the store answers late, each job starts once a queueing, and none before one that goes first and whose client has been told.
 
+/// Answers a query from the waiting jobs of one runner, as `EmbeddedJobStore.backlog` is documented to.
+private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: Int) -> BacklogPage {
+  var (page, found) = (BacklogPage(), [Backlog.Ticket]())
+  func addJobs(after positions: [Int: Int64], delayedBefore time: Timestamp?) {
+    let limit = BacklogPage.share(of: limit, among: positions.count)
+    let due = waiting.filter { ticket in ticket.notBefore.flatMap { own in time.map { own < $0 } } ?? true }
+    for (priority, position) in positions {
+      let next = due.filter { $0.priority == priority && $0.position > position }.sorted { $0.position < $1.position }
+      if next.count >= limit { page.ends[priority] = next[limit - 1].position }
+      found += next.filter { $0.position <= page.ends[priority] ?? .max }
+    }
+  }
+  func addDelayed(from time: Timestamp) {
+    let next = waiting.filter { $0.notBefore.map { $0 >= time } ?? false }.sorted { $0.notBefore! < $1.notBefore! }
+    if next.count > limit { page.delayedFrom = next[limit].notBefore }
+    found += next.filter { ticket in page.delayedFrom.map { ticket.notBefore! < $0 } ?? true }
+  }
+  var residents: [Backlog.Ticket] = []
+  switch query {
+  case .first(let now):
+    addDelayed(from: now + .milliseconds(1))
+    addJobs(
+      after: Dictionary(waiting.map { ($0.priority, .min) }, uniquingKeysWith: min),
+      delayedBefore: now + .milliseconds(1))
+    residents = waiting.filter(\.isResident)
+  case .next(let positions, let time): addJobs(after: positions, delayedBefore: time)
+  case .delayed(let time): addDelayed(from: time)
+  }
+  page.jobs = (found.filter { !$0.isResident } + residents).map {
+    WaitingJob(id: $0.id, runner: $0.runner, executor: $0.executor, position: $0.position, timing: $0.timing.value)
+  }
+  return page
+}
+
+extension Backlog.Ticket {
+  fileprivate var notBefore: Timestamp? { timing.value?.notBefore }
+
+  fileprivate func delayed(until time: Timestamp?) -> Self {
+    var options = JobOptions()
+    (options.priority, options.startBefore) = (priority, timing.value?.startBefore)
+    var ticket = self
+    ticket.timing = Rare(JobTiming(options, notBefore: time))
+    return ticket
+  }
+}
+
 /// A queue of two runners, driven by a seed.
 private struct WindowModel {
   struct Row {
-    let ticket: Backlog.Ticket
+    var ticket: Backlog.Ticket
     var status = JobStatus.queued
     /// Whether the call that queued it has handed it to the queue.
     var isTold = false
@@ -29,15 +75,20 @@ private struct WindowModel {
   var rows: [Row] = []
   var backlog: Backlog
   /// What the store was asked, and what it answers, once it has looked.
-  var asked: [RunnerName: Int64]?
+  var asked: [RunnerName: BacklogQuery]?
   var answer: [RunnerName: BacklogPage]?
   var lastPosition: Int64 = 0
   var violations: [String] = []
-  var most = 0
+  var now = Timestamp(milliseconds: 1000)
+  /// The latest time that the clock has shown.
+  var latest = Timestamp(milliseconds: 1000)
+  /// One in so many jobs is delayed.
+  let delayRarity: Int
 
   init(seed: UInt64) {
     random = SeededGenerator(seed: seed)
     size = Int.random(in: 2...8, using: &random)
+    delayRarity = [1, 2, 5, 1000].randomElement(using: &random)!
     backlog = Backlog(window: size)
     restart()
   }
@@ -60,20 +111,6 @@ private struct WindowModel {
     }
   }
 
-  func page(of runner: RunnerName, behind position: Int64) -> BacklogPage {
-    let waiting = rows.filter { $0.status == .queued && $0.ticket.runner == runner }.map(\.ticket)
-      .sorted { $0.position < $1.position }
-    let timed = position == .min ? waiting.filter { $0.timing.value != nil } : []
-    let behind = waiting.filter { $0.position > position }
-    let last = behind.count >= size ? behind[size - 1].position : nil
-    let next = behind.filter { $0.timing.value == nil && $0.position <= last ?? .max }
-    return BacklogPage(
-      jobs: (timed + next).map {
-        WaitingJob(
-          id: $0.id, runner: $0.runner, executor: $0.executor, position: $0.position, timing: $0.timing.value)
-      }, end: last)
-  }
-
   private mutating func pick(_ isMeant: (Row) -> Bool) -> Int? {
     rows.indices.filter { isMeant(rows[$0]) }.randomElement(using: &random)
   }
@@ -82,14 +119,22 @@ private struct WindowModel {
     // Now and then one from another node has the same position.
     if Int.random(in: 0..<8, using: &random) > 0 { lastPosition += 1 }
     var options = JobOptions()
-    options.priority = Int.random(in: 0..<6, using: &random) == 0 ? [-5, 5].randomElement(using: &random)! : 0
+    options.priority = Int.random(in: 0..<2, using: &random) == 0 ? [-5, 5].randomElement(using: &random)! : 0
+    if Int.random(in: 0..<12, using: &random) == 0 { options.startBefore = Timestamp(milliseconds: 1 << 40) }
+    let notBefore = Int.random(in: 0..<delayRarity, using: &random) == 0 ? someTime() : nil
     let ticket = Backlog.Ticket(
       id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!, executor: .shell,
-      position: place ?? lastPosition, timing: Rare(JobTiming(options, notBefore: nil)))
+      position: place ?? lastPosition, timing: Rare(JobTiming(options, notBefore: notBefore)))
     rows.append(Row(ticket: ticket))
   }
 
+  /// Few different times, so that many jobs are due at once.
+  private mutating func someTime() -> Timestamp {
+    Timestamp(milliseconds: now.milliseconds / 10 * 10 + 10 * Int64.random(in: -1...6, using: &random))
+  }
+
   mutating func start() {
+    _ = backlog.elapsed(at: now)
     while let start = backlog.next(at: .now) {
       let place = Int(start.ticket.id.rawValue)!
       guard rows[place].status == .queued else {
@@ -98,17 +143,21 @@ private struct WindowModel {
         continue
       }
       func rank(_ ticket: Backlog.Ticket) -> (Int, Int64) { (-ticket.priority, ticket.position) }
+      if let time = rows[place].ticket.notBefore, time > latest, !rows[place].isLate {
+        violations.append("\(start.ticket.id) started before its time")
+      }
       for row in rows where row.status == .queued && row.isTold && rank(row.ticket) < rank(start.ticket) {
+        if let time = row.ticket.notBefore, time > now { continue }
         violations.append("\(start.ticket.id) started before \(row.ticket.id)")
       }
       rows[place].status = .running
       rows[place].starts += 1
+      rows[place].ticket = rows[place].ticket.delayed(until: nil)
     }
-    most = max(most, backlog.count)
   }
 
   mutating func advance() {
-    switch Int.random(in: 0..<100, using: &random) {
+    switch Int.random(in: 0..<112, using: &random) {
     case 0..<30: create()
     case 30..<55:
       if let place = pick({ !$0.isTold && !$0.isSilent }) {
@@ -141,6 +190,25 @@ private struct WindowModel {
       rows[rows.count - 1].isSilent = true
       backlog.restart(rows.last!.ticket.runner)
     case 83: if Int.random(in: 0..<4, using: &random) == 0 { restart() }
+    case 84..<89:
+      // The clock mostly advances, and sometimes leaps back.
+      now = now + .milliseconds(Int64.random(in: -8...16, using: &random))
+      latest = max(latest, now)
+    case 89..<92:
+      // `job.start` with `now`.
+      if let place = pick({ $0.status == .queued && $0.isTold && $0.ticket.notBefore != nil }) {
+        rows[place].ticket = rows[place].ticket.delayed(until: nil)
+        backlog.endDelay(rows[place].ticket)
+      }
+    case 92..<95:
+      // An attempt fails, and the next follows after a backoff.
+      if let place = pick({ $0.status == .running && $0.isTold }) {
+        rows[place].status = .queued
+        rows[place].wanted += 1
+        rows[place].ticket = rows[place].ticket.delayed(until: someTime())
+        backlog.insertAgain(rows[place].ticket)
+        backlog.drop(rows[place].ticket.id)
+      }
     default: read()
     }
     start()
@@ -156,7 +224,7 @@ private struct WindowModel {
   /// One step of a reading: the question, the look, the answer.
   mutating func read() {
     if let answer {
-      backlog.takePages(answer)
+      backlog.takePages(answer, at: now)
       for runner in runners where !backlog.awaitsFirstPage(runner) { backlog.setRead(runner) }
       (self.asked, self.answer) = (nil, nil)
     } else if let asked {
@@ -164,10 +232,11 @@ private struct WindowModel {
         backlog.cancelPages()
         self.asked = nil
       } else {
-        answer = Dictionary(uniqueKeysWithValues: asked.map { ($0, page(of: $0, behind: $1)) })
+        let waiting = Dictionary(grouping: rows.filter { $0.status == .queued }.map(\.ticket), by: \.runner)
+        answer = Dictionary(uniqueKeysWithValues: asked.map { ($0, page($1, of: waiting[$0] ?? [], limit: size)) })
       }
     } else if backlog.wantsMore {
-      asked = backlog.beginPages()
+      asked = backlog.beginPages(at: now)
     }
   }
 
@@ -179,6 +248,8 @@ private struct WindowModel {
       backlog.insert(rows[place].ticket)
     }
     for _ in 0..<rows.count * 20 where rows.contains(where: { $0.status == .queued || $0.status == .running }) {
+      now = now + .milliseconds(1)
+      latest = max(latest, now)
       read()
       start()
       end()
@@ -193,7 +264,7 @@ private struct WindowModel {
 struct BacklogWindowTests {
   @Test func `whatever happens, each job has its turn, in order and once`() {
     let environment = ProcessInfo.processInfo.environment
-    let count = environment["HERO_HISTORIES"].flatMap(UInt64.init) ?? 80
+    let count = environment["HERO_HISTORIES"].flatMap(UInt64.init) ?? 300
     let first = environment["HERO_SEED"].flatMap(UInt64.init) ?? .random(in: 0...(.max >> 1))
     print("histories from seed \(first)")
     var jobs = 0
@@ -212,14 +283,19 @@ struct BacklogWindowTests {
 
   private let runner = RunnerName(trusted: "r")
 
-  /// Reads on, if it is time, of tickets whose places are their positions.
-  private func readOn(_ backlog: inout Backlog, _ tickets: [Backlog.Ticket], limit: Int) {
-    guard backlog.wantsMore else { return }
-    let next = Int(backlog.beginPages()[runner]!) + 1
-    let page = tickets[min(next, tickets.count)...].prefix(limit).map {
-      WaitingJob(id: $0.id, runner: runner, executor: .shell, position: $0.position)
+  /// Reads the pages that the backlog asks for, and returns how many jobs they had.
+  @discardableResult
+  private func readOn(
+    _ backlog: inout Backlog, _ waiting: @autoclosure () -> [Backlog.Ticket], limit: Int,
+    at now: Timestamp = Timestamp(milliseconds: 0)
+  ) -> Int {
+    var count = 0
+    while backlog.wantsMore {
+      let pages = backlog.beginPages(at: now).mapValues { page($0, of: waiting(), limit: limit) }
+      backlog.takePages(pages, at: now)
+      count += pages[runner]!.jobs.count
     }
-    backlog.takePages([runner: BacklogPage(jobs: page, end: page.count == limit ? page.last!.position : nil)])
+    return count
   }
 
   private func plain(_ count: Int64) -> [Backlog.Ticket] {
@@ -229,23 +305,27 @@ struct BacklogWindowTests {
   @Test func `jobs without a priority have their turn beside urgent ones, also those in the store`() {
     var backlog = Backlog(aging: 5, window: 10)
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
-    let tickets = plain(200)
-    for ticket in tickets { backlog.insert(ticket) }
+    var waiting = plain(200)
+    for ticket in waiting { backlog.insert(ticket) }
     var options = JobOptions()
     options.priority = 9
     var order: [Int64] = []
     for number in Int64(1000)..<1600 {
       // As many urgent ones wait as are started, and twenty more.
       for position in number == 1000 ? 980...number : number...number {
-        backlog.insert(
+        waiting.append(
           Backlog.Ticket(
             id: JobID(trusted: "\(position)"), runner: runner, executor: .shell, position: position,
             timing: Rare(JobTiming(options, notBefore: nil))))
+        backlog.insert(waiting.last!)
       }
-      guard let start = backlog.next(at: .now) else { break }
+      var next = backlog.next(at: .now)
+      if next == nil, readOn(&backlog, waiting, limit: 10) > 0 { next = backlog.next(at: .now) }
+      guard let start = next else { break }
       if start.ticket.priority == 0 { order.append(start.ticket.position) }
+      waiting.removeAll { $0.id == start.ticket.id }
       backlog.drop(start.ticket.id)
-      readOn(&backlog, tickets, limit: 10)
+      readOn(&backlog, waiting, limit: 10)
     }
     #expect(order == Array(0..<120))
   }
@@ -263,9 +343,50 @@ struct BacklogWindowTests {
         return
       }
       backlog.drop(start.ticket.id)
-      readOn(&backlog, tickets, limit: 1000)
+      readOn(&backlog, Array(tickets[(position + 1)...]), limit: 1000)
       most = max(most, backlog.count)
     }
     #expect(most < 2100 && backlog.isWhole && backlog.isEmpty && backlog.isFree(for: runner))
+  }
+
+  enum Mix: CaseIterable { case priorities, ascendingTimes, descendingTimes, oneTime, timesAndPriorities }
+
+  @Test(arguments: Mix.allCases)
+  func `priorities and start times neither fill the memory nor make jobs be read again and again`(mix: Mix) {
+    let (count, size) = (3000, 50)
+    let tickets = plain(Int64(count)).map { plain in
+      var (ticket, options, number) = (plain, JobOptions(), plain.position)
+      if mix == .priorities || mix == .timesAndPriorities { options.priority = Int(number * 7 % 11 - 5) }
+      let time: Int64? =
+        switch mix {
+        case .priorities: nil
+        case .ascendingTimes: 1 + number
+        case .descendingTimes: Int64(count) - number
+        case .oneTime: 100
+        case .timesAndPriorities: 1 + number * 37 % 1000
+        }
+      ticket.timing = Rare(JobTiming(options, notBefore: time.map(Timestamp.init(milliseconds:))))
+      return ticket
+    }
+    var backlog = Backlog(aging: 20, window: size)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    var (most, read) = (0, 0)
+    for ticket in tickets {
+      backlog.insert(ticket)
+      most = max(most, backlog.count)
+    }
+    var waiting = Dictionary(uniqueKeysWithValues: tickets.map { ($0.id, $0) })
+    // One job starts in each millisecond.
+    for step in 1...Int64(2 * count) where !waiting.isEmpty {
+      let now = Timestamp(milliseconds: step)
+      _ = backlog.elapsed(at: now)
+      read += readOn(&backlog, Array(waiting.values), limit: size, at: now)
+      _ = backlog.elapsed(at: now)
+      most = max(most, backlog.count)
+      guard let start = backlog.next(at: .now) else { continue }
+      #expect(waiting.removeValue(forKey: start.ticket.id) != nil)
+      backlog.drop(start.ticket.id)
+    }
+    #expect(waiting.isEmpty && most <= 10 * size && read <= 4 * count, "\(most) in memory, \(read) read")
   }
 }

@@ -304,6 +304,8 @@ public struct JobTiming: Hashable, Sendable {
   public var onFailure = DependencyPolicy.fail
   /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
+  /// Whether the job stays in memory however long the backlog is, because its deadline or its dependencies are watched.
+  public let isResident: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   public init?(_ options: JobOptions?, notBefore: Timestamp?) {
@@ -314,6 +316,7 @@ public struct JobTiming: Hashable, Sendable {
     after = options?.after ?? []
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
-    if priority == 0 && notBefore == nil && startBefore == nil && after.isEmpty && limit == nil { return nil }
+    isResident = startBefore != nil || !after.isEmpty
+    if priority == 0 && notBefore == nil && !isResident && limit == nil { return nil }
   }
 }

@@ -44,7 +44,7 @@ extension LocalJobs {
     }
     let missing = await context.dependencies.missing(for: record.job.id)
     if !missing.isEmpty { return "after \(missing.map(\.rawValue).joined(separator: ", "))" }
-    if let time = await runner.queue.time(of: record.job.id) {
+    if let time = record.notBefore, time > context.store.time.now {
       return "\(record.attempt == 0 ? "until" : "for its next attempt, until") \(time)"
     }
     if runner.settings.workers == .remote, await !runner.queue.hasFetcher(of: name), await runner.running.isEmpty {

@@ -16,6 +16,7 @@ extension Backlog {
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
+    var isResident: Bool { timing.value?.isResident ?? false }
   }
 
   /// A job that leaves the backlog for a runner.

@@ -22,6 +22,8 @@ struct Backlog: Sendable {
   private var deadlines = JobDeadlines()
   private var slots: [RunnerName: RunnerSlots] = [:]
   private var window: BacklogWindow
+  /// How many ready and how many delayed jobs may be in memory before some are evicted.
+  private var capacity: (ready: Int, delayed: Int)
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
@@ -47,6 +49,7 @@ struct Backlog: Sendable {
   init(aging: Int = 0, window: Int = .max, perCaller: Int? = nil) {
     ready = ReadyJobs(aging: aging, perCaller: perCaller)
     self.window = BacklogWindow(size: window)
+    capacity = window == .max ? (.max, .max) : (2 * window, 2 * window)
   }
 
   // MARK: Queries
@@ -64,21 +67,18 @@ struct Backlog: Sendable {
   /// Jobs that run elsewhere, by runner.
   var elsewhere: [RunnerName: Set<JobID>] { slots.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
-  /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready.
-  func count(before id: JobID) -> Int? { ready.count(before: id) }
+  /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready and all of those are in memory.
+  func count(before id: JobID) -> Int? { ready.count(before: id, in: window) }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
   func blockingKey(of id: JobID) -> KeyedLimits.Key? { ready.blockingKey(of: id) }
-
-  /// Returns the earliest start time of a delayed job; `nil` for any other job.
-  func time(of id: JobID) -> Timestamp? { deferred.delayed[id]?.timing.value?.notBefore }
 
   /// Whether a job waits, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
 
   /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
-    guard ready.isEmpty, isWhole, readings.isEmpty, arrivedUpTo.isEmpty, starts == .all, mayStart,
+    guard ready.isEmpty, window.hasAllDueJobs, readings.isEmpty, arrivedUpTo.isEmpty, starts == .all, mayStart,
       let slots = slots[runner]
     else {
       return false
@@ -168,15 +168,24 @@ struct Backlog: Sendable {
     let ticket = ready.prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
     deadlines.add(ticket)
-    if deferred.setAside(ticket) { return }
-    ready.insert(ticket)
-    if ticket.timing.value == nil { truncateIfLong() }
+    if !deferred.setAside(ticket) { ready.insert(ticket) }
+    evictIfFull()
   }
 
-  /// Leaves jobs beyond two pages in the store, unless a runner is starved of jobs that it may start.
-  private mutating func truncateIfLong() {
-    guard ready.count / 2 > window.size, !ready.isStarved, let last = ready.lastPosition else { return }
-    window.truncate(slots.keys, at: last)
+  /// Leaves all but a page of the ready jobs, or of the delayed ones, to the store. What remains may double before the next
+  /// eviction, which keeps the cost per job constant even if few jobs can be evicted.
+  private mutating func evictIfFull() {
+    guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed, !window.isReading else { return }
+    let isEvictable = { [slots] (ticket: Ticket) in !ticket.isResident && slots[ticket.runner] != nil }
+    if ready.count > capacity.ready, !ready.isStarved {
+      window.evict(ready.evict(keeping: window.size, where: isEvictable))
+      capacity.ready = 2 * max(window.size, ready.count)
+    }
+    if deferred.delayed.count > capacity.delayed {
+      window.evict(deferred.evictDelayed(keeping: window.size, where: isEvictable))
+      deadlines.removeDelays { [deferred] in deferred.delayed[$0.id] != $0 }
+      capacity.delayed = 2 * max(window.size, deferred.delayed.count)
+    }
   }
 
   /// Inserts a job for another attempt; deferred until `drop` if a runner still holds the previous attempt.
@@ -220,7 +229,10 @@ struct Backlog: Sendable {
   // MARK: Time
 
   /// When `elapsed` is to be called; `nil` for never.
-  var due: Timestamp? { deadlines.next }
+  var due: Timestamp? {
+    guard let inStore = window.due else { return deadlines.next }
+    return min(inStore, deadlines.next ?? inStore)
+  }
 
   /// Makes the delayed jobs that are due eligible to start.
   /// - Returns: the jobs that missed their start deadline, which have been removed.
@@ -234,14 +246,25 @@ struct Backlog: Sendable {
         let isReady = ready.position(of: ticket.id) == ticket.position
         if isDelayed || isDependent || isReady, withdraw(ticket.id) { late.append(ticket) }
       } else if isDelayed {
-        endDelay(ticket.id)
+        makeDue(ticket.id)
       }
     }
+    evictIfFull()
+    window.expire(at: now)
     return late
   }
 
-  /// Ends a job's delay.
-  mutating func endDelay(_ id: JobID) { if let ticket = deferred.endDelay(id) { ready.insert(ticket) } }
+  /// Ends a job's delay ahead of time.
+  /// - Parameter ticket: the job as the store has it now, without the delay.
+  mutating func endDelay(_ ticket: Ticket) {
+    // A page in flight may still have the job as delayed.
+    window.noteRemoved(ticket.id)
+    if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
+  }
+
+  private mutating func makeDue(_ id: JobID) {
+    if let ticket = deferred.endDelay(id), window.admit(ticket) { ready.insert(ticket) }
+  }
 
   // MARK: Starts and ends
 
@@ -352,11 +375,10 @@ struct Backlog: Sendable {
 
   // MARK: Paging
 
-  /// Whether to read another page: the store has more jobs and those in memory are running low.
-  var wantsMore: Bool {
-    !window.isComplete && !window.isReading
-      && (ready.count < window.size / 2 || ready.isStarved || slots.keys.contains(where: window.awaitsFirstPage))
-  }
+  /// Whether to read another page: the store has jobs that are due, and those in memory do not suffice.
+  var wantsMore: Bool { !window.hasAllDueJobs && !window.isReading && (window.isBlocked || isLow || ready.isStarved) }
+
+  private var isLow: Bool { ready.count < window.size / 2 }
 
   /// Restarts paging at the beginning of a runner's backlog.
   mutating func restart(_ runner: RunnerName) { if slots[runner] != nil { window.restart(runner) } }
@@ -365,16 +387,23 @@ struct Backlog: Sendable {
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { window.awaitsFirstPage(runner) }
 
   /// Begins a page read; `takePages` or `cancelPages` must follow.
-  /// - Returns: for each runner, the position after which to read.
-  mutating func beginPages() -> [RunnerName: Int64] { window.beginReading(started: Set(held.keys)) }
+  mutating func beginPages(at now: Timestamp) -> [RunnerName: BacklogQuery] {
+    // Reading only the sequences that hold the queue up keeps the others from piling up in memory.
+    let obstacles = [ready.lacksFirst ? window.firstHorizon : nil, ready.lacksOldest ? window.oldestHorizon : nil]
+    let horizons = isLow ? window.horizons : obstacles.compactMap(\.self)
+    return window.beginReading(beyond: horizons, started: Set(held.keys), at: now)
+  }
 
   mutating func cancelPages() { window.cancelReading() }
 
   /// Completes a page read and inserts its jobs.
-  mutating func takePages(_ pages: [RunnerName: BacklogPage]) {
-    // The next search sets the flag again if it still finds nothing.
+  mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) {
+    let lackedFirst = ready.lacksFirst
+    // The next search notes the starvation again if it still finds nothing.
     ready.resetStarvation()
-    insert(window.endReading(pages))
+    insert(window.endReading(pages, at: now))
+    // Jobs that had to be read to find one that can start would be read again at once if they were evicted.
+    if lackedFirst || ready.count > capacity.ready { capacity.ready = 2 * max(window.size, ready.count) }
   }
 
   // MARK: Reading the store

@@ -1,121 +1,195 @@
-/// Tracks which part of a queue's backlog is in memory. The rest stays in the store, however long it is.
+/// Tracks which part of a queue's backlog is in memory. The rest stays in the store, however long it is
+/// (docs/decisions/0022).
 ///
-/// A runner whose backlog may continue in the store has a *horizon*: all its waiting jobs up to that position are in
-/// memory, or about to be inserted by the call that enqueued them. Jobs beyond it stay in the store until their page is
-/// read. Jobs with a `JobTiming` are always in memory, since a priority or a due time may bring them to the head.
+/// A runner's jobs of one priority form a *sequence*, ordered by position. A sequence that continues in the store has a
+/// *horizon*: its jobs up to that position are in memory, or about to be inserted by the call that enqueued them. A
+/// runner's delayed jobs have a horizon in time, and join their sequence when they are due. Resident jobs
+/// (`JobTiming.isResident`) are always in memory.
 struct BacklogWindow: Sendable {
+  typealias Ticket = Backlog.Ticket
+
+  /// The horizon of one sequence.
+  struct Horizon: Sendable {
+    let runner: RunnerName
+    let priority: Int
+    let position: Int64
+  }
+
+  /// The horizons of one runner.
+  private struct Extent {
+    enum State {
+      /// No page was read since `restart`.
+      case unread
+      /// Delayed jobs are due that are only in the store.
+      case overdue
+      case current
+    }
+    var state = State.current
+    /// By priority.
+    var positions: [Int: Int64] = [:]
+    /// Jobs that are delayed until this time or later are only in the store.
+    var time: Timestamp?
+  }
+
   private struct Reading {
-    /// The horizons when the read began, except those of runners restarted since.
-    var horizons: [RunnerName: Int64]
-    /// Jobs started or withdrawn since the read began, for which the pages may be stale.
+    /// What the store was asked, except about runners restarted since.
+    var queries: [RunnerName: BacklogQuery]
+    /// Jobs started, withdrawn or changed since the read began, for which the pages may be stale.
     var removed: Set<JobID>
     /// Jobs enqueued beyond a horizon since the read began.
-    var queued: [JobID: Backlog.Ticket] = [:]
+    var queued: [JobID: Ticket] = [:]
   }
 
   /// How many jobs are read at a time; `.max` where a whole backlog is in memory.
   let size: Int
-  private var horizons: [RunnerName: Int64] = [:]
+  /// The runners whose backlog continues in the store.
+  private var extents: [RunnerName: Extent] = [:]
   private var reading: Reading?
-  /// The lowest horizon: no waiting job of the queue before it is missing. `.max` when all are in memory.
-  private(set) var horizon = Int64.max
+  /// Whether a runner needs a page before it is known which job is next.
+  private(set) var isBlocked = false
+  /// The horizon that comes first by priority, then position: no due job ahead of it is missing from memory.
+  private(set) var firstHorizon: Horizon?
+  /// The horizon with the lowest position: no due job up to that position is missing from memory.
+  private(set) var oldestHorizon: Horizon?
+  /// When `expire` is to be called; `nil` for never.
+  private(set) var due: Timestamp?
 
   init(size: Int) { self.size = size }
 
   /// Whether the whole backlog is in memory.
-  var isComplete: Bool { horizon == .max }
+  var isComplete: Bool { extents.isEmpty }
+  /// Whether all jobs that are due are in memory.
+  var hasAllDueJobs: Bool { !isBlocked && firstHorizon == nil }
   var isReading: Bool { reading != nil }
   /// Whether no page was read since `restart`.
-  func awaitsFirstPage(_ runner: RunnerName) -> Bool { horizons[runner] == .min }
+  func awaitsFirstPage(_ runner: RunnerName) -> Bool { extents[runner]?.state == .unread }
 
-  /// Records a newly enqueued job.
+  /// Whether all due jobs that start before one with this priority and position are in memory.
+  func coversAll(ahead priority: Int, _ position: Int64) -> Bool {
+    !isBlocked && firstHorizon.map { (-priority, position) <= (-$0.priority, $0.position) } ?? true
+  }
+
+  /// Whether all due jobs up to this position are in memory.
+  func coversAll(upTo position: Int64) -> Bool { !isBlocked && position <= oldestHorizon?.position ?? .max }
+
+  // MARK: Jobs
+
+  /// Records a job that was enqueued or has become due.
   /// - Returns: whether to keep it in memory; if not, a later page contains it.
-  mutating func admit(_ ticket: Backlog.Ticket) -> Bool {
-    if isComplete || belongsInMemory(ticket) { return true }
+  mutating func admit(_ ticket: Ticket) -> Bool {
+    guard !isComplete, let extent = extents[ticket.runner], !ticket.isResident else { return true }
+    let isWithinHorizon =
+      if let time = ticket.timing.value?.notBefore {
+        extent.time.map { time < $0 } ?? true
+      } else {
+        ticket.position <= extent.positions[ticket.priority] ?? .max
+      }
+    if isWithinHorizon, extent.state != .unread { return true }
     reading?.queued[ticket.id] = ticket
     return false
   }
 
-  private func belongsInMemory(_ ticket: Backlog.Ticket) -> Bool {
-    ticket.timing.value != nil || ticket.position <= horizons[ticket.runner] ?? .max
-  }
-
-  /// Records that a job has started or was withdrawn.
+  /// Records that a job has started, was withdrawn or has changed in the store.
   mutating func noteRemoved(_ id: JobID) {
     reading?.removed.insert(id)
     reading?.queued[id] = nil
   }
 
-  /// Sets the horizon of runners that have none, so that jobs enqueued beyond `position` stay in the store.
-  mutating func truncate(_ runners: some Sequence<RunnerName>, at position: Int64) {
-    for runner in runners where horizons[runner] == nil { horizons[runner] = position }
-    setHorizon()
+  /// Lowers the horizons below jobs that leave memory. No read may be in flight.
+  mutating func evict(_ tickets: [Ticket]) {
+    precondition(!isReading, "a page in flight would move the horizons past the evicted jobs")
+    for ticket in tickets {
+      var extent = extents[ticket.runner] ?? Extent()
+      if let time = ticket.timing.value?.notBefore {
+        extent.time = min(extent.time ?? time, time)
+      } else {
+        extent.positions[ticket.priority] = min(extent.positions[ticket.priority] ?? .max, ticket.position - 1)
+      }
+      extents[ticket.runner] = extent
+    }
+    summarize()
   }
+
+  /// Blocks the queue for each runner whose delayed jobs in the store have begun to be due.
+  mutating func expire(at now: Timestamp) {
+    guard let due, due <= now else { return }
+    for (runner, extent) in extents where extent.state == .current && extent.time.map({ $0 <= now }) == true {
+      extents[runner]!.state = .overdue
+    }
+    summarize()
+  }
+
+  // MARK: Runners
 
   /// Restarts paging at the beginning of a runner's backlog.
   mutating func restart(_ runner: RunnerName) {
-    horizons[runner] = .min
-    reading?.horizons[runner] = nil
-    setHorizon()
+    extents[runner] = Extent(state: .unread)
+    reading?.queries[runner] = nil
+    summarize()
   }
 
   /// Forgets a runner that has left the queue.
   mutating func remove(_ runner: RunnerName) {
-    horizons[runner] = nil
-    reading?.horizons[runner] = nil
-    setHorizon()
+    extents[runner] = nil
+    reading?.queries[runner] = nil
+    summarize()
   }
 
-  /// Begins a page read.
+  // MARK: Reading
+
+  /// The horizons of all sequences that continue in the store.
+  var horizons: [Horizon] {
+    extents.flatMap { runner, extent in extent.positions.map { Horizon(runner: runner, priority: $0, position: $1) } }
+  }
+
+  /// Begins a page read: of the runners that block the queue if there are any, and otherwise beyond `horizons`.
   /// - Parameter started: jobs that run, or are about to.
-  /// - Returns: for each runner, the position after which to read.
-  mutating func beginReading(started: Set<JobID>) -> [RunnerName: Int64] {
-    reading = Reading(horizons: horizons, removed: started)
-    return horizons
+  mutating func beginReading(
+    beyond horizons: [Horizon], started: Set<JobID>, at now: Timestamp
+  ) -> [RunnerName: BacklogQuery] {
+    var queries: [RunnerName: BacklogQuery] = [:]
+    for (runner, extent) in extents where extent.state != .current {
+      queries[runner] = extent.state == .overdue ? .delayed(from: extent.time!) : .first(now: now)
+    }
+    for (runner, own) in Dictionary(grouping: horizons, by: \.runner) where !isBlocked {
+      let positions = Dictionary(own.map { ($0.priority, $0.position) }, uniquingKeysWith: min)
+      queries[runner] = .next(after: positions, delayedFrom: extents[runner]?.time)
+    }
+    reading = Reading(queries: queries, removed: started)
+    return queries
   }
 
   /// Abandons a failed page read.
   mutating func cancelReading() { reading = nil }
 
-  /// Completes a page read. Cuts all pages at the lowest page end, since later jobs cannot start before the next read
-  /// anyway.
-  /// - Returns: the jobs to insert into the backlog.
-  mutating func endReading(_ pages: [RunnerName: BacklogPage]) -> [Backlog.Ticket] {
-    guard let reading else { return [] }
-    self.reading = nil
-    let firstEnd = pages.values.compactMap(\.end).min() ?? .max
-    var tickets: [Backlog.Ticket] = []
-    for (runner, page) in pages {
-      guard let before = reading.horizons[runner] else { continue }
-      let end = max(firstEnd, before)
-      var isTruncated = page.end != nil
-      for job in page.jobs where !reading.removed.contains(job.id) {
-        if job.timing.value == nil, job.position > end {
-          isTruncated = true
-        } else {
-          tickets.append(Backlog.Ticket(job))
-        }
+  /// Completes a page read and moves the horizons.
+  /// - Returns: the jobs to `admit`.
+  mutating func endReading(_ pages: [RunnerName: BacklogPage], at now: Timestamp) -> [Ticket] {
+    guard let reading = reading.take() else { return [] }
+    var tickets = Array(reading.queued.values)
+    for (runner, query) in reading.queries {
+      guard let page = pages[runner], var extent = extents[runner] else { continue }
+      switch query {
+      case .first: extent = Extent(positions: page.ends, time: page.delayedFrom)
+      case .next(let positions, _): for priority in positions.keys { extent.positions[priority] = page.ends[priority] }
+      case .delayed(let from):
+        // If more than a page is due at once, the first jobs by priority and position may be anywhere among them.
+        let isFlooded = page.delayedFrom.map { $0 <= max(from, now) } ?? false
+        extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }
-      horizons[runner] = isTruncated ? end : nil
+      extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
+      tickets += page.jobs.filter { !reading.removed.contains($0.id) && reading.queued[$0.id] == nil }.map(Ticket.init)
     }
-    setHorizon()
-    return tickets + reading.queued.values.filter(belongsInMemory)
+    summarize()
+    return tickets
   }
 
-  private mutating func setHorizon() { horizon = horizons.values.min() ?? .max }
-}
-
-/// One page of a runner's backlog, read from the store.
-public struct BacklogPage: Hashable, Sendable {
-  /// The jobs, ordered by position. The first page also has all jobs with a `JobTiming`, whatever their position; later
-  /// pages have none of those.
-  public var jobs: [WaitingJob]
-  /// The position after which the next page begins; `nil` on the last page.
-  public var end: Int64?
-
-  /// Creates a page from jobs ordered by position.
-  public init(jobs: [WaitingJob], end: Int64?) {
-    self.jobs = jobs
-    self.end = end
+  /// Derives what each start needs to know from the extents.
+  private mutating func summarize() {
+    let all = horizons
+    firstHorizon = all.min { (-$0.priority, $0.position) < (-$1.priority, $1.position) }
+    oldestHorizon = all.min { $0.position < $1.position }
+    isBlocked = extents.values.contains { $0.state != .current }
+    due = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()
   }
 }

@@ -51,6 +51,14 @@ struct DeferredJobs: Sendable {
     return nil
   }
 
+  /// Removes the evictable delayed jobs beyond the `count` that are due first, and returns them.
+  mutating func evictDelayed(keeping count: Int, where isEvictable: (Ticket) -> Bool) -> [Ticket] {
+    let byTime = delayed.values.filter(isEvictable).sorted { $0.timing.value!.notBefore! < $1.timing.value!.notBefore! }
+    let evicted = Array(byTime.dropFirst(count))
+    for ticket in evicted { delayed[ticket.id] = nil }
+    return evicted
+  }
+
   /// Removes a job and returns whether it was present.
   mutating func remove(_ id: JobID) -> Bool {
     delayed.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil

@@ -24,6 +24,11 @@ struct JobDeadlines: Sendable {
     if let time = timing.startBefore { deadlines.insert(Deadline(at: time, ticket: ticket, isStartDeadline: true)) }
   }
 
+  /// Removes the due times, but not the start deadlines, of the tickets that satisfy `isStale`.
+  mutating func removeDelays(where isStale: (Backlog.Ticket) -> Bool) {
+    deadlines = Heap(deadlines.unordered.filter { $0.isStartDeadline || !isStale($0.ticket) })
+  }
+
   /// Removes and returns the earliest entry if it is due.
   mutating func take(at now: Timestamp) -> Deadline? {
     guard let next, next <= now else { return nil }

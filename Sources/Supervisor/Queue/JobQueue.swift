@@ -123,13 +123,11 @@ public actor JobQueue {
   }
 
   /// Ends a job's delay.
-  func endDelay(_ id: JobID) {
-    backlog.endDelay(id)
+  /// - Parameter ticket: the job as the store has it now, without the delay.
+  func endDelay(_ ticket: Backlog.Ticket) {
+    backlog.endDelay(ticket)
     pump()
   }
-
-  /// Returns the earliest start time of a delayed job; `nil` for any other job.
-  func time(of id: JobID) -> Timestamp? { backlog.time(of: id) }
 
   /// Suspends all starts until the gate reopens the queue.
   /// - Returns: `false` if the queue is draining and will never start a job again.
@@ -172,7 +170,8 @@ public actor JobQueue {
     if let count = backlog.count(before: record.job.id) { return count }
     guard !backlog.isWhole, let store else { return nil }
     return try? await store.countWaiting(
-      of: backlog.runners, before: record.position ?? .max, atMost: Self.maximumCounted)
+      of: backlog.runners, before: record.position ?? .max, priority: record.job.options?.priority ?? 0,
+      atMost: Self.maximumCounted)
   }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
@@ -342,22 +341,23 @@ public actor JobQueue {
   /// Loads the first page of a runner's backlog at node startup.
   func take(_ page: BacklogPage, of runner: RunnerName) {
     backlog.restart(runner)
-    _ = backlog.beginPages()
-    backlog.takePages([runner: page])
+    let now = context.store.time.now
+    _ = backlog.beginPages(at: now)
+    backlog.takePages([runner: page], at: now)
     pump()
   }
 
   /// Reads more of the backlog, if little of it is left in memory.
   private func readNextPageIfNeeded() {
     guard pageReading == nil, !isDraining, backlog.wantsMore, let store else { return }
-    let positions = backlog.beginPages()
-    pageReading = Task(executorPreference: loop) { await self.read(behind: positions, in: store) }
+    let queries = backlog.beginPages(at: store.time.now)
+    pageReading = Task(executorPreference: loop) { await self.read(queries, in: store) }
   }
 
-  private func read(behind positions: [RunnerName: Int64], in store: any EmbeddedJobStore) async {
+  private func read(_ queries: [RunnerName: BacklogQuery], in store: any EmbeddedJobStore) async {
     do throws(JobStoreError) {
-      // Split about one page among all runners, but read at least 20 jobs of each.
-      backlog.takePages(try await store.backlog(behind: positions, limit: max(Self.page / positions.count, 20)))
+      let pages = try await store.backlog(queries, limit: BacklogPage.share(of: Self.page, among: queries.count))
+      backlog.takePages(pages, at: store.time.now)
       isUnreadable = false
     } catch {
       backlog.cancelPages()

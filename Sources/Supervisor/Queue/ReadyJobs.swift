@@ -13,8 +13,8 @@ struct ReadyJobs: Sendable {
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
   private var priorityStreak = 0
-  /// Whether the last search for a job found none in memory, or only prioritized ones beyond the window.
-  private(set) var isStarved = false
+  /// Whether the last search could not tell from memory which job is first, and which is the oldest.
+  private(set) var (lacksFirst, lacksOldest) = (false, false)
 
   init(aging: Int, perCaller: Int?) {
     self.aging = aging
@@ -23,7 +23,7 @@ struct ReadyJobs: Sendable {
 
   var count: Int { waiting.count }
   var isEmpty: Bool { waiting.isEmpty }
-  var lastPosition: Int64? { lanes.values.compactMap(\.last?.position).max() }
+  var isStarved: Bool { lacksFirst || lacksOldest }
   /// When a key's rate limit next allows a start; `nil` if none holds a job back.
   var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
   /// The waiting job with the lowest position.
@@ -33,10 +33,11 @@ struct ReadyJobs: Sendable {
   }
 
   /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
-  /// not wait here.
-  func count(before id: JobID) -> Int? {
+  /// not wait here, or if some of those are only in the store.
+  func count(before id: JobID, in window: BacklogWindow) -> Int? {
     guard let position = waiting[id] else { return nil }
     let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
+    guard window.coversAll(ahead: priority, position) else { return nil }
     let before = lanes.reduce(0) { count, lane in
       if lane.key.priority < priority { return count }
       return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
@@ -74,7 +75,21 @@ struct ReadyJobs: Sendable {
   /// Removes a job and returns whether it was present.
   mutating func remove(_ id: JobID) -> Bool { waiting.removeValue(forKey: id) != nil }
 
-  mutating func resetStarvation() { isStarved = false }
+  /// Removes the evictable jobs beyond the first ones of each lane, and returns them.
+  /// - Parameter count: how many jobs to keep, shared among the lanes.
+  mutating func evict(keeping count: Int, where isEvictable: (Ticket) -> Bool) -> [Ticket] {
+    let share = BacklogPage.share(of: count, among: lanes.count)
+    var evicted: [Ticket] = []
+    for lane in Array(lanes.keys) {
+      for ticket in lanes[lane]!.removeAll(after: share, where: isEvictable) where waiting[ticket.id] == ticket.position {
+        waiting[ticket.id] = nil
+        evicted.append(ticket)
+      }
+    }
+    return evicted
+  }
+
+  mutating func resetStarvation() { (lacksFirst, lacksOldest) = (false, false) }
 
   // MARK: Starts
 
@@ -100,19 +115,19 @@ struct ReadyJobs: Sendable {
     where isAllowed: (ExecutorName) -> Bool
   ) -> Ticket? {
     clearHeads(at: now, where: isAllowed)
+    // During a transfer, the jobs beyond `limit` do not matter.
+    let coversAll = window.coversAll(upTo: limit)
     var (first, oldest): (Ticket?, Ticket?)
     for (lane, tickets) in lanes where isAllowed(lane.executor) {
       guard let head = tickets.first, head.position <= limit else { continue }
-      let isWithinHorizon = head.position <= window.horizon
-      if isWithinHorizon, head.position < oldest?.position ?? .max { oldest = head }
-      // Jobs that are only in the store have priority 0, so they go before jobs with a negative priority.
-      guard lane.priority > 0 || isWithinHorizon && (lane.priority == 0 || window.isComplete) else { continue }
+      if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
+      guard coversAll || window.coversAll(ahead: lane.priority, head.position) else { continue }
       if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
     }
-    isStarved = (first == nil || oldest == nil) && (limit == .max || limit > window.horizon)
+    (lacksFirst, lacksOldest) = (!coversAll && first == nil, !coversAll && oldest == nil && aging > 0)
     guard let first else { return nil }
-    // The oldest job may be only in the store, and then has priority 0.
-    let oldestPriority = oldest?.priority ?? (window.isComplete ? first.priority : 0)
+    // The oldest job may be only in the store.
+    let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
     priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
     var taken = first
     if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }

@@ -6,7 +6,6 @@ struct TicketLane: Sendable {
   private var tickets = Deque<Backlog.Ticket>()
 
   var first: Backlog.Ticket? { tickets.first }
-  var last: Backlog.Ticket? { tickets.last }
   var count: Int { tickets.count }
 
   func has(_ id: JobID, at position: Int64) -> Bool {
@@ -18,6 +17,14 @@ struct TicketLane: Sendable {
   func first(where isValid: (Backlog.Ticket) -> Bool) -> Backlog.Ticket? { tickets.first(where: isValid) }
 
   mutating func removeFirst() { tickets.removeFirst() }
+
+  /// Removes and returns the tickets after the first `count` that satisfy `isRemoved`.
+  mutating func removeAll(after count: Int, where isRemoved: (Backlog.Ticket) -> Bool) -> [Backlog.Ticket] {
+    let rest = Array(tickets.dropFirst(count))
+    // A new deque also gives back the capacity.
+    tickets = Deque(tickets.prefix(count) + rest.filter { !isRemoved($0) })
+    return rest.filter(isRemoved)
+  }
 
   /// Returns the number of tickets before `position`.
   func count(before position: Int64) -> Int {

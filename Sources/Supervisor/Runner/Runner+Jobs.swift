@@ -42,8 +42,8 @@ extension Runner {
     defer { endWrite() }
     try await start(id)
     do {
-      _ = try await context.store.transition(id, .hurry(at: .now))
-      await queue.endDelay(id)
+      let record = try await context.store.transition(id, .hurry(at: .now))
+      if let ticket = Backlog.Ticket(record) { await queue.endDelay(ticket) }
     } catch .wrongState {
       // It runs, or has ended.
     } catch {

@@ -40,17 +40,16 @@ public protocol EmbeddedJobStore: JobStore {
   /// How many jobs wait for each runner that has any. Costs the same however many there are.
   func countWaiting() async throws(JobStoreError) -> [RunnerName: Int]
 
-  /// How many jobs of these runners wait before a position, at most `limit`.
+  /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before `position`.
+  /// Counts at most `limit`.
   func countWaiting(
-    of runners: [RunnerName], before position: Int64, atMost limit: Int
+    of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
   ) async throws(JobStoreError) -> Int
 
-  /// Reads the next page of each runner's backlog.
-  /// - Parameters:
-  ///   - positions: for each runner, the position after which its page begins; `Int64.min` for the first page.
-  ///   - limit: the page size per runner.
+  /// Reads a page of each runner's backlog, all from one snapshot.
+  /// - Parameter limit: the page size per runner, shared among its priorities (`BacklogPage.share`).
   func backlog(
-    behind positions: [RunnerName: Int64], limit: Int
+    _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
 
   /// Deletes the registration of a runner that has another owner, unless it has returned meanwhile.

@@ -44,8 +44,8 @@ struct CrashRecovery {
     }
     await context.fail(jobsWithoutRunner, "its runner is no longer registered")
     // The first page of each backlog, in one read. It includes the jobs that were just requeued.
-    let positions = hosted.filter { names.contains($0.key) }.mapValues { _ in Int64.min }
-    for (name, page) in try await mappingStoreErrors(await store.backlog(behind: positions, limit: JobQueue.page)) {
+    let queries = hosted.filter { names.contains($0.key) }.mapValues { _ in BacklogQuery.first(now: store.time.now) }
+    for (name, page) in try await mappingStoreErrors(await store.backlog(queries, limit: JobQueue.page)) {
       await hosted[name]?.queue.take(page, of: name)
     }
     let count = waiting.values.reduce(running.count, +)

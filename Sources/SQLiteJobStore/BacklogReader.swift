@@ -1,0 +1,88 @@
+import JobStoreSupport
+import Supervisor
+
+/// Reads pages of one runner's backlog from partial indexes that hold only waiting jobs.
+struct BacklogReader {
+  // `?1` is the runner in every statement. Without `INDEXED BY` the planner would choose other indexes.
+  private static let byPriority = "FROM jobs INDEXED BY jobs_by_priority WHERE status = 1 AND runner = ?1"
+  private static let byTime = "FROM jobs INDEXED BY jobs_delayed WHERE status = 1 AND runner = ?1 AND not_before >= ?2"
+  private static let residents = "FROM jobs INDEXED BY jobs_resident WHERE status = 1 AND runner = ?1 AND \(Schema.isResident)"
+
+  private let runner: BoundValue
+  private let database: Database
+
+  init(_ runner: RunnerName, in database: Database) {
+    self.runner = .text(runner.rawValue)
+    self.database = database
+  }
+
+  /// Counts the jobs that have a higher priority, or the same one and a lower position.
+  func count(before position: Int64, priority: Int, atMost limit: Int) throws -> Int {
+    let sql = """
+      SELECT count(*) FROM (
+        SELECT 1 \(Self.byPriority) AND \(Schema.priority) > ?2
+        UNION ALL SELECT 1 \(Self.byPriority) AND \(Schema.priority) = ?2 AND queue_order < ?3 LIMIT ?4)
+      """
+    return Int(try database.int(sql, [runner, .integer(Int64(priority)), .integer(position), .integer(Int64(limit))])!)
+  }
+
+  /// Answers a query with about `limit` jobs that are due and as many delayed ones, besides the resident jobs.
+  func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
+    var page = BacklogPage()
+    switch query {
+    case .first(let now):
+      let future = now + .milliseconds(1)
+      try addDelayed(from: future, limit: limit, to: &page)
+      let starts = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
+      try addJobs(after: starts, delayedBefore: future, limit: limit, to: &page)
+      page.jobs += try jobs(Self.residents, [])
+    case .next(let positions, let time): try addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
+    case .delayed(let time): try addDelayed(from: time, limit: limit, to: &page)
+    }
+    return page
+  }
+
+  /// Returns the priorities of the waiting jobs, with one seek for each.
+  private func priorities() throws -> [Int] {
+    let sql = "SELECT \(Schema.priority) \(Self.byPriority) AND \(Schema.priority) > ?2 ORDER BY 1 LIMIT 1"
+    var found: [Int] = []
+    while let next = try database.int(sql, [runner, .integer(Int64(found.last ?? .min))]) { found.append(Int(next)) }
+    return found
+  }
+
+  /// Adds the next jobs of each priority, except those that are delayed until `time` or later.
+  private func addJobs(
+    after positions: [Int: Int64], delayedBefore time: Timestamp?, limit: Int, to page: inout BacklogPage
+  ) throws {
+    let limit = BacklogPage.share(of: limit, among: positions.count)
+    let sequence = "\(Self.byPriority) AND \(Schema.priority) = ?2 AND (not_before IS NULL OR not_before < ?3)"
+    for (priority, position) in positions {
+      let values: [BoundValue] = [.integer(Int64(priority)), .integer(time?.milliseconds ?? .max)]
+      var next = try jobs(
+        "\(sequence) AND queue_order > ?4 ORDER BY queue_order LIMIT ?5",
+        values + [.integer(position), .integer(Int64(limit))])
+      if next.count == limit, let end = next.last?.position {
+        // A transferred job may share its position with a local one, so include all jobs at the last position.
+        next.removeAll { $0.position == end }
+        next += try jobs("\(sequence) AND queue_order = ?4", values + [.integer(end)])
+        page.ends[priority] = end
+      }
+      page.jobs += next.filter { $0.timing.value?.isResident != true }
+    }
+  }
+
+  /// Adds up to `limit` delayed jobs. Jobs that are due at the same time are either all added or all left out.
+  private func addDelayed(from time: Timestamp, limit: Int, to page: inout BacklogPage) throws {
+    let start = BoundValue.integer(time.milliseconds)
+    let end = try database.int(
+      "SELECT not_before \(Self.byTime) ORDER BY not_before LIMIT 1 OFFSET ?3", [runner, start, .integer(Int64(limit))])
+    page.delayedFrom = end.map(Timestamp.init(milliseconds:))
+    page.jobs += try jobs("\(Self.byTime) AND not_before < ?3", [start, .integer(end ?? .max)])
+      .filter { $0.timing.value?.isResident != true }
+  }
+
+  private func jobs(_ source: String, _ values: [BoundValue]) throws -> [WaitingJob] {
+    let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB)"
+    return try database.fetch("SELECT \(columns) \(source)", [runner] + values) { WaitingJob($0) }
+  }
+}

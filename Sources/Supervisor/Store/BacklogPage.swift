@@ -1,0 +1,27 @@
+/// Which part of a runner's backlog to read from an embedded store (docs/decisions/0022).
+public enum BacklogQuery: Hashable, Sendable {
+  /// The beginning: all resident jobs (`JobTiming.isResident`), the first jobs of each priority, and the delayed jobs that
+  /// are due next after `now`.
+  case first(now: Timestamp)
+  /// For each priority, the jobs after a position. Leaves out those that are delayed until `delayedFrom` or later.
+  case next(after: [Int: Int64], delayedFrom: Timestamp?)
+  /// The delayed jobs that are due at this time or next after it.
+  case delayed(from: Timestamp)
+}
+
+/// The answer to a `BacklogQuery`.
+public struct BacklogPage: Hashable, Sendable {
+  /// The jobs, each once.
+  public var jobs: [WaitingJob] = []
+  /// For each queried priority that has further jobs, the position after which they begin.
+  public var ends: [Int: Int64] = [:]
+  /// The earliest start time of the delayed jobs that were left out; `nil` if there are none, or none were queried.
+  public var delayedFrom: Timestamp?
+
+  /// Creates the page of an empty backlog.
+  public init() {}
+
+  /// Returns the page size for each of several sequences that are read together.
+  /// - Parameter limit: the size for all of them; the result is at least a fiftieth of it.
+  public static func share(of limit: Int, among count: Int) -> Int { max(limit / min(max(count, 1), 50), 1) }
+}

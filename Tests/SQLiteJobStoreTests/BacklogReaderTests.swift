@@ -1,0 +1,70 @@
+import ExactText
+import JobStoreConformance
+import Supervisor
+import Testing
+
+@testable import SQLiteJobStore
+
+@Suite(.timeLimit(.minutes(5)))
+struct BacklogReaderTests {
+  private let runner = RunnerName(trusted: "a")
+
+  private func page(_ query: BacklogQuery, of store: SQLiteJobStore) async throws -> (ids: [String], BacklogPage) {
+    let page = try #require(try await store.backlog([runner: query], limit: 3)[runner])
+    return (page.jobs.map(\.id.rawValue), page)
+  }
+
+  @Test func `delayed jobs are read by time, and by position once they are due`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      for (number, time) in [Int64(900), 100, 500, 400, 600, 600, 600, 600, nil, 200].enumerated() {
+        var record = JobRecord.queued(.sample("\(number)", runner: "a"))
+        record.notBefore = time.map { .at($0) }
+        _ = try await store.create(record)
+      }
+      // The jobs that are due at 600 do not all fit, so none of them is read.
+      let (ids, first) = try await page(.first(now: .at(200)), of: store)
+      #expect(ids == ["3", "2", "1", "8", "9"] && first.delayedFrom == .at(600))
+      let (flood, same) = try await page(.delayed(from: .at(600)), of: store)
+      #expect(flood.isEmpty && same.delayedFrom == .at(600))
+      let (last, end) = try await page(.delayed(from: .at(601)), of: store)
+      #expect(last == ["0"] && end.delayedFrom == nil)
+      #expect(try await page(.next(after: [0: .min], delayedFrom: .at(500)), of: store).ids == ["1", "3", "8"])
+      #expect(try await page(.next(after: [0: .min], delayedFrom: nil), of: store).ids == ["0", "1", "2"])
+    }
+  }
+
+  @Test func `jobs with a deadline or dependencies all come with the first page, and with no other`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      for number in 0..<8 {
+        var options = JobOptions()
+        if number.isMultiple(of: 2) { options.startBefore = .at(9000) } else { options.after = [JobID(trusted: "x")] }
+        var record = JobRecord.queued(.sample("\(number)", runner: "a", options: options))
+        record.notBefore = number < 2 ? .at(700) : nil
+        _ = try await store.create(record)
+      }
+      let (ids, first) = try await page(.first(now: .at(0)), of: store)
+      #expect(ids.sorted() == (0..<8).map(String.init))
+      #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
+      #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
+    }
+  }
+
+  @Test func `a key that looks like another option changes neither priority nor residence`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      let text = ExactText("x priority=7 after=y start_before=1")
+      for number in 0..<12 {
+        var options = JobOptions()
+        options.priority = [-100, 0, 100][number % 3]
+        options.limit = ConcurrencyLimit(key: text, concurrency: 1)
+        if number < 6 { options.unique = UniqueKey(key: text) }
+        _ = try await store.create(.queued(.sample("\(number)", runner: "a", options: options)))
+      }
+      let (ids, first) = try await page(.first(now: .at(0)), of: store)
+      #expect(ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100])
+      #expect(try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
+    }
+  }
+}
