@@ -148,15 +148,13 @@ let package = Package(
       name: "StoreTransfer",
       dependencies: [
         "COpenSSL", "Configuration", "EventLoop", "ExactText", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
-        "SQLiteJobStore",
-        "Supervisor",
-        "Terminal", .product(name: "Logging", package: "swift-log"),
+        "SQLiteJobStore", "Supervisor", "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Notifies HTTP endpoints when jobs end.
     .target(
       name: "Webhooks",
       dependencies: [
-        "CCurl", "COpenSSL", "EventLoop", "JSONRPC", "Supervisor", "SupervisorAPI",
+        "CCurl", "COpenSSL", "EventLoop", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // One node, wired from the parts above.

@@ -1,7 +1,7 @@
 import JSONRPC
-import StoreTransfer
 import Supervisor
 import Synchronization
+import TLS
 import Terminal
 
 /// Copies a job's stdout and stderr to the matching local streams, optionally following until the job ends.

@@ -1,9 +1,9 @@
 import EventLoop
 import JSONRPC
 import Logging
-import StoreTransfer
 import Supervisor
 import SupervisorClient
+import TLS
 import Terminal
 
 /// Fetches a runner's jobs, renews their leases while they run, and reports their outcomes.

@@ -1,6 +1,7 @@
 import ExactText
 import JSONRPC
 import Supervisor
+import TLS
 import Terminal
 
 /// Typed access to the members of a JSON object in an export line.

@@ -1,6 +1,7 @@
 import JSONRPC
 import JobStoreSupport
 import Supervisor
+import TLS
 
 // Converts runners and jobs to and from export JSON. Text is a JSON string; job output may hold any byte, so it is base
 // 64. Redundant members are omitted: unset times, an empty environment, and standard output that equals the result.

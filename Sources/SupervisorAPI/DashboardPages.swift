@@ -35,7 +35,7 @@ struct DashboardPages: Sendable {
   private static func answer(_ file: Dashboard.File) -> HTTPResponse {
     var response = HTTPResponse.bytes(file.bytes, contentType: file.contentType)
     // 15 bytes encode to Base64 without padding.
-    response.entityTag = "\"\(SupervisorAPI.base64(SHA256.digest(file.bytes)[..<15]))\""
+    response.entityTag = "\"\(Base64.encode(SHA256.digest(file.bytes)[..<15]))\""
     response.contentSecurityPolicy = policy([])
     return response
   }

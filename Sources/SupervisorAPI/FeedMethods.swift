@@ -1,6 +1,7 @@
 import JSONRPC
 import Supervisor
 import Synchronization
+import TLS
 
 // Subscriptions over WebSocket: `events.subscribe`, `job.subscribe`, `cluster.subscribe`.
 
@@ -113,7 +114,7 @@ private final class PendingOutput: Sendable {
         let text = String(validating: stream.bytes, as: UTF8.self)
         events.append([
           "event": "job.output", "at": .time(.now), "job": .string(job.rawValue), "stream": .string(name),
-          "data": .string(text ?? SupervisorAPI.base64(stream.bytes[...])),
+          "data": .string(text ?? Base64.encode(stream.bytes)),
           "encoding": text == nil ? "base64" : "utf-8", "offset": .int(Int64(stream.offset)),
           "attempt": .int(Int64(part.attempt)),
         ])

@@ -1,7 +1,7 @@
-import COpenSSL
 import ExactText
 import JSONRPC
 import Supervisor
+import TLS
 
 // `job.logs`: reads a range of a job's output, even while the job runs.
 
@@ -48,14 +48,6 @@ extension SupervisorAPI {
       guard mayEndEarly, !text.isEmpty else { break }
       text = text.dropLast()
     }
-    return (base64(part), "base64", part.count)
-  }
-
-  /// Encodes bytes as padded base64 (RFC 4648, section 4).
-  public static func base64(_ bytes: ArraySlice<UInt8>) -> String {
-    // OpenSSL appends a NUL, which it does not count.
-    String(unsafeUninitializedCapacity: (bytes.count + 2) / 3 * 4 + 1) { text in
-      bytes.withUnsafeBufferPointer { Int(EVP_EncodeBlock(text.baseAddress, $0.baseAddress, Int32($0.count))) }
-    }
+    return (Base64.encode(part), "base64", part.count)
   }
 }

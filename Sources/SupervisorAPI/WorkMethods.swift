@@ -1,8 +1,8 @@
 import EventLoop
 import ExactText
-import Foundation
 import JSONRPC
 import Supervisor
+import TLS
 
 // Methods for remote workers, which fetch a runner's jobs, renew their leases, and report the results.
 
@@ -103,8 +103,8 @@ extension Params {
     func bytes(_ name: String) throws(JSONRPCError) -> [UInt8] {
       let text = try optionalString(name) ?? ""
       guard isBase64 else { return Array(text.utf8) }
-      guard let data = Data(base64Encoded: text) else { throw invalid(name, expected: "base64 (RFC 4648, section 4)") }
-      return Array(data)
+      guard let bytes = Base64.decode(text) else { throw invalid(name, expected: "base64 (RFC 4648, section 4)") }
+      return bytes
     }
     var output = JobOutput(stdout: try bytes("stdout"), stderr: try bytes("stderr"))
     output.stdoutDropped = Int(try int("stdout_dropped", in: 0...(1 << 40), default: 0))

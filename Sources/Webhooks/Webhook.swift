@@ -1,6 +1,7 @@
 import COpenSSL
 import Supervisor
 import SupervisorAPI
+import TLS
 
 /// The configuration of an HTTP endpoint that is notified when jobs end.
 public struct Webhook: Sendable {
@@ -56,7 +57,7 @@ struct WebhookMessage: Sendable {
     var count: UInt32 = 0
     let digestPointer = HMAC(EVP_sha256(), key, Int32(key.count), signed, signed.count, &digest, &count)
     precondition(digestPointer != nil, "HMAC-SHA-256 failed")
-    return SupervisorAPI.base64(digest[..<Int(count)])
+    return Base64.encode(digest[..<Int(count)])
   }
 
   /// Decodes a secret in the standard form, `whsec_` followed by base64. Any other text is used verbatim.

@@ -1,5 +1,6 @@
 import COpenSSL
 import ExactText
+import TLS
 
 /// The application's acceptance of a WebSocket upgrade request.
 public struct WebSocketAdmission: Sendable {
@@ -82,10 +83,7 @@ struct WebSocketHandshake: Sendable {
     let text = Array((key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").utf8)
     var digest = [UInt8](repeating: 0, count: Int(SHA_DIGEST_LENGTH))
     precondition(EVP_Digest(text, text.count, &digest, nil, EVP_sha1(), nil) == 1, "SHA-1 failed")
-    // Four characters for each three bytes, and a NUL.
-    var encoded = [UInt8](repeating: 0, count: 29)
-    let count = EVP_EncodeBlock(&encoded, digest, Int32(digest.count))
-    return String(decoding: encoded.prefix(Int(count)), as: UTF8.self)
+    return Base64.encode(digest)
   }
 
   /// Returns whether `origin` names this host and port, as it does when the dashboard calls its own node.

@@ -2,6 +2,7 @@ import EventLoop
 import ExactText
 import HTTPServer
 import JSONRPC
+import TLS
 
 /// Serves JSON-RPC over WebSocket. Each message is handled like the body of a POST, concurrently with the others.
 public struct RPCWebSockets: Sendable {
@@ -73,28 +74,11 @@ struct SubprotocolOffers {
   }
 
   /// Reads base64url without padding (RFC 4648, section 5).
-  static func text(base64URL: some Sequence<UInt8>) -> String? {
-    var bytes: [UInt8] = []
-    var (bits, count) = (0 as UInt32, 0)
-    for character in base64URL {
-      let value: UInt8
-      switch character {
-      case UInt8(ascii: "A")...UInt8(ascii: "Z"): value = character - UInt8(ascii: "A")
-      case UInt8(ascii: "a")...UInt8(ascii: "z"): value = character - UInt8(ascii: "a") + 26
-      case UInt8(ascii: "0")...UInt8(ascii: "9"): value = character - UInt8(ascii: "0") + 52
-      case UInt8(ascii: "-"): value = 62
-      case UInt8(ascii: "_"): value = 63
-      default: return nil
-      }
-      bits = (bits << 6 | UInt32(value)) & 0xFFFF
-      count += 6
-      if count >= 8 {
-        count -= 8
-        bytes.append(UInt8(truncatingIfNeeded: bits >> UInt32(count)))
-      }
-    }
-    // A single leftover character encodes no byte, and the padding bits must be zero.
-    guard count < 6, bits & (1 << UInt32(count) - 1) == 0 else { return nil }
-    return String(validating: bytes, as: UTF8.self)
+  static func text(base64URL: some Collection<UInt8>) -> String? {
+    let alphabet: [UInt8: UInt8] = [UInt8(ascii: "-"): UInt8(ascii: "+"), UInt8(ascii: "_"): UInt8(ascii: "/")]
+    guard !base64URL.contains(where: "+/=".utf8.contains) else { return nil }
+    let digits = String(decoding: base64URL.map { alphabet[$0] ?? $0 }, as: UTF8.self)
+    let padding = String(repeating: "=", count: (4 - digits.utf8.count % 4) % 4)
+    return Base64.decode(digits + padding).flatMap { String(validating: $0, as: UTF8.self) }
   }
 }

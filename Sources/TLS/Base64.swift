@@ -1,17 +1,18 @@
 import COpenSSL
 
-/// Base 64 (RFC 4648, section 4), for output that is not text.
-package enum Base64 {
+/// Base 64 (RFC 4648, section 4).
+public enum Base64 {
   /// Encodes bytes with the standard alphabet, with padding and without line breaks.
-  package static func encode(_ bytes: [UInt8]) -> String {
+  public static func encode(_ bytes: some Sequence<UInt8>) -> String {
+    let bytes = Array(bytes)
     // OpenSSL appends a NUL.
-    String(unsafeUninitializedCapacity: (bytes.count + 2) / 3 * 4 + 1) {
+    return String(unsafeUninitializedCapacity: (bytes.count + 2) / 3 * 4 + 1) {
       Int(EVP_EncodeBlock($0.baseAddress, bytes, Int32(bytes.count)))
     }
   }
 
   /// Returns the bytes, or `nil` unless the text has the form that `encode` produces.
-  package static func decode(_ text: String) -> [UInt8]? {
+  public static func decode(_ text: String) -> [UInt8]? {
     let digits = Array(text.utf8)
     if digits.isEmpty { return [] }
     guard digits.count.isMultiple(of: 4), let count = Int32(exactly: digits.count) else { return nil }

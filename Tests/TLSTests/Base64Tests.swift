@@ -1,6 +1,5 @@
+import TLS
 import Testing
-
-@testable import StoreTransfer
 
 @Suite("Base 64")
 struct Base64Tests {
