@@ -14,6 +14,8 @@ import TLS
 public actor HTTPServer {
   /// The minimum time between warnings about an exhausted budget, in milliseconds.
   private static let warningInterval: UInt64 = 10_000
+  /// How long a sweep may occupy the loop at a time.
+  private static let sweepSlice = Duration.microseconds(500)
 
   private let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -35,6 +37,7 @@ public actor HTTPServer {
   private static let maxLocalConnections = 64
   /// Periodically checks the timeouts of all connections.
   private var sweeper: Timer?
+  private var isSweeping = false
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
   /// When a refused user may be logged again.
@@ -147,7 +150,7 @@ public actor HTTPServer {
     shutdownDeadline = deadline
     for connection in connections.values { connection.drainOnLoop() }
     for connection in rejections.values { connection.abortOnLoop() }
-    sweep(now: loop.nowMilliseconds)
+    sweep(connectionIDs[...], now: loop.nowMilliseconds)
   }
 
   private func accept(_ stream: LocalStream, servedUsers: Set<UInt32>, _ setup: ConnectionSetup) {
@@ -235,20 +238,29 @@ public actor HTTPServer {
 
   /// Reads pending input before it applies timeouts, so that clients are not blamed for a pause of this process.
   private func sweepAfterPoll() {
+    guard !isSweeping else { return }
+    isSweeping = true
     let now = loop.nowMilliseconds
     // libuv runs timers, then deferred work, then polls. Only work that is deferred twice follows the poll.
     loop.executeInNextTurn { [self] in
-      loop.executeInNextTurn { self.assumeIsolated { $0.sweep(now: now) } }
+      loop.executeInNextTurn { self.assumeIsolated { $0.sweep($0.connectionIDs[...], now: now) } }
     }
   }
 
-  private func sweep(now: UInt64) {
-    let isGraceOver = now >= shutdownDeadline
-    // The loops iterate over copies, so a connection can safely remove itself when it closes.
-    for connection in connections.values {
-      if isGraceOver { connection.abortOnLoop() } else { connection.sweepOnLoop(now: now) }
+  private var connectionIDs: [ObjectIdentifier] { Array(connections.keys) + rejections.keys }
+
+  /// Applies the timeouts of these connections. Closing thousands takes long, so other work runs in between.
+  private func sweep(_ ids: ArraySlice<ObjectIdentifier>, now: UInt64) {
+    var rest = ids
+    let sliceEnd = ContinuousClock.now + Self.sweepSlice
+    while let id = rest.popFirst() {
+      if now >= shutdownDeadline { connections[id]?.abortOnLoop() }
+      (connections[id] ?? rejections[id])?.sweepOnLoop(now: now)
+      if rest.count.isMultiple(of: 16), ContinuousClock.now >= sliceEnd {
+        return loop.executeInNextTurn { [self, rest] in assumeIsolated { $0.sweep(rest, now: now) } }
+      }
     }
-    for connection in rejections.values { connection.sweepOnLoop(now: now) }
+    isSweeping = false
     logBudgetRefusals(now: now)
   }
 

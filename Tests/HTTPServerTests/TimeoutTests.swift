@@ -1,3 +1,4 @@
+import Glibc
 import HTTPServer
 import TestKit
 import Testing
@@ -30,6 +31,26 @@ struct TimeoutTests {
       #expect(answer?.status == 200)
       #expect(try await used.isAtEnd())
       #expect(await fixture.server.statistics.refused.isEmpty)
+    }
+  }
+
+  @Test("other work runs while hundreds of connections time out together")
+  func manyAtOnce() async throws {
+    var configuration = Self.hasty()
+    configuration.idleTimeout = .seconds(3)
+    try await ServerFixture.run(configuration) { fixture in
+      let clients = try (0..<300).map { _ in try fixture.client() }
+      let drops = try await Task(executorPreference: fixture.loop) {
+        var counts = [await fixture.server.statistics.open]
+        while await fixture.server.statistics.accepted < clients.count || counts.last! > 0 {
+          // Block the loop until all accepted connections have expired, so that one sweep finds them all.
+          if counts.last! == clients.count, counts.dropLast().last != clients.count { usleep(3_100_000) }
+          try await fixture.loop.sleep(for: .zero)
+          counts.append(await fixture.server.statistics.open)
+        }
+        return zip(counts, counts.dropFirst()).map(-)
+      }.value
+      #expect(drops.max()! < clients.count / 2)
     }
   }
 
