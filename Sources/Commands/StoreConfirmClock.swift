@@ -21,6 +21,6 @@ struct StoreConfirmClock: AsyncParsableCommand {
     let result = try await client.call("store.confirm_clock", [:])
     if client.json { return StandardStreams.out(json: result) }
     let seconds = result["confirmed_seconds"]?.intValue ?? 0
-    StandardStreams.out(seconds == 0 ? "the clock was not in doubt\n" : "confirmed a leap of \(seconds) s\n")
+    StandardStreams.out(seconds == 0 ? "no clock jump to confirm\n" : "confirmed a clock jump of \(seconds) s\n")
   }
 }

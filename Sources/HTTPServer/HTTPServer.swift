@@ -272,11 +272,11 @@ public actor HTTPServer {
     logger.warning(
       "requests refused: the request or response buffer budget is exhausted",
       metadata: [
-        "refused": "\(refusals - budgetWarning.refusals)", "limit": "\(requests.limit)",
-        "requests": "\(requests.authenticated + requests.unauthenticated)",
-        "requests_without_key": "\(requests.unauthenticated)",
-        "answers": "\(answers.authenticated + answers.unauthenticated)",
-        "answers_without_key": "\(answers.unauthenticated)",
+        "refused": "\(refusals - budgetWarning.refusals)", "limit_bytes": "\(requests.limit)",
+        "request_bytes": "\(requests.authenticated + requests.unauthenticated)",
+        "unauthenticated_request_bytes": "\(requests.unauthenticated)",
+        "response_bytes": "\(answers.authenticated + answers.unauthenticated)",
+        "unauthenticated_response_bytes": "\(answers.unauthenticated)",
         "connections": "\(connections.count)",
       ])
     budgetWarning = (refusals, now + Self.warningInterval)

@@ -110,7 +110,7 @@ enum NodeStore: Sendable {
     guard case .sqlite(let store) = self, let jump = await store.unconfirmedClockJump else { return nil }
     return """
       the date is \(Duration.milliseconds(abs(jump)).components.seconds) s \(jump < 0 ? "behind" : "ahead of") \
-      where the store expected it: finished jobs are kept longer until this is confirmed
+      where the store expected it: set the clock, or run `hero-supervisor store confirm-clock`
       """
   }
 

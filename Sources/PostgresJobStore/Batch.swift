@@ -9,7 +9,7 @@ struct WriterIdentity: Sendable {
   /// Identifies the writer connection; increases with each reconnect.
   var number: Int64
   /// Whether creations skip the check of the runner's owner.
-  let createsForOwners: Bool
+  let skipsOwnerCheck: Bool
   /// Whether jobs keep the times that callers give.
   let keepsTimes: Bool
 }

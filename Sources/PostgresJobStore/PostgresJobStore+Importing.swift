@@ -1,7 +1,7 @@
 import EventLoop
 import Supervisor
 
-// An import runs while nodes use the store. It may create jobs for runners that they own (`Options.createsForOwners`),
+// An import runs while nodes use the store. It may create jobs for runners that they own (`Options.skipsOwnerCheck`),
 // and notifies the owners afterwards.
 
 extension PostgresJobStore {

@@ -32,7 +32,7 @@ public actor PostgresJobStore: SharedJobStore {
     /// How often to poll for the end of awaited jobs, in case a notification is lost or the database lacks NOTIFY.
     public var pollInterval = Duration.seconds(5)
     /// Whether jobs may be created for runners that other nodes own, as in an import. Call `notifyOwners` afterwards.
-    public var createsForOwners = false
+    public var skipsOwnerCheck = false
     /// Whether jobs keep the times that callers give, as those of an import do; else they get the database's.
     public var keepsTimes = false
     /// The DNS cache that all connections share.

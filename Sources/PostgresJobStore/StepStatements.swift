@@ -143,7 +143,7 @@ struct StepStatements {
         .datas(zip(records, outputs).map { JobColumns.stdout($1, $0.result) }),
         .datas(outputs.map { $0?.stderr }), .ints(outputs.map { $0?.storedGaps.stdout }),
         .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
-        .bool(writer.createsForOwners), .texts(creations.map { history($0.record, by: $0.step.who) }),
+        .bool(writer.skipsOwnerCheck), .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
       ])
   }

@@ -67,7 +67,7 @@ package enum MovableStore: Sendable {
       url: postgres.url.reveal(), node: NodeName(trusted: identity), instance: identity)
     options.connections = postgres.options.connections
     options.retention = .keepingAll
-    options.createsForOwners = isForImport
+    options.skipsOwnerCheck = isForImport
     options.keepsTimes = isForImport
     do { return try await PostgresJobStore.open(options, loop: loop, logger: logger) } catch {
       throw CommandFailure(

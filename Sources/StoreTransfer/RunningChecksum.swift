@@ -10,7 +10,7 @@ final class RunningChecksum {
   init() {
     context = EVP_MD_CTX_new()!
     scratch = EVP_MD_CTX_new()!
-    precondition(EVP_DigestInit_ex(context, EVP_sha256(), nil) == 1, "OpenSSL has SHA-256")
+    precondition(EVP_DigestInit_ex(context, EVP_sha256(), nil) == 1, "cannot initialize SHA-256 in OpenSSL")
   }
 
   deinit {

@@ -11,7 +11,7 @@ public enum SupervisorError: Error, Hashable, Sendable {
   /// A field of the job is invalid, for example because it cannot be passed to its executor.
   case invalidJob(field: String, reason: String)
   /// The node is stopping and takes no more work.
-  case draining
+  case stopping
   /// The node has not joined its cluster yet.
   case joining
   /// The target node is unreachable; the request was not sent.
@@ -45,7 +45,7 @@ extension SupervisorError {
   /// Whether the same call may succeed later.
   var isTransient: Bool {
     switch self {
-    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .draining, .joining, .moving: true
+    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .stopping, .joining, .moving: true
     default: false
     }
   }

@@ -23,7 +23,7 @@ extension JSONRPCError {
         field: "params.job.executor", expected: "an executor of runner \"\(runner)\" (\(names))")
     case .invalidJob(let field, let reason):
       self = .invalidField("params.job.\(field)", reason)
-    case .draining: self = .unavailable("the node is stopping", retryAfterMilliseconds: 1000)
+    case .stopping: self = .unavailable("the node is stopping", retryAfterMilliseconds: 1000)
     case .joining: self = .unavailable("the node is joining its cluster", retryAfterMilliseconds: 500)
     case .nodeNotReached(let node, let reason): self = .unreachable([node], reason, outcome: "not_done")
     case .callLost(let node, let reason): self = .unreachable([node], reason, outcome: "unknown")

@@ -42,7 +42,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     if text.hasPrefix("unix:") {
       let path = String(text.dropFirst(5))
       guard !path.isEmpty, !path.utf8.contains(0) else {
-        throw EndpointError(text: text, reason: "the path is missing")
+        throw EndpointError(text: text, reason: path.isEmpty ? "the path is missing" : "the path contains a NUL byte")
       }
       self.init(socket: path)
       return

@@ -97,7 +97,7 @@ struct ClusterCommandTests {
   func confirmClock() async throws {
     let node = try await node()
     let confirmed = try await CommandLineTool.run("store", "confirm-clock", "--endpoint", node.endpoint)
-    #expect(confirmed.status == 0 && confirmed.output == "confirmed a leap of 864000 s\n")
+    #expect(confirmed.status == 0 && confirmed.output == "confirmed a clock jump of 864000 s\n")
     #expect(node.calls.map(\.method) == ["store.confirm_clock"])
     await node.stop()
   }

@@ -11,8 +11,8 @@ import Testing
       ])
       let stored = try await node.store.transfers().incoming
       #expect(stored.map(\.transfer) == [id])
-      await #expect(throws: SupervisorError.draining) {
-        try await staged.resolve(id) { _ throws(SupervisorError) in throw .draining }
+      await #expect(throws: SupervisorError.stopping) {
+        try await staged.resolve(id) { _ throws(SupervisorError) in throw .stopping }
       }
       #expect(await staged.contains(job.id))
       try await staged.resolve(id) { _ in }

@@ -13,7 +13,7 @@ import Testing
         try await jobs.start(job.id, of: .all)
       }
       registry.context.lifecycle.enter(.stopping)
-      await #expect(throws: SupervisorError.draining) { try await jobs.start(job.id, of: .all) }
+      await #expect(throws: SupervisorError.stopping) { try await jobs.start(job.id, of: .all) }
     }
   }
 }

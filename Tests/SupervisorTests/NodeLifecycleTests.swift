@@ -14,9 +14,9 @@ import Testing
     lifecycle.resume()
     try lifecycle.requireOpen()
     lifecycle.enter(.leaving)
-    #expect(throws: SupervisorError.draining) { try lifecycle.requireOpen() }
+    #expect(throws: SupervisorError.stopping) { try lifecycle.requireOpen() }
     try lifecycle.refuseIfStopping()
     lifecycle.enter(.stopping)
-    #expect(throws: SupervisorError.draining) { try lifecycle.refuseIfStopping() }
+    #expect(throws: SupervisorError.stopping) { try lifecycle.refuseIfStopping() }
   }
 }

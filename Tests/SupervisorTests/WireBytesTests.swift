@@ -198,7 +198,7 @@ struct WireBytesTests {
       SupervisorError.executorNotAllowed(.shell, runner, allowed: [.echo]),
       "04000000 05736865 6c6c0000 00017200 00000100 00000465 63686f")
     try isWritten(SupervisorError.invalidJob(field: "f", reason: "g"), "05000000 01660000 000167")
-    try isWritten(SupervisorError.draining, "06")
+    try isWritten(SupervisorError.stopping, "06")
     try isWritten(SupervisorError.joining, "07")
     try isWritten(SupervisorError.ownerUnreachable([node], "why"), "08000000 01000000 016e0000 00037768 79")
     try isWritten(SupervisorError.moving(id, to: node), "09000000 016a0000 00016e")

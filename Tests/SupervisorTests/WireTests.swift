@@ -104,7 +104,7 @@ import Testing
     let (id, node) = (JobID(trusted: "j"), NodeName(trusted: "n"))
     let errors: [SupervisorError] = [
       .runnerNotFound(runner), .queueConflict(runner, queue), .runnerState(runner, .stopping, "why"),
-      .executorNotAllowed(.shell, runner, allowed: [.echo]), .invalidJob(field: "f", reason: "r"), .draining, .joining,
+      .executorNotAllowed(.shell, runner, allowed: [.echo]), .invalidJob(field: "f", reason: "r"), .stopping, .joining,
       .nodeNotReached(node, "why"), .ownerUnreachable([node], "why"), .moving(id, to: node),
       .outOfScope(id), .nodeUnavailable(nil, "why"), .nodeUnavailable(node, ""), .store(.notFound(id)),
       .store(.conflict(id)),

@@ -170,7 +170,8 @@ actor JobProcess {
     timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
   }
 
-  /// A launcher that was told to kill gives up after two to three seconds.
+  /// How long to wait after SIGQUIT before killing the launcher itself, which spends up to three seconds on killing the
+  /// job's processes.
   private static var launcherKillTimeout: Duration { .seconds(5) }
 
   private func end(_ cause: JobEnding) {

@@ -15,7 +15,8 @@ struct LaunchOrder: Sendable {
   var hasGroup = false
   /// Whether the node waits for the job's command to be executed (`ExecPipe`).
   var reportsStart = false
-  /// The wrapper's command line, which runs the inner launcher, and its environment; empty for none.
+  /// The command line and environment of the executor's wrapper program, such as bwrap; empty for none. The wrapper
+  /// runs a second launcher, which executes the job's command.
   var wrapper: [String] = []
   var wrapperEnvironment: [String] = []
   /// Program and arguments. A name without a slash is looked up in the `PATH` of `environment`, with the job's rights.

@@ -35,7 +35,7 @@ struct Workspace: Sendable {
     // Mark the entries as in use before they exist, so that the sweep does not remove them.
     await workspaces.hold(names)
     let directory = workspaces.directory
-    // Write a large payload separately, so that it does not delay other jobs' changes.
+    // Write a large payload separately, so that it does not block `workspaces.changes`, which all jobs share.
     let isLarge = passesFile && payload.utf8.count > 65_536
     if isLarge {
       do {

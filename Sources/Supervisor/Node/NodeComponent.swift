@@ -6,8 +6,7 @@ struct NodeServices: Sendable {
   let local: LocalNode
   let view: ClusterView
   let peers: Peers
-  /// Takes requests for a reconciliation; unrelated to the schedules of recurring jobs.
-  let schedule: ReconciliationSchedule
+  let reconciliation: ReconciliationSchedule
 }
 
 /// A part of a node that uses `NodeServices`, each of which it can refer to by its short name.
@@ -20,7 +19,7 @@ extension NodeComponent {
   var local: LocalNode { services.local }
   var view: ClusterView { services.view }
   var peers: Peers { services.peers }
-  var schedule: ReconciliationSchedule { services.schedule }
+  var reconciliation: ReconciliationSchedule { services.reconciliation }
   /// The name of this node.
   var node: NodeName { context.node }
 }

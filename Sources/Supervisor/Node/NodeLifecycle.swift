@@ -47,7 +47,7 @@ final class NodeLifecycle: Sendable {
     switch phase {
     case .joining: throw .joining
     case .open: try refuseIfSuspended()
-    case .leaving, .stopping: throw .draining
+    case .leaving, .stopping: throw .stopping
     }
   }
 
@@ -55,5 +55,5 @@ final class NodeLifecycle: Sendable {
     if let reason = state.withLock({ $0.suspension }) { throw .store(.unavailable(reason)) }
   }
 
-  func refuseIfStopping() throws(SupervisorError) { if phase == .stopping { throw .draining } }
+  func refuseIfStopping() throws(SupervisorError) { if phase == .stopping { throw .stopping } }
 }

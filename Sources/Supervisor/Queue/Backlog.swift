@@ -250,7 +250,7 @@ struct Backlog: Sendable {
       }
     }
     evictIfFull()
-    window.expire(at: now)
+    window.markOverdue(at: now)
     return late
   }
 

@@ -32,7 +32,7 @@ struct BacklogWindow: Sendable {
   }
 
   private struct Reading {
-    /// What the store was asked, except about runners restarted since.
+    /// The queries in flight. `restart` and `remove` drop a runner's entry, so that its stale page is ignored.
     var queries: [RunnerName: BacklogQuery]
     /// Jobs started, withdrawn or changed since the read began, for which the pages may be stale.
     var removed: Set<JobID>
@@ -51,7 +51,7 @@ struct BacklogWindow: Sendable {
   private(set) var firstHorizon: Horizon?
   /// The horizon with the lowest position: no due job up to that position is missing from memory.
   private(set) var oldestHorizon: Horizon?
-  /// When `expire` is to be called; `nil` for never.
+  /// When `markOverdue` is to be called; `nil` for never.
   private(set) var due: Timestamp?
 
   init(size: Int) { self.size = size }
@@ -110,8 +110,8 @@ struct BacklogWindow: Sendable {
     summarize()
   }
 
-  /// Blocks the queue for each runner whose delayed jobs in the store have begun to be due.
-  mutating func expire(at now: Timestamp) {
+  /// Marks each runner that has due jobs beyond its horizon in time. The queue is blocked until they are read.
+  mutating func markOverdue(at now: Timestamp) {
     guard let due, due <= now else { return }
     for (runner, extent) in extents where extent.state == .current && extent.time.map({ $0 <= now }) == true {
       extents[runner]!.state = .overdue
@@ -184,7 +184,7 @@ struct BacklogWindow: Sendable {
     return tickets
   }
 
-  /// Derives what each start needs to know from the extents.
+  /// Recomputes `firstHorizon`, `oldestHorizon`, `isBlocked` and `due` from `extents`.
   private mutating func summarize() {
     let all = horizons
     firstHorizon = all.min { (-$0.priority, $0.position) < (-$1.priority, $1.position) }

@@ -17,7 +17,7 @@ actor PlacementLoop: NodeActor {
   /// Set once the wait for configured runners to be placed has timed out.
   private var hasWaitedForConfigured = false
   /// Runners for which calls await a new owner, each with the node last expected to adopt it.
-  private(set) var wanted: [RunnerName: NodeName] = [:]
+  private(set) var prioritized: [RunnerName: NodeName] = [:]
 
   init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting) {
     self.services = services
@@ -36,9 +36,9 @@ actor PlacementLoop: NodeActor {
 
   /// Learns the labels of nodes and the settings of runners, now and whenever they change.
   func observeSettings() {
-    context.labels.observe { [view, schedule, loop = context.loop] (node, labels) in
+    context.labels.observe { [view, reconciliation, loop = context.loop] (node, labels) in
       view.learn(labels, of: node)
-      loop.execute { schedule.request() }
+      loop.execute { reconciliation.request() }
     }
     for name in Set(local.configured.keys).union(context.overrides.names) { refreshConstraints(of: name) }
     context.overrides.observe { [weak self, local, context] name in
@@ -58,7 +58,7 @@ actor PlacementLoop: NodeActor {
     demand.preferred = overrides.preferred ?? demand.preferred
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()
-    schedule.request(isUrgent: false)
+    reconciliation.request(isUrgent: false)
   }
 
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
@@ -82,7 +82,7 @@ actor PlacementLoop: NodeActor {
     await local.open()
     // A standalone node has all configured runners before it serves its first call.
     if address == nil { await carryOut(await placements()) }
-    schedule.request()
+    reconciliation.request()
     task = Task(executorPreference: context.loop) { await self.run() }
   }
 
@@ -97,7 +97,7 @@ actor PlacementLoop: NodeActor {
     case .claim(let claim): learn(claim)
     case .member(let member):
       view.learn(member)
-      schedule.request()
+      reconciliation.request()
     case .faults, .mustStop: break
     }
     ownership.handle(event)
@@ -110,14 +110,14 @@ actor PlacementLoop: NodeActor {
     guard context.lifecycle.phase != .joining else { return }
     let isMine = claim.owner == node.member && claim.state != .removed
     if !isMine { Task(executorPreference: context.loop) { await self.hosting.yield(claim) } }
-    if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch { schedule.request(isUrgent: false) }
+    if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch { reconciliation.request(isUrgent: false) }
   }
 
   // MARK: Reconciliation
 
   private func run() async {
     var earliest = ContinuousClock.now
-    while await schedule.next(notBefore: earliest), context.lifecycle.phase == .open {
+    while await reconciliation.next(notBefore: earliest), context.lifecycle.phase == .open {
       let start = ContinuousClock.now
       if let cluster = view.cluster {
         view.keep(await cluster.members)
@@ -133,7 +133,7 @@ actor PlacementLoop: NodeActor {
       // Retry without an event: a member that is still joining may be able to take a queue by then.
       if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misplacedQueues.isEmpty {
         try? await context.loop.sleep(for: .milliseconds(500))
-        schedule.request()
+        reconciliation.request()
       }
     }
   }
@@ -198,30 +198,30 @@ actor PlacementLoop: NodeActor {
   ) async throws(SupervisorError) {
     var rest = Dictionary(entries.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     while !rest.isEmpty {
-      let awaited = wanted.keys.compactMap { rest[$0] }
+      let awaited = prioritized.keys.compactMap { rest[$0] }
       let batch = awaited.isEmpty ? Array(rest.values.prefix(Self.batchSize)) : awaited
       for entry in batch { rest[entry.name] = nil }
       try await hosting.host(batch.filter(isStillDue))
-      for entry in batch { wanted[entry.name] = nil }
+      for entry in batch { prioritized[entry.name] = nil }
     }
-    wanted = [:]
+    prioritized = [:]
   }
 
   /// Prioritizes the adoption of a runner that a call is waiting for. If the next owner is a peer, notifies it.
-  func want(_ name: RunnerName) {
+  func prioritizeAdoption(of name: RunnerName) {
     // The name may come from a peer, so it may be unknown here.
     guard let queue = view.claim(of: name).map(\.queueName),
       let successor = view.ownership.owner(of: queue) ?? view.ownership.place(queue),
       // The expected owner changes once the previous owner's death is known.
-      wanted.updateValue(successor, forKey: name) != successor, successor != node
+      prioritized.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
     context.tasks.start {
       try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.want(name) }
     }
   }
 
-  /// Undoes `want`. Call it on the loop.
-  nonisolated func stopWanting(_ name: RunnerName) { assumeIsolated { $0.wanted[name] = nil } }
+  /// Undoes `prioritizeAdoption`. Call it on the loop.
+  nonisolated func stopPrioritizingAdoption(of name: RunnerName) { assumeIsolated { $0.prioritized[name] = nil } }
 
   // MARK: Configured runners
 

@@ -165,7 +165,7 @@ actor RunnerHosting: NodeActor {
     for entry in entries where view.claim(of: entry.name)?.owner == node.member {
       let claim = RunnerClaim(entry, owner: target, revision: 0)
       view.learn(claim)
-      schedule.request(isUrgent: false)
+      reconciliation.request(isUrgent: false)
       await yield(claim)
     }
     await ownership.waitForTransfers(of: names)
@@ -177,7 +177,7 @@ actor RunnerHosting: NodeActor {
       throw .nodeUnavailable(nil, "there is no other node that could take the runners")
     }
     await setNodeDrained(!undo)
-    guard !undo else { return schedule.request() }
+    guard !undo else { return reconciliation.request() }
     do throws(SupervisorError) { try await moveAll() } catch .nodeUnavailable(nil, let reason) {
       // The drain is rejected as a whole, so do not leave the node marked as draining.
       await setNodeDrained(false)

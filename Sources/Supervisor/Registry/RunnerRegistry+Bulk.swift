@@ -50,7 +50,7 @@ extension RunnerRegistry {
     }
     for (index, error) in batches.joined() {
       switch error {
-      case .runnerNotFound?, .nodeNotReached?, .draining?, .joining?, .moving?: rest.append(index)
+      case .runnerNotFound?, .nodeNotReached?, .stopping?, .joining?, .moving?: rest.append(index)
       default: errors[index] = error
       }
     }

@@ -97,7 +97,7 @@ extension RunnerRegistry {
       }
     }
     view.keep(await cluster.members)
-    schedule.request()
+    reconciliation.request()
     view.changed()
   }
 }

@@ -11,8 +11,8 @@ public actor RunnerRegistry {
   nonisolated let context: RunnerContext
   nonisolated let started = Timestamp.now
   nonisolated let view: ClusterView
-  /// Wakes the placement loop; unrelated to `schedules`, the recurring jobs.
-  nonisolated let schedule: ReconciliationSchedule
+  /// Wakes the placement loop.
+  nonisolated let reconciliation: ReconciliationSchedule
   nonisolated let watches: EventWatches
   nonisolated let local: LocalNode
   nonisolated let ownership: any RunnerOwnership
@@ -45,10 +45,10 @@ public actor RunnerRegistry {
     self.context = context
     peerCalls = peers.latencies
     view = ClusterView(Ownership(me: context.node, preferences: preferences), on: context.loop)
-    schedule = ReconciliationSchedule(on: context.loop)
+    reconciliation = ReconciliationSchedule(on: context.loop)
     watches = EventWatches(on: context.loop)
     local = LocalNode(context, configured: configured)
-    let services = NodeServices(context: context, local: local, view: view, peers: peers, schedule: schedule)
+    let services = NodeServices(context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
     switch context.store {
     case let store as any SharedJobStore: ownership = LeasedOwnership(services, store)
     case let store as any EmbeddedJobStore: ownership = GossipOwnership(services, store)
@@ -72,7 +72,7 @@ public actor RunnerRegistry {
   /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens.
   public func recover() async throws(SupervisorError) {
     await context.dependencies.use { [weak self] (id) async throws(SupervisorError) in
-      guard let self else { throw .draining }
+      guard let self else { throw .stopping }
       return try await self.result(id)
     }
     await placement.observeSettings()

@@ -93,7 +93,7 @@ public distributed actor NodeSupervisor {
   distributed func drainNode(undo: Bool) async throws { try await hosting.drain(undo: undo) }
 
   /// Asks this node to adopt a runner first, because a call on a peer is waiting for it.
-  distributed func want(_ name: RunnerName) async throws { await placement.want(name) }
+  distributed func want(_ name: RunnerName) async throws { await placement.prioritizeAdoption(of: name) }
 
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
   /// - Parameter session: the store's id for the process whose lease is in question.

@@ -49,7 +49,7 @@ actor Router: NodeActor {
   ) async throws(SupervisorError) -> Value {
     let deadline = ContinuousClock.now + Self.takeoverTime
     var isWaiting = false
-    defer { if isWaiting { placement.stopWanting(name) } }
+    defer { if isWaiting { placement.stopPrioritizingAdoption(of: name) } }
     while true {
       let owner = try owner(of: name)
       do throws(SupervisorError) {
@@ -60,7 +60,7 @@ actor Router: NodeActor {
       } catch {
         if case .nodeNotReached = error, !waits { throw error }
         if case .nodeNotReached = error, isClustered {
-          await placement.want(name)
+          await placement.prioritizeAdoption(of: name)
           isWaiting = true
         }
         guard isClustered, Self.mayBeElsewhere(error, name), ContinuousClock.now < deadline,
@@ -73,7 +73,7 @@ actor Router: NodeActor {
   /// Whether the call was certainly not carried out, and another node may do it soon.
   static func mayBeElsewhere(_ error: SupervisorError, _ name: RunnerName) -> Bool {
     switch error {
-    case .runnerNotFound(name), .nodeNotReached, .draining, .joining: true
+    case .runnerNotFound(name), .nodeNotReached, .stopping, .joining: true
     default: false
     }
   }

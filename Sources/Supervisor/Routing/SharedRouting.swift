@@ -41,8 +41,8 @@ actor SharedRouting: NodeActor, JobRouting {
     }
     try await storeForOwner(job, .queued)
     // Have the next owner adopt this runner first.
-    await placement.want(job.runner)
-    defer { placement.stopWanting(job.runner) }
+    await placement.prioritizeAdoption(of: job.runner)
+    defer { placement.stopPrioritizingAdoption(of: job.runner) }
     return try await result(job.id, of: JobScope(runners: [job.runner]))
   }
 
@@ -122,7 +122,7 @@ actor SharedRouting: NodeActor, JobRouting {
       } catch {
         switch error {
         case .nodeNotReached where !waits: throw error
-        case .nodeNotReached, .draining, .joining, .moving, .runnerNotFound:
+        case .nodeNotReached, .stopping, .joining, .moving, .runnerNotFound:
           guard router.isClustered, owner != nil || target != node, ContinuousClock.now < deadline,
             await view.change(within: .milliseconds(100))
           else { throw error }

@@ -10,7 +10,7 @@ extension SupervisorError: WireError {
     case .runnerState(let name, let state, let reason): writer.addCase(3, name, state, reason)
     case .executorNotAllowed(let executor, let runner, let allowed): writer.addCase(4, executor, runner, allowed)
     case .invalidJob(let field, let reason): writer.addCase(5, field, reason)
-    case .draining: writer.addCase(6)
+    case .stopping: writer.addCase(6)
     case .joining: writer.addCase(7)
     case .ownerUnreachable(let nodes, let reason): writer.addCase(8, nodes, reason)
     // Encoded as `ownerUnreachable`, the only form that older members know. Also, `callLost` would wrongly tell the
@@ -33,7 +33,7 @@ extension SupervisorError: WireError {
     case 3: self = .runnerState(try reader.value(), try reader.value(), try reader.value())
     case 4: self = .executorNotAllowed(try reader.value(), try reader.value(), allowed: try reader.value())
     case 5: self = .invalidJob(field: try reader.value(), reason: try reader.value())
-    case 6: self = .draining
+    case 6: self = .stopping
     case 7: self = .joining
     case 8: self = .ownerUnreachable(try reader.value(), try reader.value())
     case 9: self = .moving(try reader.value(), to: try reader.value())

@@ -32,8 +32,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     // Kill the previous run's processes before `begin` ends that run's lease.
     await local.killOrphans([])
     try await mappingStoreErrors(await shared.begin())
-    context.tasks.start { [context, schedule] in
-      while (try? await context.loop.sleep(for: Self.pollInterval)) != nil { schedule.request() }
+    context.tasks.start { [context, reconciliation] in
+      while (try? await context.loop.sleep(for: Self.pollInterval)) != nil { reconciliation.request() }
     }
   }
 
@@ -66,7 +66,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       context.tasks.start { await self.stopAtOnce(reason) }
     case .leaseRegained:
       context.lifecycle.resume()
-      schedule.request()
+      reconciliation.request()
     case .queued(let names): context.tasks.start { await self.backlogs.reload(names) }
     case .recovered: context.tasks.start { await self.backlogs.reload(nil) }
     // Handle these synchronously: the store's next response may enqueue a job behind them.

@@ -45,7 +45,7 @@ actor PeerLeases: NodeActor {
     guard !context.lifecycle.isSuspended, context.lifecycle.phase == .open else { return }
     context.tasks.start {
       await self.tryToEndLeases(declaredOver: session)
-      self.schedule.request()
+      self.reconciliation.request()
     }
   }
 
@@ -91,7 +91,7 @@ actor PeerLeases: NodeActor {
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
-      guard !leases.isEmpty, await isRefused(by: member) else { return schedule.request() }
+      guard !leases.isEmpty, await isRefused(by: member) else { return reconciliation.request() }
       // The guard kills within milliseconds and was never observed to take this long (docs/operations.md).
       try? await context.loop.sleep(for: .milliseconds(200))
       _ = try await mappingStoreErrors(await shared.end(leases))
@@ -99,7 +99,7 @@ actor PeerLeases: NodeActor {
     } catch {
       context.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
     }
-    schedule.request()
+    reconciliation.request()
   }
 
   /// Whether the system at a member's address refuses connections to its port (RFC 9293, section 3.10.7.1: a segment
