@@ -1,3 +1,4 @@
+import ExactText
 import Foundation
 import Gossip
 import TestKit
@@ -75,7 +76,7 @@ private struct WindowModel {
   var rows: [Row] = []
   var backlog: Backlog
   /// What the store was asked, and what it answers, once it has looked.
-  var asked: [RunnerName: BacklogQuery]?
+  var asked: (queries: [RunnerName: BacklogQuery], limit: Int)?
   var answer: [RunnerName: BacklogPage]?
   var lastPosition: Int64 = 0
   var violations: [String] = []
@@ -206,8 +207,14 @@ private struct WindowModel {
         rows[place].status = .queued
         rows[place].wanted += 1
         rows[place].ticket = rows[place].ticket.delayed(until: someTime())
-        backlog.insertAgain(rows[place].ticket)
-        backlog.drop(rows[place].ticket.id)
+        let next = rows[place].ticket
+        if Bool.random(using: &random) {
+          // A client lifts the backoff while the runner still cleans up.
+          rows[place].ticket = next.delayed(until: nil)
+          backlog.endDelay(rows[place].ticket)
+        }
+        backlog.insertAgain(next)
+        backlog.drop(next.id)
       }
     default: read()
     }
@@ -233,7 +240,7 @@ private struct WindowModel {
         self.asked = nil
       } else {
         let waiting = Dictionary(grouping: rows.filter { $0.status == .queued }.map(\.ticket), by: \.runner)
-        answer = Dictionary(uniqueKeysWithValues: asked.map { ($0, page($1, of: waiting[$0] ?? [], limit: size)) })
+        answer = Dictionary(uniqueKeysWithValues: asked.queries.map { ($0, page($1, of: waiting[$0] ?? [], limit: asked.limit)) })
       }
     } else if backlog.wantsMore {
       asked = backlog.beginPages(at: now)
@@ -286,12 +293,13 @@ struct BacklogWindowTests {
   /// Reads the pages that the backlog asks for, and returns how many jobs they had.
   @discardableResult
   private func readOn(
-    _ backlog: inout Backlog, _ waiting: @autoclosure () -> [Backlog.Ticket], limit: Int,
+    _ backlog: inout Backlog, _ waiting: @autoclosure () -> [Backlog.Ticket],
     at now: Timestamp = Timestamp(milliseconds: 0)
   ) -> Int {
     var count = 0
     while backlog.wantsMore {
-      let pages = backlog.beginPages(at: now).mapValues { page($0, of: waiting(), limit: limit) }
+      let (queries, limit) = backlog.beginPages(at: now)
+      let pages = queries.mapValues { page($0, of: waiting(), limit: limit) }
       backlog.takePages(pages, at: now)
       count += pages[runner]!.jobs.count
     }
@@ -320,12 +328,12 @@ struct BacklogWindowTests {
         backlog.insert(waiting.last!)
       }
       var next = backlog.next(at: .now)
-      if next == nil, readOn(&backlog, waiting, limit: 10) > 0 { next = backlog.next(at: .now) }
+      if next == nil, readOn(&backlog, waiting) > 0 { next = backlog.next(at: .now) }
       guard let start = next else { break }
       if start.ticket.priority == 0 { order.append(start.ticket.position) }
       waiting.removeAll { $0.id == start.ticket.id }
       backlog.drop(start.ticket.id)
-      readOn(&backlog, waiting, limit: 10)
+      readOn(&backlog, waiting)
     }
     #expect(order == Array(0..<120))
   }
@@ -343,13 +351,63 @@ struct BacklogWindowTests {
         return
       }
       backlog.drop(start.ticket.id)
-      readOn(&backlog, Array(tickets[(position + 1)...]), limit: 1000)
+      readOn(&backlog, Array(tickets[(position + 1)...]))
       most = max(most, backlog.count)
     }
     #expect(most < 2100 && backlog.isWhole && backlog.isEmpty && backlog.isFree(for: runner))
   }
 
-  enum Mix: CaseIterable { case priorities, ascendingTimes, descendingTimes, oneTime, timesAndPriorities }
+  private func ticket(_ position: Int64, priority: Int = 0, key: String? = nil) -> Backlog.Ticket {
+    var options = JobOptions()
+    options.priority = priority
+    options.limit = key.map { ConcurrencyLimit(key: ExactText($0), concurrency: 1) }
+    return Backlog.Ticket(
+      id: JobID(trusted: "\(position)"), runner: runner, executor: .shell, position: position,
+      timing: Rare(JobTiming(options, notBefore: nil)))
+  }
+
+  @Test func `an eviction does not strand the jobs that a key holds back`() throws {
+    var backlog = Backlog(window: 4)
+    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isRead: true)
+    let keyed = (100...102).map { ticket($0, key: "k") }
+    for ticket in keyed { backlog.insert(ticket) }
+    #expect(backlog.next(at: .now)?.ticket == keyed[0] && backlog.next(at: .now) == nil)
+    // The key's turn passes to the second job, which then falls behind older ones and is stopped.
+    backlog.drop(keyed[0].id)
+    var waiting = plain(20) + [keyed[2]]
+    for ticket in plain(20) { backlog.insert(ticket) }
+    backlog.withdraw(keyed[1].id)
+    for _ in 0..<100 {
+      readOn(&backlog, waiting)
+      guard let start = backlog.next(at: .now) else { continue }
+      waiting.removeAll { $0.id == start.ticket.id }
+      backlog.drop(start.ticket.id)
+    }
+    #expect(waiting.isEmpty)
+  }
+
+  @Test func `during a transfer, the jobs that may not start yet stay in the store`() {
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    let transfer = Backlog.Transfer(runner: runner, giver: NodeName(trusted: "n"))
+    backlog.begin(transfer)
+    var waiting = (1000..<1500).map { ticket($0, priority: 5) } + plain(100)
+    for ticket in waiting { backlog.insert(ticket) }
+    backlog.advance(transfer, to: 99)
+    var (order, most) = ([Int64](), 0)
+    for _ in 0..<200 {
+      if let start = backlog.next(at: .now) {
+        order.append(start.ticket.position)
+        waiting.removeAll { $0.id == start.ticket.id }
+        backlog.drop(start.ticket.id)
+      }
+      readOn(&backlog, waiting)
+      most = max(most, backlog.count)
+    }
+    #expect(order == Array(0..<100) && most < 50)
+  }
+
+  enum Mix: CaseIterable { case priorities, ascendingTimes, fasterThanTheyRun, descendingTimes, oneTime, timesAndPriorities }
 
   @Test(arguments: Mix.allCases)
   func `priorities and start times neither fill the memory nor make jobs be read again and again`(mix: Mix) {
@@ -361,6 +419,7 @@ struct BacklogWindowTests {
         switch mix {
         case .priorities: nil
         case .ascendingTimes: 1 + number
+        case .fasterThanTheyRun: 1 + number / 3
         case .descendingTimes: Int64(count) - number
         case .oneTime: 100
         case .timesAndPriorities: 1 + number * 37 % 1000
@@ -376,16 +435,20 @@ struct BacklogWindowTests {
       most = max(most, backlog.count)
     }
     var waiting = Dictionary(uniqueKeysWithValues: tickets.map { ($0.id, $0) })
+    func finish(_ start: Backlog.Start) {
+      #expect(waiting.removeValue(forKey: start.ticket.id) != nil)
+      backlog.drop(start.ticket.id)
+    }
     // One job starts in each millisecond.
     for step in 1...Int64(2 * count) where !waiting.isEmpty {
       let now = Timestamp(milliseconds: step)
       _ = backlog.elapsed(at: now)
-      read += readOn(&backlog, Array(waiting.values), limit: size, at: now)
+      // A slot is free while the page is read.
+      if backlog.wantsMore, let start = backlog.next(at: .now) { finish(start) }
+      read += readOn(&backlog, Array(waiting.values), at: now)
       _ = backlog.elapsed(at: now)
       most = max(most, backlog.count)
-      guard let start = backlog.next(at: .now) else { continue }
-      #expect(waiting.removeValue(forKey: start.ticket.id) != nil)
-      backlog.drop(start.ticket.id)
+      if let start = backlog.next(at: .now) { finish(start) }
     }
     #expect(waiting.isEmpty && most <= 10 * size && read <= 4 * count, "\(most) in memory, \(read) read")
   }

@@ -17,6 +17,14 @@ extension Backlog {
 
     var priority: Int { timing.value?.priority ?? 0 }
     var isResident: Bool { timing.value?.isResident ?? false }
+
+    /// The ticket once its start time has come.
+    var withoutDelay: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.notBefore = nil
+      ticket.timing = Rare(timing)
+      return ticket
+    }
   }
 
   /// A job that leaves the backlog for a runner.

@@ -15,6 +15,8 @@ struct Backlog: Sendable {
   private struct Held {
     let runner: RunnerName
     var hasSlot = true
+    /// Whether the backoff before its next attempt was lifted.
+    var isHurried = false
   }
 
   private var ready: ReadyJobs
@@ -23,7 +25,7 @@ struct Backlog: Sendable {
   private var slots: [RunnerName: RunnerSlots] = [:]
   private var window: BacklogWindow
   /// How many ready and how many delayed jobs may be in memory before some are evicted.
-  private var capacity: (ready: Int, delayed: Int)
+  private var capacity = (ready: Int.max, delayed: Int.max)
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
@@ -49,7 +51,6 @@ struct Backlog: Sendable {
   init(aging: Int = 0, window: Int = .max, perCaller: Int? = nil) {
     ready = ReadyJobs(aging: aging, perCaller: perCaller)
     self.window = BacklogWindow(size: window)
-    capacity = window == .max ? (.max, .max) : (2 * window, 2 * window)
   }
 
   // MARK: Queries
@@ -175,18 +176,22 @@ struct Backlog: Sendable {
   /// Leaves all but a page of the ready jobs, or of the delayed ones, to the store. What remains may double before the next
   /// eviction, which keeps the cost per job constant even if few jobs can be evicted.
   private mutating func evictIfFull() {
-    guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed, !window.isReading else { return }
+    guard window.size < .max, !window.isReading else { return }
+    capacity = (min(capacity.ready, doubled(ready.count)), min(capacity.delayed, doubled(deferred.delayed.count)))
+    guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed else { return }
     let isEvictable = { [slots] (ticket: Ticket) in !ticket.isResident && slots[ticket.runner] != nil }
     if ready.count > capacity.ready, !ready.isStarved {
       window.evict(ready.evict(keeping: window.size, where: isEvictable))
-      capacity.ready = 2 * max(window.size, ready.count)
+      capacity.ready = doubled(ready.count)
     }
     if deferred.delayed.count > capacity.delayed {
       window.evict(deferred.evictDelayed(keeping: window.size, where: isEvictable))
       deadlines.removeDelays { [deferred] in deferred.delayed[$0.id] != $0 }
-      capacity.delayed = 2 * max(window.size, deferred.delayed.count)
+      capacity.delayed = doubled(deferred.delayed.count)
     }
   }
+
+  private func doubled(_ count: Int) -> Int { 2 * max(window.size, count) }
 
   /// Inserts a job for another attempt; deferred until `drop` if a runner still holds the previous attempt.
   mutating func insertAgain(_ ticket: Ticket) {
@@ -259,6 +264,7 @@ struct Backlog: Sendable {
   mutating func endDelay(_ ticket: Ticket) {
     // A page in flight may still have the job as delayed.
     window.noteRemoved(ticket.id)
+    held[ticket.id]?.isHurried = true
     if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
   }
 
@@ -273,7 +279,7 @@ struct Backlog: Sendable {
     if ready.isEmpty { ready.resetStarvation() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
-    let limit = arrivedUpTo.values.min() ?? .max
+    let limit = transferLimit
     for (runner, slots) in slots where slots.takesJobs && slots.free > 0 && slots.opening(at: now) == nil {
       guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
       self.slots[runner]!.executing += 1
@@ -286,6 +292,9 @@ struct Backlog: Sendable {
     }
     return nil
   }
+
+  /// The highest position that may start while jobs are being transferred here.
+  private var transferLimit: Int64 { arrivedUpTo.values.min() ?? .max }
 
   /// Returns when a rate limit next allows a start; `nil` if no job waits or something else blocks the queue.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
@@ -323,9 +332,9 @@ struct Backlog: Sendable {
   /// Forgets a held job whose result is committed or that did not start.
   mutating func drop(_ id: JobID) {
     release(id)
-    held[id] = nil
+    let isHurried = held.removeValue(forKey: id)?.isHurried ?? false
     ready.releaseLimits(of: id)
-    if let ticket = returning.removeValue(forKey: id) { insert(ticket) }
+    if let ticket = returning.removeValue(forKey: id) { insert(isHurried ? ticket.withoutDelay : ticket) }
   }
 
   /// Returns a job that could not start, or was requeued, to its original position.
@@ -387,23 +396,29 @@ struct Backlog: Sendable {
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { window.awaitsFirstPage(runner) }
 
   /// Begins a page read; `takePages` or `cancelPages` must follow.
-  mutating func beginPages(at now: Timestamp) -> [RunnerName: BacklogQuery] {
-    // Reading only the sequences that hold the queue up keeps the others from piling up in memory.
-    let obstacles = [ready.lacksFirst ? window.firstHorizon : nil, ready.lacksOldest ? window.oldestHorizon : nil]
-    let horizons = isLow ? window.horizons : obstacles.compactMap(\.self)
-    return window.beginReading(beyond: horizons, started: Set(held.keys), at: now)
+  /// - Returns: the arguments for `EmbeddedJobStore.backlog`.
+  mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
+    let all = window.horizons
+    // Reading only the sequences that hold the queue up, each by its share, keeps jobs from piling up in memory.
+    let obstacles = [
+      ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil, ready.lacksOldest ? window.oldestHorizon : nil,
+    ]
+    let isForAll = isLow || window.isBlocked
+    let queries = window.beginReading(
+      beyond: isForAll ? all : obstacles.compactMap(\.self), started: Set(held.keys), at: now)
+    return (queries, BacklogPage.share(of: window.size, among: isForAll ? queries.count : all.count))
   }
 
   mutating func cancelPages() { window.cancelReading() }
 
   /// Completes a page read and inserts its jobs.
   mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) {
-    let lackedFirst = ready.lacksFirst
+    let lackedFirst = ready.lacksFirst && !window.isBlocked
     // The next search notes the starvation again if it still finds nothing.
     ready.resetStarvation()
     insert(window.endReading(pages, at: now))
     // Jobs that had to be read to find one that can start would be read again at once if they were evicted.
-    if lackedFirst || ready.count > capacity.ready { capacity.ready = 2 * max(window.size, ready.count) }
+    if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }
   }
 
   // MARK: Reading the store

@@ -13,6 +13,9 @@ struct BacklogWindow: Sendable {
     let runner: RunnerName
     let priority: Int
     let position: Int64
+
+    /// Sorts as the jobs start.
+    var rank: (Int, Int64) { (-priority, position) }
   }
 
   /// The horizons of one runner.
@@ -48,7 +51,7 @@ struct BacklogWindow: Sendable {
   /// Whether a runner needs a page before it is known which job is next.
   private(set) var isBlocked = false
   /// The horizon that comes first by priority, then position: no due job ahead of it is missing from memory.
-  private(set) var firstHorizon: Horizon?
+  private var firstHorizon: Horizon?
   /// The horizon with the lowest position: no due job up to that position is missing from memory.
   private(set) var oldestHorizon: Horizon?
   /// When `markOverdue` is to be called; `nil` for never.
@@ -65,8 +68,14 @@ struct BacklogWindow: Sendable {
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { extents[runner]?.state == .unread }
 
   /// Whether all due jobs that start before one with this priority and position are in memory.
-  func coversAll(ahead priority: Int, _ position: Int64) -> Bool {
-    !isBlocked && firstHorizon.map { (-priority, position) <= (-$0.priority, $0.position) } ?? true
+  /// - Parameter limit: jobs beyond this position are disregarded.
+  func coversAll(ahead priority: Int, _ position: Int64, upTo limit: Int64 = .max) -> Bool {
+    !isBlocked && firstHorizon(below: limit).map { (-priority, position) <= $0.rank } ?? true
+  }
+
+  /// Returns the horizon that comes first by priority, then position, of those below a position.
+  func firstHorizon(below limit: Int64) -> Horizon? {
+    limit == .max ? firstHorizon : horizons.filter { $0.position < limit }.min { $0.rank < $1.rank }
   }
 
   /// Whether all due jobs up to this position are in memory.
@@ -187,7 +196,7 @@ struct BacklogWindow: Sendable {
   /// Recomputes `firstHorizon`, `oldestHorizon`, `isBlocked` and `due` from `extents`.
   private mutating func summarize() {
     let all = horizons
-    firstHorizon = all.min { (-$0.priority, $0.position) < (-$1.priority, $1.position) }
+    firstHorizon = all.min { $0.rank < $1.rank }
     oldestHorizon = all.min { $0.position < $1.position }
     isBlocked = extents.values.contains { $0.state != .current }
     due = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()

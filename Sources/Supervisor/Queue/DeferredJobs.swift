@@ -42,10 +42,7 @@ struct DeferredJobs: Sendable {
 
   /// Ends a job's delay. Removes and returns the job, unless it still has unmet dependencies.
   mutating func endDelay(_ id: JobID) -> Ticket? {
-    guard var ticket = delayed.removeValue(forKey: id) ?? dependent[id] else { return nil }
-    var timing = ticket.timing.value
-    timing?.notBefore = nil
-    ticket.timing = Rare(timing)
+    guard let ticket = (delayed.removeValue(forKey: id) ?? dependent[id])?.withoutDelay else { return nil }
     if dependent[id] == nil { return ticket }
     dependent[id] = ticket
     return nil

@@ -350,13 +350,13 @@ public actor JobQueue {
   /// Reads more of the backlog, if little of it is left in memory.
   private func readNextPageIfNeeded() {
     guard pageReading == nil, !isDraining, backlog.wantsMore, let store else { return }
-    let queries = backlog.beginPages(at: store.time.now)
-    pageReading = Task(executorPreference: loop) { await self.read(queries, in: store) }
+    let (queries, limit) = backlog.beginPages(at: store.time.now)
+    pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit, in: store) }
   }
 
-  private func read(_ queries: [RunnerName: BacklogQuery], in store: any EmbeddedJobStore) async {
+  private func read(_ queries: [RunnerName: BacklogQuery], limit: Int, in store: any EmbeddedJobStore) async {
     do throws(JobStoreError) {
-      let pages = try await store.backlog(queries, limit: BacklogPage.share(of: Self.page, among: queries.count))
+      let pages = try await store.backlog(queries, limit: limit)
       backlog.takePages(pages, at: store.time.now)
       isUnreadable = false
     } catch {

@@ -74,6 +74,9 @@ struct KeyedLimits: Sendable {
     bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
   }
 
+  /// Whether jobs are set aside for one of this job's keys.
+  func hasAside(sharingKeyWith ticket: Backlog.Ticket) -> Bool { bounds(of: ticket).contains { aside[$0.key] != nil } }
+
   /// Counts a starting job against the limits of its keys.
   mutating func begin(_ ticket: Backlog.Ticket, at now: ContinuousClock.Instant) {
     let bounds = bounds(of: ticket)

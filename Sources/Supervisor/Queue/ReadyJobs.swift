@@ -77,11 +77,13 @@ struct ReadyJobs: Sendable {
 
   /// Removes the evictable jobs beyond the first ones of each lane, and returns them.
   /// - Parameter count: how many jobs to keep, shared among the lanes.
-  mutating func evict(keeping count: Int, where isEvictable: (Ticket) -> Bool) -> [Ticket] {
+  mutating func evict(keeping count: Int, where isEvictable: @escaping (Ticket) -> Bool) -> [Ticket] {
     let share = BacklogPage.share(of: count, among: lanes.count)
     var evicted: [Ticket] = []
+    // A ticket may be the one that passes its key's turn on to the jobs set aside (`clearHeads`).
+    let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
     for lane in Array(lanes.keys) {
-      for ticket in lanes[lane]!.removeAll(after: share, where: isEvictable) where waiting[ticket.id] == ticket.position {
+      for ticket in lanes[lane]!.removeAll(after: share, where: isRemoved) where waiting[ticket.id] == ticket.position {
         waiting[ticket.id] = nil
         evicted.append(ticket)
       }
@@ -115,16 +117,15 @@ struct ReadyJobs: Sendable {
     where isAllowed: (ExecutorName) -> Bool
   ) -> Ticket? {
     clearHeads(at: now, where: isAllowed)
-    // During a transfer, the jobs beyond `limit` do not matter.
-    let coversAll = window.coversAll(upTo: limit)
     var (first, oldest): (Ticket?, Ticket?)
     for (lane, tickets) in lanes where isAllowed(lane.executor) {
       guard let head = tickets.first, head.position <= limit else { continue }
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
-      guard coversAll || window.coversAll(ahead: lane.priority, head.position) else { continue }
+      guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }
       if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
     }
-    (lacksFirst, lacksOldest) = (!coversAll && first == nil, !coversAll && oldest == nil && aging > 0)
+    let hasMore = !window.coversAll(upTo: limit)
+    (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
     guard let first else { return nil }
     // The oldest job may be only in the store.
     let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
