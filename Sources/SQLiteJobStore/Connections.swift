@@ -47,6 +47,14 @@ final class Connections: Sendable {
     startReads()
   }
 
+  /// Like `read`, but waits for the result.
+  func reading<Value: Sendable>(
+    _ body: @escaping @Sendable (Database) throws -> Value
+  ) async throws(JobStoreError) -> Value {
+    guard !isClosed else { throw .closed }
+    return try await withCheckedContinuation { continuation in read(body) { continuation.resume(returning: $0) } }.get()
+  }
+
   private func startReads() {
     while let read = readers.withLock({ $0.begin() }) { onThreadPool(read) }
   }

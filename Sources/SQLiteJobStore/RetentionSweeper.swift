@@ -63,19 +63,19 @@ final class RetentionSweeper {
 
   /// Deletes one batch of expired jobs, and returns whether more may remain.
   private func deleteBatch() async -> Bool {
+    if finished.current == nil, !connections.isClosed { await finished.count() }
     guard !connections.isClosed else { return false }
-    let (loop, pool) = (connections.loop, connections.pool)
-    if finished.current == nil { await finished.count() }
     let excess = max(0, (finished.current?.count ?? 0) - policy.maximumJobs)
     let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
     let (expired, deleted): ([FinishedJob], [FinishedJob])
     var locked: [FinishedJob] = []
     defer { for job in locked { records.unlock(job.id) } }
     do {
-      expired = try await loop.blocking { try Self.expired(excess: excess, before: cutoff, in: pool) }
+      expired = try await connections.reading { try Self.expired(excess: excess, before: cutoff, in: $0) }
       // Skip jobs that are in use and lock the others, so that a retry cannot update a deleted row.
       locked = expired.filter { records.lockIfIdle($0.id) }
-      deleted = try await loop.blocking { [locked] in try Self.delete(locked, from: pool) }
+      if locked.isEmpty { return false }
+      deleted = try await connections.writing { [locked] in try Self.delete(locked, from: $0) }
     } catch {
       logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
       return false
@@ -89,30 +89,25 @@ final class RetentionSweeper {
   }
 
   /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
-  private static func expired(excess: Int, before cutoff: Int64, in pool: DatabasePool) throws -> [FinishedJob] {
+  private static func expired(excess: Int, before cutoff: Int64, in database: Database) throws -> [FinishedJob] {
     // The final statuses are numbered from 3 (`JobStatus.number`).
     let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"
-    let jobs = try pool.read { database in
-      try database.fetch("\(sql) LIMIT \(batchSize)") {
-        FinishedJob(
-          seq: $0.int(0)!, id: JobID(trusted: $0.text(1)!), runner: RunnerName(trusted: $0.text(3)!),
-          status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!)
-      }
+    let jobs = try database.fetch("\(sql) LIMIT \(batchSize)") {
+      FinishedJob(
+        seq: $0.int(0)!, id: JobID(trusted: $0.text(1)!), runner: RunnerName(trusted: $0.text(3)!),
+        status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!)
     }
     return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
   }
 
   /// Deletes jobs that are still finished, and returns these.
-  private static func delete(_ expired: [FinishedJob], from pool: DatabasePool) throws -> [FinishedJob] {
-    guard !expired.isEmpty else { return [] }
-    return try pool.write { database in
-      // A job may have been deleted and recreated since it was selected.
-      let delete = try database.statement("DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
-      return try database.transaction {
-        try expired.filter { job in
-          try delete.run([.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)])
-          return database.changedRows > 0
-        }
+  private static func delete(_ expired: [FinishedJob], from database: Database) throws -> [FinishedJob] {
+    // A job may have been deleted and recreated since it was selected.
+    let delete = try database.statement("DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
+    return try database.transaction {
+      try expired.filter { job in
+        try delete.run([.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)])
+        return database.changedRows > 0
       }
     }
   }

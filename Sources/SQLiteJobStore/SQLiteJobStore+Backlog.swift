@@ -31,7 +31,7 @@ extension SQLiteJobStore {
   fileprivate static let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
 
   public func waiting(of runner: RunnerName, limit: Int) async throws(JobStoreError) -> [JobID] {
-    try await reading { database in
+    try await connections.reading { database in
       let sql = "SELECT id \(Self.waiting) AND runner = ? ORDER BY queue_order LIMIT ?"
       return try database.fetch(sql, [.text(runner.rawValue), .integer(Int64(limit))]) { JobID(trusted: $0.text(0)!) }
     }
@@ -44,7 +44,7 @@ extension SQLiteJobStore {
   public func countWaiting(
     of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
   ) async throws(JobStoreError) -> Int {
-    try await reading { database in
+    try await connections.reading { database in
       try runners.reduce(0) { count, runner in
         try count + BacklogReader(runner, in: database).count(before: position, priority: priority, atMost: limit - count)
       }
@@ -54,7 +54,7 @@ extension SQLiteJobStore {
   public func backlog(
     _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage] {
-    try await reading { database in
+    try await connections.reading { database in
       try Dictionary(
         uniqueKeysWithValues: queries.map { ($0, try BacklogReader($0, in: database).page($1, limit: limit)) })
     }

@@ -51,7 +51,7 @@ extension SQLiteJobStore {
       filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))"
     }
     let sql = "SELECT \(JobRow.columns), \(order) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
-    return try await reading { database in
+    return try await connections.reading { database in
       var jobs: [ExportedJob] = []
       var last = position.place
       var bytes = 0

@@ -11,13 +11,13 @@ extension SQLiteJobStore {
   }
 
   public func histories(_ ids: [JobID]) async throws(JobStoreError) -> [String?] {
-    try await reading { database in
+    try await connections.reading { database in
       try ids.map { try database.text("SELECT history FROM jobs WHERE id = ?", [.text($0.rawValue)]) }
     }
   }
 
   public func pieces(of id: JobID, atMost bytes: Int) async throws(JobStoreError) -> [AttemptPiece] {
-    try await reading { database in
+    try await connections.reading { database in
       let sql = """
         SELECT stdout, stderr, stdout_dropped, stderr_dropped, attempt, number FROM pieces
         WHERE job = (SELECT seq FROM jobs WHERE id = ?) ORDER BY attempt DESC, number
@@ -39,7 +39,7 @@ extension SQLiteJobStore {
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage {
     guard node == options.node else { return LogPage(events: [], last: 0, isFull: false) }
-    return try await reading { database in
+    return try await connections.reading { database in
       let first = try database.int("SELECT min(seq) FROM log") ?? 1
       let last = try database.int("SELECT max(seq) FROM log") ?? 0
       let start: Int64 =

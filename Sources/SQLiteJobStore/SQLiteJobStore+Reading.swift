@@ -7,7 +7,7 @@ extension SQLiteJobStore {
   public func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput {
     let record = try await record(id)
     let attempt = attempt ?? record.attempt
-    return try await reading { database in
+    return try await connections.reading { database in
       if record.status.isFinal, attempt == record.attempt {
         if let output = try JobRow.storedOutput(of: record, in: database) { return output }
         if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
@@ -36,7 +36,7 @@ extension SQLiteJobStore {
         """
     }
     guard !subqueries.isEmpty else { return nil }
-    return try await reading { database in
+    return try await connections.reading { database in
       try database.text(
         subqueries.joined(separator: " UNION ALL ") + " LIMIT 1",
         [.text(key.word), .text(runner.rawValue), .integer(windowStart.milliseconds), .text(id.rawValue)]
@@ -45,7 +45,7 @@ extension SQLiteJobStore {
   }
 
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
-    try await reading { database in
+    try await connections.reading { database in
       // SQLite gets a blob's length without reading its content. Statuses 0 and 1 are created and queued.
       // `JobRow.text` is a `?` placeholder that casts the bound bytes to text.
       let sizes =
@@ -58,7 +58,7 @@ extension SQLiteJobStore {
   }
 
   public func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner] {
-    try await reading { database in
+    try await connections.reading { database in
       try database.fetch("SELECT name, queue, is_stopped, epoch, new_owner FROM runners ORDER BY seq") { row in
         var runner = RegisteredRunner(row)
         runner.newOwner = row.text(4).map { NodeName(trusted: $0) }
@@ -69,7 +69,7 @@ extension SQLiteJobStore {
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
     let (sql, arguments) = try Self.statement(query)
-    return try await reading { database in
+    return try await connections.reading { database in
       var jobs: [JobRecord] = []
       var positions: [String] = []
       var bytes = 0
@@ -148,18 +148,5 @@ extension SQLiteJobStore {
         ORDER BY j.created_at DESC, j.seq DESC \(limit)
       ) \(newest)
       """
-  }
-
-  // MARK: Readers
-
-  /// Runs `body` on a reader connection; a database error becomes `unavailable`.
-  func reading<Value: Sendable>(
-    _ body: @escaping @Sendable (Database) throws -> Value
-  ) async throws(JobStoreError) -> Value {
-    try await withCheckedContinuation {
-      (continuation: CheckedContinuation<Result<Value, JobStoreError>, Never>) in
-      guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
-      connections.read(body) { continuation.resume(returning: $0) }
-    }.get()
   }
 }

@@ -29,7 +29,7 @@ extension SQLiteJobStore: EmbeddedJobStore {
   }
 
   public func transfers() async throws(JobStoreError) -> (incoming: [IncomingJob], moved: [MovedJob]) {
-    try await reading { database in
+    try await connections.reading { database in
       let incoming = try database.fetch("SELECT \(JobRow.columns), transfer, giver, history FROM incoming") {
         try IncomingJob(
           transfer: TransferID(trusted: $0.text(JobColumns.count)!), record: JobRow.record($0),
