@@ -114,7 +114,7 @@ struct OpeningTests {
       let busy = (0..<2).map { number in
         Task {
           await attempt { () async throws(JobStoreError) in
-            try await store.reading { _ in
+            try await store.connections.reading { _ in
               gate.wait()
               return number
             }
