@@ -6,7 +6,8 @@ struct BacklogReader {
   // `?1` is the runner in every statement. Without `INDEXED BY` the planner would choose other indexes.
   private static let byPriority = "FROM jobs INDEXED BY jobs_by_priority WHERE status = 1 AND runner = ?1"
   private static let byTime = "FROM jobs INDEXED BY jobs_delayed WHERE status = 1 AND runner = ?1 AND not_before >= ?2"
-  private static let residents = "FROM jobs INDEXED BY jobs_resident WHERE status = 1 AND runner = ?1 AND \(Schema.isResident)"
+  private static let residents =
+    "FROM jobs INDEXED BY jobs_resident WHERE status = 1 AND runner = ?1 AND \(Schema.isResident)"
 
   private let runner: BoundValue
   private let database: Database

@@ -159,7 +159,8 @@ enum JobRow {
     let sql = """
       SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = (SELECT seq FROM jobs WHERE id = ?)
       """
-    return try database.fetch(sql, [.text(record.job.id.rawValue)]) { JobOutput($0, at: 0, result: record.result) }.first
+    return try database.fetch(sql, [.text(record.job.id.rawValue)]) { JobOutput($0, at: 0, result: record.result) }
+      .first
   }
 
   static let pieces = """

@@ -46,7 +46,8 @@ extension SQLiteJobStore {
   ) async throws(JobStoreError) -> Int {
     try await connections.reading { database in
       try runners.reduce(0) { count, runner in
-        try count + BacklogReader(runner, in: database).count(before: position, priority: priority, atMost: limit - count)
+        try count
+          + BacklogReader(runner, in: database).count(before: position, priority: priority, atMost: limit - count)
       }
     }
   }

@@ -58,7 +58,8 @@ extension SQLiteJobStore {
       let isLast = try database.statement(sql).scan(position.place.map(BoundValue.integer)) { row in
         if jobs.count == limit || bytes > maximumBytes { return false }
         let record = try JobRow.record(row)
-        let output = try JobRow.storedOutput(of: record, in: database)
+        let output =
+          try JobRow.storedOutput(of: record, in: database)
           ?? (record.status.isFinal ? JobOutput(impliedBy: record.result) : nil)
         last = sortColumns.indices.map { row.int(JobColumns.count + $0)! }
         jobs.append(ExportedJob(record: record, output: output))

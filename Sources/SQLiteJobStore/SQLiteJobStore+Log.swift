@@ -80,7 +80,8 @@ extension SQLiteJobStore {
     // An event's kind stands between tabs in its stored line (`JobEvent.text`).
     if let kinds = filter.kinds {
       add(
-        "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))", kinds.map { .text("\t\($0.rawValue)\t") })
+        "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))",
+        kinds.map { .text("\t\($0.rawValue)\t") })
     }
     return (sql, arguments)
   }

@@ -64,7 +64,8 @@ struct BacklogReaderTests {
       }
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
       #expect(ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100])
-      #expect(try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
+      #expect(
+        try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
     }
   }
 }

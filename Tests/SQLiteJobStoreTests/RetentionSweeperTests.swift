@@ -176,16 +176,16 @@ struct RetentionSweeperTests {
       try store.pool.write { database in
         try database.execute(
           """
-            DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
-            DROP INDEX jobs_by_priority; DROP INDEX jobs_delayed; DROP INDEX jobs_resident;
-            DROP INDEX jobs_waiting; CREATE INDEX jobs_unfinished ON jobs (queue_order);
-            ALTER TABLE jobs DROP COLUMN history; ALTER TABLE incoming DROP COLUMN history;
-            ALTER TABLE jobs DROP COLUMN not_before; ALTER TABLE jobs DROP COLUMN options;
-            ALTER TABLE jobs DROP COLUMN lease; ALTER TABLE incoming DROP COLUMN lease;
-            ALTER TABLE incoming DROP COLUMN not_before; ALTER TABLE incoming DROP COLUMN options;
-            DROP INDEX jobs_by_end; ALTER TABLE jobs DROP COLUMN ended; DELETE FROM meta WHERE key = 'clock';
-            PRAGMA user_version = 4
-            """)
+          DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
+          DROP INDEX jobs_by_priority; DROP INDEX jobs_delayed; DROP INDEX jobs_resident;
+          DROP INDEX jobs_waiting; CREATE INDEX jobs_unfinished ON jobs (queue_order);
+          ALTER TABLE jobs DROP COLUMN history; ALTER TABLE incoming DROP COLUMN history;
+          ALTER TABLE jobs DROP COLUMN not_before; ALTER TABLE jobs DROP COLUMN options;
+          ALTER TABLE jobs DROP COLUMN lease; ALTER TABLE incoming DROP COLUMN lease;
+          ALTER TABLE incoming DROP COLUMN not_before; ALTER TABLE incoming DROP COLUMN options;
+          DROP INDEX jobs_by_end; ALTER TABLE jobs DROP COLUMN ended; DELETE FROM meta WHERE key = 'clock';
+          PRAGMA user_version = 4
+          """)
       }
       try await fixture.crashed { path in
         clocks.jump(hours: 240, boot: true)

@@ -5,7 +5,9 @@ import Testing
 struct StatementTests {
   @Test func `empty values differ from NULL, and client text keeps its NUL`() throws {
     let values: [BoundValue] = [.blob([]), .bytes(""), .bytes(nil), .bytes("a\0b")]
-    let rows = try DatabasePool(path: ":memory:").write { try $0.fetch("VALUES (?), (?), (?), (?)", values) { $0.data(0) } }
+    let rows = try DatabasePool(path: ":memory:").write {
+      try $0.fetch("VALUES (?), (?), (?), (?)", values) { $0.data(0) }
+    }
     #expect(rows == [[], [], nil, [97, 0, 98]])
   }
 

@@ -38,7 +38,9 @@ import Testing
       await registry.placement.stop()
       let members = [sampleMember("n1", .alive), sampleMember("n2", .failed), sampleMember("n3", .alive)]
       await registry.know(members, [claim("away", "n2")])
-      for name in ["away", "no-runner", "another"] { await registry.placement.prioritizeAdoption(of: try RunnerName(name)) }
+      for name in ["away", "no-runner", "another"] {
+        await registry.placement.prioritizeAdoption(of: try RunnerName(name))
+      }
       #expect(await Array(registry.placement.prioritized.keys) == [try RunnerName("away")])
       let fault = PathFault(peer: MemberName("n1"), kind: .noLink)
       for name in ["n2", "n3"] { await registry.faultReports.record([fault], of: NodeName(trusted: name)) }

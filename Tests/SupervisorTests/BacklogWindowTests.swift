@@ -240,7 +240,8 @@ private struct WindowModel {
         self.asked = nil
       } else {
         let waiting = Dictionary(grouping: rows.filter { $0.status == .queued }.map(\.ticket), by: \.runner)
-        answer = Dictionary(uniqueKeysWithValues: asked.queries.map { ($0, page($1, of: waiting[$0] ?? [], limit: asked.limit)) })
+        answer = Dictionary(
+          uniqueKeysWithValues: asked.queries.map { ($0, page($1, of: waiting[$0] ?? [], limit: asked.limit)) })
       }
     } else if backlog.wantsMore {
       asked = backlog.beginPages(at: now)
@@ -407,7 +408,9 @@ struct BacklogWindowTests {
     #expect(order == Array(0..<100) && most < 50)
   }
 
-  enum Mix: CaseIterable { case priorities, ascendingTimes, fasterThanTheyRun, descendingTimes, oneTime, timesAndPriorities }
+  enum Mix: CaseIterable {
+    case priorities, ascendingTimes, fasterThanTheyRun, descendingTimes, oneTime, timesAndPriorities
+  }
 
   @Test(arguments: Mix.allCases)
   func `priorities and start times neither fill the memory nor make jobs be read again and again`(mix: Mix) {

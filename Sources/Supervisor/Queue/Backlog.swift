@@ -401,7 +401,8 @@ struct Backlog: Sendable {
     let all = window.horizons
     // Reading only the sequences that hold the queue up, each by its share, keeps jobs from piling up in memory.
     let obstacles = [
-      ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil, ready.lacksOldest ? window.oldestHorizon : nil,
+      ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil,
+      ready.lacksOldest ? window.oldestHorizon : nil,
     ]
     let isForAll = isLow || window.isBlocked
     let queries = window.beginReading(

@@ -110,7 +110,9 @@ actor PlacementLoop: NodeActor {
     guard context.lifecycle.phase != .joining else { return }
     let isMine = claim.owner == node.member && claim.state != .removed
     if !isMine { Task(executorPreference: context.loop) { await self.hosting.yield(claim) } }
-    if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch { reconciliation.request(isUrgent: false) }
+    if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch {
+      reconciliation.request(isUrgent: false)
+    }
   }
 
   // MARK: Reconciliation

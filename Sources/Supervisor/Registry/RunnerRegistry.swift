@@ -48,7 +48,8 @@ public actor RunnerRegistry {
     reconciliation = ReconciliationSchedule(on: context.loop)
     watches = EventWatches(on: context.loop)
     local = LocalNode(context, configured: configured)
-    let services = NodeServices(context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
+    let services = NodeServices(
+      context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
     switch context.store {
     case let store as any SharedJobStore: ownership = LeasedOwnership(services, store)
     case let store as any EmbeddedJobStore: ownership = GossipOwnership(services, store)
