@@ -1,7 +1,7 @@
 # The commands of the README are `make run`, `make check`, `make test` and `make test-long`; `make help` lists the rest.
 BUILD ?= .build
 NODES ?= 1
-PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libcurl4-openssl-dev musl-dev pkg-config
+PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
 PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 

@@ -60,6 +60,8 @@ let package = Package(
     .target(
       name: "CSimdJSON", cxxSettings: [.define("SIMDJSON_THREADS_ENABLED", to: "1")],
       linkerSettings: [.linkedLibrary("simdjson")]),
+    // Debian's libcctz-dev, which has no file for pkg-config.
+    .target(name: "CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
     .target(name: "CDirectories"),
     .target(name: "CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
     // openrpc.json and the dashboard's page.
@@ -106,7 +108,7 @@ let package = Package(
     .target(
       name: "Supervisor",
       dependencies: [
-        "CDirectories", "CSeccomp", "Cluster", "EventLoop", "ExactText", "Gossip",
+        "CDirectories", "CSeccomp", "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // What both stores share.

@@ -24,6 +24,15 @@ struct WallClockTests {
       try firings("*/30 * * * *", from: "2026-10-25T00:10:00Z", 4)
         == ["2026-10-25T00:30", "2026-10-25T01:00", "2026-10-25T01:30", "2026-10-25T02:00"])
     #expect(try firings("*/30 * * * *", from: "2026-03-29T00:40:00Z", 2) == ["2026-03-29T01:00", "2026-03-29T01:30"])
-    #expect(WallClock("Europe/Nowhere") == nil)
+    // Beyond 2037 a zone's file has a rule instead of a list of changes.
+    #expect(try firings("0 12 1 1,7 *", from: "2050-01-01T00:00:00Z", 2) == ["2050-01-01T11:00", "2050-07-01T10:00"])
+  }
+
+  @Test func `only the names of the tz database are zones`() {
+    for name in ["UTC", "Etc/GMT+2", "America/Argentina/Buenos_Aires", "America/Port-au-Prince"] {
+      #expect(WallClock(name) != nil, "\(name)")
+    }
+    let others = ["", "Europe", "Europe/Nowhere", "Europe//Berlin", "Europe/../UTC", "/etc/localtime", "localtime"]
+    for name in others + ["zone.tab", "right/UTC", "UTC\0"] { #expect(WallClock(name) == nil, "\(name)") }
   }
 }

@@ -86,6 +86,11 @@ public actor Scheduler {
       } else if !schedule.isPaused, let time = schedule.next(after: max(entry.last?.time ?? 0, schedule.createdAt)) {
         nextDue[schedule.name] = (entry, time)
         next = min(next, time)
+      } else if case .cron(_, let zone) = schedule.timing, !Schedule.isKnown(zone: zone) {
+        logger.error(
+          "a schedule cannot fire, because this node cannot read its time zone; is tzdata installed?",
+          metadata: ["schedule": "\(schedule.name)", "time_zone": "\(zone)"])
+        nextDue[schedule.name] = (entry, second + 60)
       }
     }
     return .milliseconds(max(next * 1000 - now.milliseconds, 1))

@@ -1,21 +1,25 @@
-import Foundation
+import CTimeZone
 
 /// Maps between UTC and the local time of a time zone.
 struct WallClock: Sendable {
-  private let zone: TimeZone
+  /// `nil` for UTC, which needs no tz database.
+  private var zone: hero_time_zone?
 
   /// Looks up a tz database name such as "Europe/Berlin"; returns `nil` if this machine does not know it.
   init?(_ name: String) {
-    // Foundation hashes the name as a `String`, which takes quadratic time for combining marks.
-    guard name.utf8.count <= 64, name.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else { return nil }
-    guard let zone = name == "UTC" ? TimeZone(secondsFromGMT: 0) : TimeZone(identifier: name) else { return nil }
-    self.zone = zone
+    // In the tz database, each part of a name begins with a capital letter. That excludes "..", and the link
+    // "localtime", which differs between nodes.
+    guard name.utf8.count <= 64, name.utf8.allSatisfy((0x21...0x7E).contains),
+      name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        .allSatisfy({ $0.first.map((0x41...0x5A).contains) ?? false })
+    else { return nil }
+    if name == "UTC" { return }
+    zone = hero_load_time_zone("/usr/share/zoneinfo/\(name)")
+    if zone?.address == 0 { return nil }
   }
 
   /// Returns the zone's offset east of UTC, in seconds.
-  private func offset(at time: Int64) -> Int64 {
-    Int64(zone.secondsFromGMT(for: Foundation.Date(timeIntervalSince1970: Double(time))))
-  }
+  private func offset(at time: Int64) -> Int64 { zone.map { hero_utc_offset($0, time) } ?? 0 }
 
   /// When an expression fires next, in seconds since 1970 UTC.
   ///
