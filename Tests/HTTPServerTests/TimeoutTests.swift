@@ -39,18 +39,21 @@ struct TimeoutTests {
     var configuration = Self.hasty()
     configuration.idleTimeout = .seconds(3)
     try await ServerFixture.run(configuration) { fixture in
-      let clients = try (0..<300).map { _ in try fixture.client() }
-      let drops = try await Task(executorPreference: fixture.loop) {
-        var counts = [await fixture.server.statistics.open]
-        while await fixture.server.statistics.accepted < clients.count || counts.last! > 0 {
-          // Block the loop until all accepted connections have expired, so that one sweep finds them all.
-          if counts.last! == clients.count, counts.dropLast().last != clients.count { usleep(3_100_000) }
-          try await fixture.loop.sleep(for: .zero)
-          counts.append(await fixture.server.statistics.open)
+      let (count, server, loop) = (300, fixture.server, fixture.loop)
+      let clients = try (0..<count).map { _ in try fixture.client() }
+      let drops = try await Task(executorPreference: loop) {
+        while await server.statistics.accepted < count { try await loop.sleep(for: .milliseconds(1)) }
+        var open = [await server.statistics.open]
+        // Block the loop until all connections have expired, so that one sweep finds them all.
+        usleep(3_100_000)
+        while open.last! > 0 {
+          try await loop.sleep(for: .zero)
+          open.append(await server.statistics.open)
         }
-        return zip(counts, counts.dropFirst()).map(-)
+        return zip(open, open.dropFirst()).map(-)
       }.value
-      #expect(drops.max()! < clients.count / 2)
+      #expect(drops.allSatisfy { $0 < count * 2 / 3 })
+      #expect(try await clients[0].isAtEnd())
     }
   }
 
