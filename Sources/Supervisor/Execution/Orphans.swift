@@ -15,17 +15,18 @@ public enum Orphans {
   /// - Parameters:
   ///   - instance: identity of the data directory.
   ///   - recorded: launchers that the store names as running; ended if they are still the same processes.
+  ///   - hadJobs: whether jobs may have been running. If so, an empty scan is repeated, since it can miss a fork.
   /// - Returns: how many processes were killed.
   @discardableResult
-  public static func kill(instance: String, recorded: [ProcessIdentity] = []) -> Int {
+  public static func kill(instance: String, recorded: [ProcessIdentity] = [], hadJobs: Bool = true) -> Int {
     let bootID = ProcessTable.bootID()
     let living = recorded.filter { $0.bootID == bootID && ProcessTable.entry($0.pid)?.startTicks == $0.startTicks }
-    return kill(instance: instance, launchers: Set(living.map(\.pid)))
+    return kill(instance: instance, launchers: Set(living.map(\.pid)), hadJobs: hadJobs)
   }
 
   /// - Parameter launchers: the last known launcher PIDs of this instance.
   @discardableResult
-  static func kill(instance: String, launchers: Set<Int32>) -> Int {
+  static func kill(instance: String, launchers: Set<Int32>, hadJobs: Bool = true) -> Int {
     var living = launchers.filter { ProcessTable.name(of: $0) == Launcher.fileName }.compactMap(ProcessTable.entry)
     // Tell launchers to kill their jobs rather than killing them: they also find processes that dropped the variable.
     for launcher in living {
@@ -39,7 +40,7 @@ public enum Orphans {
       living = living.filter { launcher in
         ProcessTable.entry(launcher.pid).map { !$0.isZombie && $0.startTicks == launcher.startTicks } ?? false
       }
-      if found.isEmpty && living.isEmpty && attempt > 0 { break }
+      if found.isEmpty && living.isEmpty && (attempt > 0 || !hadJobs) { break }
       for process in found {
         killed.insert(process.pid)
         // A job's main process leads its group; a descendant may have moved to a group of its own.
@@ -55,9 +56,9 @@ public enum Orphans {
 
   /// The living processes of this instance, except the caller.
   static func processes(of instance: String) -> [ProcessEntry] {
-    let assignment = "\(instanceVariable)=\(instance)"
+    let (assignment, own) = ("\(instanceVariable)=\(instance)", getpid())
     return ProcessTable.pids().compactMap { pid in
-      guard pid != getpid(), ProcessTable.environment(of: pid, contains: assignment),
+      guard pid != own, ProcessTable.environment(of: pid, contains: assignment),
         let entry = ProcessTable.entry(pid), !entry.isZombie
       else { return nil }
       return entry

@@ -201,9 +201,10 @@ actor LocalNode {
   // MARK: Starting and stopping
 
   /// Kills the job processes left by this node's previous run, and begins to remove their workspaces.
-  func killOrphans(_ recorded: [ProcessIdentity]) async {
+  func killOrphans(_ recorded: [ProcessIdentity], hadJobs: Bool = true) async {
     let instance = context.settings.instance
-    let killed = (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded) }) ?? 0
+    let killed =
+      (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded, hadJobs: hadJobs) }) ?? 0
     if killed > 0 {
       context.logger.warning("killed orphaned processes of the previous run", metadata: ["processes": "\(killed)"])
     }

@@ -12,7 +12,7 @@ struct CrashRecovery {
   /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await runningJobs()
-    await local.killOrphans(running.compactMap(\.process))
+    await local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
     let waiting = try await mappingStoreErrors(await store.countWaiting())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
     let names = Set(running.map(\.job.runner)).union(waiting.keys)
