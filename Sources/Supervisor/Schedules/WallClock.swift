@@ -9,9 +9,9 @@ struct WallClock: Sendable {
   init?(_ name: String) {
     // In the tz database, each part of a name begins with a capital letter. That excludes "..", and the link
     // "localtime", which differs between nodes.
-    guard name.utf8.count <= 64, name.utf8.allSatisfy((0x21...0x7E).contains),
+    guard name.utf8.count <= 64, name.utf8.allSatisfy({ (0x21...0x7E).contains($0) }),
       name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        .allSatisfy({ $0.first.map((0x41...0x5A).contains) ?? false })
+        .allSatisfy({ (0x41...0x5A).contains($0.first ?? 0) })
     else { return nil }
     if name == "UTC" { return }
     zone = hero_load_time_zone("/usr/share/zoneinfo/\(name)")
