@@ -326,13 +326,13 @@ final class ConnectionPool {
   /// server, so a ping on another connection tells the two cases apart.
   private func watchSlowReads() async {
     let slow = Duration.milliseconds(500)
-    while await readStarted.waitUnlessCancelled(while: { readers.allSatisfy { $0.activeCalls == 0 } }),
+    while await readStarted.waitUnlessCancelled(while: { all.allSatisfy { $0.activeCalls == 0 } }),
       (try? await context.loop.sleep(for: slow)) != nil
     {
-      guard readers.contains(where: { $0.activeCalls > 0 && !$0.isAnswering(within: slow) }) else { continue }
+      guard all.contains(where: { $0.activeCalls > 0 && !$0.isAnswering(within: slow) }) else { continue }
       let other = control.connection ?? writer.connection
       if case .success? = await other?.run([Statement(sql: "SELECT 1")], within: Self.timeout - slow) { continue }
-      for reader in readers { reader.connection?.failReads(.unanswered("the server does not answer")) }
+      for connector in [writer!] + readers { connector.connection?.failReads(.unanswered("the server does not answer")) }
     }
   }
 
