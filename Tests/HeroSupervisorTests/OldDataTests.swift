@@ -35,7 +35,6 @@ struct OldDataTests {
 
   private func edit(_ name: String, _ sql: String, _ scene: ClusterScene) async throws {
     try Database(path: "\(scene.dataDirectory(name))/jobs.db").execute(sql)
-    try queue.close()
   }
 
   @Test("are opened by a node alone: what waited runs in order, what ended is listed as it was", arguments: versions)
