@@ -30,6 +30,7 @@ enum NodeStore: Sendable {
       options.url = postgres.url.reveal()
       options.instance = instance.identity
       options.freshURL = postgres.freshURL
+      options.requiresWritableSchema = true
       options.retention = configuration.retention
       do {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)

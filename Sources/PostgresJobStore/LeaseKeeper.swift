@@ -194,7 +194,7 @@ final class LeaseKeeper {
     onEvent(.leaseLost(lossReason ?? reason))
   }
 
-  func loseToNewerSchema() { lose("the database's schema is newer than this node") }
+  func loseToNewerSchema() { lose("the database's schema is version \(pool.schema.version), newer than this node") }
 
   /// Why this process may not run jobs; `nil` while it holds the lease.
   var lossReason: String? {

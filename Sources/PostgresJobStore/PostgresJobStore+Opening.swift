@@ -16,6 +16,11 @@ extension PostgresJobStore {
         throw PostgresJobStoreError(description: "\(error)")
       }
     }.value
+    guard schema.isWritable || !options.requiresWritableSchema else {
+      throw PostgresJobStoreError(
+        description: "it has schema version \(schema.version), this program knows versions up to "
+          + "\(Schema.migrations.count); start the newer program")
+    }
     if schema.version > Schema.migrations.count {
       logger.warning(
         "the database's schema is newer than this node",

@@ -33,6 +33,8 @@ public actor PostgresJobStore: SharedJobStore {
     public var pollInterval = Duration.seconds(5)
     /// Whether jobs may be created for runners that other nodes own, as in an import. Call `notifyOwners` afterwards.
     public var skipsOwnerCheck = false
+    /// Whether opening fails if the schema is too new to be written to; otherwise the store then only reads.
+    public var requiresWritableSchema = false
     /// Whether jobs keep the times that callers give, as those of an import do; else they get the database's.
     public var keepsTimes = false
     /// The DNS cache that all connections share.

@@ -115,6 +115,14 @@ struct OldDataTests {
         try server.sql(epochs, database: database).split(separator: "\n").compactMap { Int($0) }
       }
       #expect(after.count == 3 && zip(before, after).allSatisfy { $0 < $1 }, "\(before), then \(after)")
+
+      _ = try await PostgresServer.aside {
+        try server.sql("UPDATE hero_schema SET version = 99, oldest_writer = 99", database: database)
+      }
+      try await scene.start("n3", wait: false)
+      let end = await scene.ended("n3")
+      let refusals = end.log.split(separator: "\n").filter { $0.contains("schema version 99") }
+      #expect(end.code == 1 && refusals.count == 1 && refusals[0].hasSuffix("; start the newer program"), "\(end.log)")
     }
   }
 
