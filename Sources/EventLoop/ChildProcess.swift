@@ -105,8 +105,8 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   ///   failure leaves no process or handle behind.
   public static func spawn(_ options: Options, on loop: EventLoop) throws(UVError) -> ChildProcess {
     loop.preconditionCurrent()
-    let operation = "run \(options.executable)"
     let name = options.name ?? options.executable
+    let operation = "run \(name)"
     let strings = [options.executable, name, options.workingDirectory ?? ""] + options.arguments + options.environment
     guard !strings.contains(where: \.hasZeroByte) else {
       throw UVError(code: UVError.invalid, operation: operation)
