@@ -332,7 +332,9 @@ final class ConnectionPool {
       guard all.contains(where: { $0.activeCalls > 0 && !$0.isAnswering(within: slow) }) else { continue }
       let other = control.connection ?? writer.connection
       if case .success? = await other?.run([Statement(sql: "SELECT 1")], within: Self.timeout - slow) { continue }
-      for connector in [writer!] + readers { connector.connection?.failReads(.unanswered("the server does not answer")) }
+      for connector in [writer!] + readers {
+        connector.connection?.failReads(.unanswered("the server does not answer"))
+      }
     }
   }
 

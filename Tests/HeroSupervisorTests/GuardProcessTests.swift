@@ -14,7 +14,8 @@ struct GuardProcessTests {
     try await withLoop { loop in
       let instance = "test-\(UInt64.random(in: 0 ... .max))"
       func sleeper(of instance: String) throws -> ChildProcess {
-        try .spawn(.init(executable: "/bin/sleep", arguments: ["600"], environment: ["HERO_INSTANCE=\(instance)"]), on: loop)
+        try .spawn(
+          .init(executable: "/bin/sleep", arguments: ["600"], environment: ["HERO_INSTANCE=\(instance)"]), on: loop)
       }
       let (own, foreign) = (try sleeper(of: instance), try sleeper(of: "\(instance)0"))
       let guardian = try ChildProcess.spawn(

@@ -23,7 +23,9 @@ struct TimeZoneTests {
       kill(first.pid, SIGTERM)
       _ = await first.exit()
 
-      let hiding = ["unshare", "--mount", "sh", "-c", "mount -t tmpfs none \"$0\" && exec \"$@\"", "/usr/share/zoneinfo"]
+      let hiding = [
+        "unshare", "--mount", "sh", "-c", "mount -t tmpfs none \"$0\" && exec \"$@\"", "/usr/share/zoneinfo",
+      ]
       let second = try NodeProcess(directory: data, arguments: [], wrapper: hiding, on: loop)
       #expect(await second.ready() != nil)
       #expect(try await create("universal", in: "UTC") == 0)

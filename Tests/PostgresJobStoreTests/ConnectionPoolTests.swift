@@ -8,7 +8,8 @@ import Testing
 
 @Suite("ConnectionPool", .timeLimit(.minutes(10)))
 struct ConnectionPoolTests {
-  @Test("a listing fails when the server stops answering, without waiting for its own timeout", arguments: [true, false])
+  @Test(
+    "a listing fails when the server stops answering, without waiting for its own timeout", arguments: [true, false])
   func silentServer(hasReaders: Bool) async throws {
     let server = try PostgresServer.shared.get()
     try await StoreFixture.with { fixture in
