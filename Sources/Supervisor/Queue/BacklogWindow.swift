@@ -187,7 +187,10 @@ struct BacklogWindow: Sendable {
         extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }
       extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
-      tickets += page.jobs.filter { !reading.removed.contains($0.id) && reading.queued[$0.id] == nil }.map(Ticket.init)
+      for job in page.jobs where !reading.removed.contains(job.id) && reading.queued[job.id] == nil {
+        let isDue = job.timing.value?.notBefore.map { $0 <= now } ?? false
+        tickets.append(isDue ? Ticket(job).withoutDelay : Ticket(job))
+      }
     }
     summarize()
     return tickets
