@@ -1,12 +1,13 @@
 // A registration in a cluster, where another node may claim the same runner at the same time.
 
-import Cluster
 import EventLoop
 import Gossip
 import SQLiteJobStore
+import Synchronization
 import TestKit
 import Testing
 
+@testable import Cluster
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5)))
@@ -55,5 +56,37 @@ struct RunnerHostingTests {
     await registry.end()
     await store.close()
     await loop.stop()
+  }
+
+  @Test(arguments: [true, false])
+  func `a runner that comes back before its move has returned stays here`(hasSeenClaim: Bool) async throws {
+    let duringMove = Mutex<(@Sendable () async -> Void)?>(nil)
+    var options = TestNode.Options()
+    options.peers = { peer throws(ClusterError) in
+      guard let action = duringMove.withLock({ $0.take() }) else { throw .unreachable(peer, reason: "it is busy") }
+      await action()
+      return [ClusterSystem.Outcome.value.rawValue]
+    }
+    try await TestNode.run(options) { node async throws in
+      let (registry, peer) = (node.registry, NodeName(trusted: "n2"))
+      let (name, queue) = (RunnerName(trusted: "r"), QueueName(trusted: "q"))
+      await registry.placement.open(at: nil)
+      await registry.placement.stop()
+      for member in ["n1", "n2"] { registry.view.learn(sampleMember(member, .alive)) }
+      duringMove.withLock {
+        $0 = {
+          if hasSeenClaim {
+            let claim = RunnerClaim(RegisteredRunner(name: name, queue: queue, epoch: 2), owner: peer)
+            registry.view.learn(claim)
+            await registry.hosting.yield(claim)
+          }
+          try? await registry.hosting.takeOver([RegisteredRunner(name: name, queue: queue, epoch: 3)], from: peer)
+        }
+      }
+      try await registry.hosting.move(queue, to: peer)
+      for claim in [registry.view.claim(of: name), await registry.hosting.claims().first] {
+        #expect(claim?.owner == MemberName("n1") && claim?.epoch == 3)
+      }
+    }
   }
 }

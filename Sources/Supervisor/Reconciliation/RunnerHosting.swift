@@ -161,8 +161,9 @@ actor RunnerHosting: NodeActor {
       await local.setOpen(names, true)
       throw error
     }
-    // The new owner's claims have normally arrived by now. Apply them here in case the update was lost.
-    for entry in entries where view.claim(of: entry.name)?.owner == node.member {
+    // The new owner's claims have normally arrived by now. Apply them here in case the update was lost, but not over a
+    // later claim: the runner may already be back.
+    for entry in entries where view.ownership.nextEpoch(entry.name) <= entry.epoch {
       let claim = RunnerClaim(entry, owner: target, revision: 0)
       view.learn(claim)
       reconciliation.request(isUrgent: false)

@@ -69,6 +69,11 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   ) async throws(SupervisorError) -> [RegisteredRunner] {
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
+    // A runner can come back before this node has applied the claim that took it away.
+    for entry in entries where await local.runners[entry.name]?.epoch ?? .max < entry.epoch {
+      guard let owner = former ?? view.claim(of: entry.name)?.ownerName, owner != node else { continue }
+      await release(entry.name, to: owner, epoch: entry.epoch - 1)
+    }
     // End transfers before saving ownership, so that a transfer's last write cannot come after it.
     // `returned` has the runners that come back while this node is still transferring their jobs away.
     var returned: [RunnerName: ReleasedRunner] = [:]
