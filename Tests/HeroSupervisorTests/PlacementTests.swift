@@ -31,4 +31,18 @@ struct PlacementTests {
       #expect(try await scene.call("n2", "job.result", ["third"]) == ["success": "n1\n"])
     }
   }
+
+  @Test func `a configured runner that is moved just after the start stays where it was moved`() async throws {
+    let names = (0..<6).map { "r\($0)" }
+    let runners = JSON.array(names.map { ["name": .string($0)] }).text
+    try await ClusterScene.run(runners: runners) { scene async throws in
+      try await scene.start(["n1", "n2", "n3"])
+      try await scene.agree(["n1", "n2", "n3"])
+      for name in names {
+        _ = try await scene.admin("runner.move", ["name": .string(name), "node": "n1"], at: "n2")
+        #expect(try await scene.run("first-\(name)", on: name, "echo $HERO_NODE", at: "n3") == ["success": "n1\n"])
+      }
+      #expect(Set(try await scene.owners("n1").values) == ["n1"])
+    }
+  }
 }

@@ -41,6 +41,8 @@ struct PlacementState: Sendable {
   var configured: [RunnerName: QueueName] = [:]
   /// Members that joined soon after this node. They get their share of the configured runners despite starting later.
   var newcomers: Set<MemberName> = []
+  /// Queues that an operator has moved here, of which newcomers get none.
+  var pinned: Set<QueueName> = []
 }
 
 extension Ownership {
@@ -66,7 +68,8 @@ extension Ownership {
     }
     for (queue, keeper) in splits { actions.append(.move(queue, to: keeper)) }
     for (queue, place) in misplacedQueues { actions.append(.move(queue, to: place)) }
-    for queue in Set(state.configured.values) where !state.newcomers.isEmpty && owner(of: queue)?.member == me {
+    let shared = state.newcomers.isEmpty ? [] : Set(state.configured.values).subtracting(state.pinned)
+    for queue in shared where owner(of: queue)?.member == me {
       guard let place = place(queue), place.member != me, state.newcomers.contains(place.member) else { continue }
       actions.append(.move(queue, to: place))
     }

@@ -147,6 +147,7 @@ actor PlacementLoop: NodeActor {
     // stay with their owner. Members' start times are not compared, because clocks differ.
     if startedAt.duration(to: .now) < Self.rebalanceWindow {
       state.newcomers = Set(view.ownership.members.keys).subtracting(membersAtJoin)
+      state.pinned = await hosting.pinned
     }
     if !unplaced.isEmpty { state.candidates = await ownership.candidates() }
     return view.ownership.placements(state)

@@ -12,6 +12,8 @@ actor RunnerHosting: NodeActor {
   /// Runners whose registration is in progress, and the calls that wait for it.
   private var registering: Set<RunnerName> = []
   private let registrations: Waiters
+  /// Configured queues that an operator has moved here. They are not shared with members that join.
+  private(set) var pinned: Set<QueueName> = []
 
   init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
     self.services = services
@@ -143,6 +145,11 @@ actor RunnerHosting: NodeActor {
   func takeOver(_ entries: [RegisteredRunner], from giver: NodeName) async throws(SupervisorError) {
     if view.ownership.isDrained { throw .nodeUnavailable(node, "it is drained and takes no runners") }
     try await host(entries, from: giver)
+  }
+
+  /// Notes that an operator wants a queue on this node.
+  func pin(_ queue: QueueName) {
+    if local.configured.values.contains(where: { $0.queue == queue }) { pinned.insert(queue) }
   }
 
   /// Transfers the local runners of a queue to another node. Returns once the backlog has arrived there too.

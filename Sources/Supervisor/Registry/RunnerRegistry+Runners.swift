@@ -47,6 +47,8 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
     try view.requirePresent(target)
+    // A node of an earlier version refuses this call, and an unreachable one fails the move itself.
+    try? await router.ask(target, within: .seconds(2), "runner \(name)") { try await $0.pin(claim.queueName) }
     try await router.askOwner(of: name, within: nil) { try await $0.move(claim.queueName, to: target) }
   }
 

@@ -84,6 +84,9 @@ public distributed actor NodeSupervisor {
     try await hosting.takeOver(runners, from: giver)
   }
 
+  /// Announces that an operator moves a queue to this node, so that it does not pass the queue on to a newcomer.
+  distributed func pin(_ queue: QueueName) async throws { await hosting.pin(queue) }
+
   /// Transfers the runners of a local queue to another node. Returns once the backlog has arrived there too.
   distributed func move(_ queue: QueueName, to node: NodeName) async throws {
     try await hosting.move(queue, to: node)
