@@ -177,7 +177,8 @@ final class LeaseKeeper {
     expiry = expiry ?? Timer(on: context.loop)
     expiry?.schedule(after: until - .now) { [weak self] in
       guard let self else { return }
-      lose("the database could not be reached for \(lease.length - lease.margin)")
+      lose(
+        "it was not renewed for \(lease.length - lease.margin): the database was unreachable, or this node was paused")
     }
     onEvent(.leaseHeld(end: lease.end(sent: begun)))
     if wasLost {
