@@ -89,4 +89,18 @@ struct RunnerHostingTests {
       }
     }
   }
+
+  @Test func `a stop that waits for a job does not bring back a runner that is removed meanwhile`() async throws {
+    try await TestNode.run { node async throws in
+      let (registry, name) = (node.registry, RunnerName(trusted: "own"))
+      try await registry.register(name, queue: QueueName(trusted: "own"))
+      _ = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": [job("j", "sleep 600", runner: "own")]])
+      try await node.expect("j", becomes: "running")
+      let stop = Task { try await registry.stop(name, force: false) }
+      #expect(try await eventually { try await registry.status(name).state == .stopping })
+      try await registry.remove(name)
+      await #expect(throws: SupervisorError.runnerNotFound(name)) { try await stop.value }
+      #expect(try await !node.store.registeredRunners().contains { $0.name == name })
+    }
+  }
 }

@@ -244,6 +244,8 @@ actor LocalNode {
 
   /// Persists whether a runner is stopped, so that the state survives a restart.
   private func saveRegistration(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
+    // A stop waits for running jobs. Meanwhile the runner may have been removed, or moved to another node.
+    guard runners[runner.name] === runner, !removing.contains(runner.name) else { throw .runnerNotFound(runner.name) }
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
     try await mappingStoreErrors(await context.store.save(entry))

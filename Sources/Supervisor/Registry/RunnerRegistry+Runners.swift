@@ -39,7 +39,13 @@ extension RunnerRegistry {
 
   /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
   public func stop(_ name: RunnerName, force: Bool) async throws(SupervisorError) {
-    try await router.askOwner(of: name, within: nil) { try await $0.stopRunner(name, force: force) }
+    let epoch = view.claim(of: name)?.epoch
+    do throws(SupervisorError) {
+      try await router.askOwner(of: name, within: nil) { try await $0.stopRunner(name, force: force) }
+    } catch .runnerNotFound where view.claim(of: name).map({ $0.epoch != epoch }) == true {
+      // The runner moved while the call waited for its jobs.
+      try await stop(name, force: force)
+    }
   }
 
   /// Moves a runner, with all others of its queue, to another node, without losing or repeating a job.
