@@ -94,13 +94,37 @@ struct RunnerHostingTests {
     try await TestNode.run { node async throws in
       let (registry, name) = (node.registry, RunnerName(trusted: "own"))
       try await registry.register(name, queue: QueueName(trusted: "own"))
-      _ = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": [job("j", "sleep 600", runner: "own")]])
+      _ = try await node.call(
+        "jobs.submit", ["secret": .string(Key.user), "jobs": [job("j", "sleep 600", runner: "own")]])
       try await node.expect("j", becomes: "running")
       let stop = Task { try await registry.stop(name, force: false) }
       #expect(try await eventually { try await registry.status(name).state == .stopping })
       try await registry.remove(name)
       await #expect(throws: SupervisorError.runnerNotFound(name)) { try await stop.value }
       #expect(try await !node.store.registeredRunners().contains { $0.name == name })
+    }
+  }
+
+  @Test func `of two acquisitions of a runner that overlap, the store keeps the one that won`() async throws {
+    var options = TestNode.Options()
+    options.peers = { peer throws(ClusterError) in throw .unreachable(peer, reason: "it is busy") }
+    try await TestNode.run(options) { node async throws in
+      let (registry, name) = (node.registry, RunnerName(trusted: "s"))
+      await registry.placement.open(at: nil)
+      await registry.placement.stop()
+      // Both begin in the same iteration of the loop, the one with the lower epoch second.
+      await Task(executorPreference: node.loop) {
+        let hosts = [UInt64(3), 2].map { epoch in
+          Task(executorPreference: node.loop) {
+            try? await registry.hosting.host([
+              RegisteredRunner(name: name, queue: QueueName(trusted: "s"), epoch: epoch)
+            ])
+          }
+        }
+        for host in hosts { await host.value }
+      }.value
+      #expect(registry.view.claim(of: name)?.epoch == 3)
+      #expect(try await node.store.registeredRunners().first { $0.name == name }?.epoch == 3)
     }
   }
 }

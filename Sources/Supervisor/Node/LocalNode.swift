@@ -11,11 +11,15 @@ actor LocalNode {
   private(set) var queues: [QueueName: JobQueue] = [:]
   /// Runners whose removal has begun and is not announced yet.
   private var removing: Set<RunnerName> = []
+  /// Runners whose ownership is being recorded in the store and is not announced yet.
+  private(set) var acquiring: Set<RunnerName> = []
+  private let acquisitionEnds: Waiters
   nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
   init(_ context: RunnerContext, configured: [RunnerSettings]) {
     self.context = context
     self.configured = Dictionary(configured.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
+    acquisitionEnds = Waiters(on: context.loop)
   }
 
   /// Returns the hosted runner of this name.
@@ -153,6 +157,22 @@ actor LocalNode {
     (runners, queues) = ([:], [:])
     for runner in detached { await runner.queue.drain() }
     return detached
+  }
+
+  /// Marks runners as being acquired until `endAcquisition`, after any other acquisition of one of them has ended.
+  func beginAcquisition(_ names: [RunnerName]) async {
+    await acquisitionEnds.wait(while: { names.contains(where: acquiring.contains) })
+    acquiring.formUnion(names)
+  }
+
+  func endAcquisition(_ names: [RunnerName]) {
+    acquiring.subtract(names)
+    acquisitionEnds.resumeAll()
+  }
+
+  /// Waits until a runner is not being acquired; with `nil`, until none is.
+  func waitForAcquisition(of name: RunnerName? = nil) async {
+    await acquisitionEnds.waitUnlessCancelled(while: { name.map(acquiring.contains) ?? !acquiring.isEmpty })
   }
 
   /// Keeps placement from hosting a runner again until `endRemoval`.

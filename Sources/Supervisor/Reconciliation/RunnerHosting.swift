@@ -65,7 +65,12 @@ actor RunnerHosting: NodeActor {
   func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
     guard !entries.isEmpty else { return }
-    let owned = try await ownership.acquire(entries, from: former)
+    let owned: [RegisteredRunner]
+    await local.beginAcquisition(entries.map(\.name))
+    do throws(SupervisorError) {
+      defer { local.assumeIsolated { $0.endAcquisition(entries.map(\.name)) } }
+      owned = try await ownership.acquire(entries, from: former)
+    }
     await publish(owned.map { RunnerClaim($0, owner: node) })
     // Another node's claim that came in the meantime may have won.
     for entry in owned {
@@ -125,7 +130,8 @@ actor RunnerHosting: NodeActor {
     defer { local.endRemoval(name) }
     try await local.forget(name)
     tombstone.owner = node.member
-    tombstone.epoch += 1
+    // Ending the jobs takes time, in which the runner may have got another owner.
+    tombstone.epoch = max(tombstone.epoch + 1, view.ownership.nextEpoch(name))
     tombstone.revision = RunnerClaim.newRevision
     tombstone.state = .removed
     await publish([tombstone])
@@ -168,14 +174,13 @@ actor RunnerHosting: NodeActor {
       await local.setOpen(names, true)
       throw error
     }
-    // The new owner's claims have normally arrived by now. Apply them here in case the update was lost, but not over a
-    // later claim: the runner may already be back.
-    for entry in entries where view.ownership.nextEpoch(entry.name) <= entry.epoch {
-      let claim = RunnerClaim(entry, owner: target, revision: 0)
-      view.learn(claim)
-      reconciliation.request(isUrgent: false)
-      await yield(claim)
+    // The new owner's claims have normally arrived by now. Announce them in case the update was lost, unless a later
+    // claim is known: the runner may already be back.
+    let inferred = entries.filter { view.ownership.nextEpoch($0.name) <= $0.epoch }.map {
+      RunnerClaim($0, owner: target, revision: 0)
     }
+    await publish(inferred)
+    for claim in inferred { await yield(claim) }
     await ownership.waitForTransfers(of: names)
   }
 
@@ -200,6 +205,7 @@ actor RunnerHosting: NodeActor {
 
   /// Gives every queue of this node to another.
   func moveAll() async throws(SupervisorError) {
+    await local.waitForAcquisition()
     let queues = Set(view.ownership.claims.values.filter { $0.owner == node.member }.map(\.queueName))
     try await withEach(Array(queues)) { (queue) async throws(SupervisorError) in
       guard let target = self.view.ownership.place(queue, besides: self.node) else {

@@ -151,7 +151,8 @@ extension Runner {
     do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
   }
 
-  private func enqueue(_ record: JobRecord) async {
+  /// Adds a job that the store has as queued to the backlog.
+  func enqueue(_ record: JobRecord) async {
     guard removalReason == nil else { return await failIfRemoved(record.job.id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueue(ticket) }
   }

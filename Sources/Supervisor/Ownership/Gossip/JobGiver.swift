@@ -111,11 +111,16 @@ actor JobGiver: NodeActor {
 
   /// Requeues a finished job and transfers it to the owner of its runner.
   func retry(_ job: Job) async throws(SupervisorError) {
-    guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
+    // The row of a runner that is coming here must not be marked as released. The caller tries again.
+    guard let claim = view.claim(of: job.runner), await !local.acquiring.contains(job.runner) else {
+      throw .runnerNotFound(job.runner)
+    }
     let entry = RegisteredRunner(releasedTo: claim, job.runner)
     // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
     if released[job.runner] == nil { try await mappingStoreErrors(await store.save(entry)) }
-    _ = try await mappingStoreErrors(await store.transition(job.id, .retry(at: .now)))
+    let record = try await mappingStoreErrors(await store.transition(job.id, .retry(at: .now)))
+    await local.waitForAcquisition(of: job.runner)
+    if let runner = await local.runners[job.runner] { return await runner.enqueue(record) }
     if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed() }
   }
 
@@ -125,9 +130,12 @@ actor JobGiver: NodeActor {
   func expectJob(of name: RunnerName) async throws(SupervisorError) -> Bool {
     guard await local.runners[name] == nil, released[name] == nil else { return false }
     if view.isRemoved(name) { return true }
-    guard let claim = view.claim(of: name), claim.ownerName != node else { throw .runnerNotFound(name) }
+    guard let claim = view.claim(of: name), claim.ownerName != node, await !local.acquiring.contains(name) else {
+      throw .runnerNotFound(name)
+    }
     let entry = RegisteredRunner(releasedTo: claim, name)
     try await mappingStoreErrors(await store.save(entry))
+    if await local.acquiring.contains(name) { throw .runnerNotFound(name) }
     if await local.runners[name] == nil, released[name] == nil { await begin(ReleasedRunner(entry: entry)) }
     return false
   }
