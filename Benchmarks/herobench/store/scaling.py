@@ -28,7 +28,8 @@ class Dimension(typing.NamedTuple):
     name: str
     title: str
     sizes: tuple
-    # Takes the run and a size; returns microseconds of processor time and resident MiB.
+    # Takes the run and a size; returns microseconds of processor time, resident MiB and, if the node starts
+    # on a filled store, the milliseconds until it was ready.
     cost: typing.Callable
     unit: str = "us a job"
     # Whether one job has to touch every item, so that its cost is expected to be proportional to the size.
@@ -38,9 +39,10 @@ class Dimension(typing.NamedTuple):
         processes.raise_open_files()
         points = []
         for size in self.sizes[:2] if run.is_quick else self.sizes:
-            us, mib = self.cost(run, size)
+            us, mib, *ready = self.cost(run, size)
             verdict = "grows" if points and us > points[-1][1] * self._allowed(size / points[-1][0]) else ""
-            report.show({self.title: f"{size:,}", self.unit: number(us), "resident MiB": number(mib), "": verdict})
+            cells = {self.title: f"{size:,}", self.unit: number(us), "resident MiB": number(mib)}
+            report.show(cells | {"ready, ms": number(ms) for ms in ready} | {"": verdict})
             points.append((size, us))
         report.plot(f"scaling-{self.name}", points, self.title, self.unit)
 
@@ -91,22 +93,22 @@ def ranked_jobs(run, size):
             [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
             node.rpc("work.release", {"secret": node.secret, "lease": taken["lease"]})
         own.stop()
-        return own.per_call(count, is_coarse=True), node.resident_mib()
+        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
 
 
 def waiting_jobs(run, size):
     with with_backlog(run, "waiting", size) as node:
-        return echo_cost(node)
+        return *echo_cost(node), node.ready_ms
 
 
 def scheduled_jobs(run, size):
     with with_backlog(run, "scheduled", size, not_before=f"{filling.now_ms() + 86_400_000} + i") as node:
-        return echo_cost(node)
+        return *echo_cost(node), node.ready_ms
 
 
 def ended_jobs(run, size):
     with with_backlog(run, f"ended-{size}", 1, ended=size) as node:
-        return echo_cost(node)
+        return *echo_cost(node), node.ready_ms
 
 
 def payloads(run, size):
