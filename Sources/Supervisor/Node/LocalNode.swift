@@ -165,8 +165,9 @@ actor LocalNode {
     acquiring.formUnion(names)
   }
 
-  func endAcquisition(_ names: [RunnerName]) {
-    acquiring.subtract(names)
+  /// Call it on the loop.
+  nonisolated func endAcquisition(_ names: [RunnerName]) {
+    assumeIsolated { $0.acquiring.subtract(names) }
     acquisitionEnds.resumeAll()
   }
 

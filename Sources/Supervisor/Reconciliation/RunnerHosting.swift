@@ -65,17 +65,23 @@ actor RunnerHosting: NodeActor {
   func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
     guard !entries.isEmpty else { return }
-    let owned: [RegisteredRunner]
-    await local.beginAcquisition(entries.map(\.name))
-    do throws(SupervisorError) {
-      defer { local.assumeIsolated { $0.endAcquisition(entries.map(\.name)) } }
-      owned = try await ownership.acquire(entries, from: former)
-    }
+    let owned = try await acquire(entries, from: former)
     await publish(owned.map { RunnerClaim($0, owner: node) })
     // Another node's claim that came in the meantime may have won.
     for entry in owned {
       if let claim = view.claim(of: entry.name), claim.owner != node.member { await yield(claim) }
     }
+  }
+
+  /// Records ownership. An acquisition that waits for this one goes on only once the caller has suspended, and so sees
+  /// the claims that the caller announces next.
+  private func acquire(
+    _ entries: [RegisteredRunner], from former: NodeName?
+  ) async throws(SupervisorError) -> [RegisteredRunner] {
+    let names = entries.map(\.name)
+    await local.beginAcquisition(names)
+    defer { local.endAcquisition(names) }
+    return try await ownership.acquire(entries, from: former)
   }
 
   /// Releases or ends a local runner that another node now owns or has removed.
