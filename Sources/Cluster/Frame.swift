@@ -41,7 +41,7 @@ struct Frame: Sendable {
   static let pieceBytes = 65_536
   /// The size of the kind and the call number.
   static let headBytes = 9
-  /// The size of the total-length field that precedes the first piece of a split message.
+  /// The size of a length field: the one before each frame, and the total before the first piece of a split message.
   static let lengthBytes = 4
   /// The sizes that a frame may have, without its length field.
   static let bytes = headBytes...(headBytes + pieceBytes)

@@ -51,6 +51,7 @@ struct FrameWriter {
       case .request(let call): (isWhole ? .request : piece.isFirst ? .requestStart : .requestPiece, call)
       case .answer(let call): (isWhole ? .answer : piece.isFirst ? .answerStart : .answerPiece, call)
       }
+    // The total length of a request includes its channel byte.
     let total = piece.isFirst && !isWhole ? piece.body.count + (piece.channel == nil ? 0 : 1) : nil
     piece.body.withUnsafeBytes {
       let payload = UnsafeRawBufferPointer(rebasing: $0[piece.range])

@@ -37,8 +37,8 @@ public struct Hello: Hashable, Sendable, WireValue {
     standing == other.standing ? other.profile.address < profile.address : standing > other.standing
   }
 
-  /// The standing occupies the top bits of the start time, so that versions that compare start times see the less
-  /// established node as the younger one.
+  /// On the wire, the standing occupies the top two bits of `profile.startedAt`. Older program versions resolve a name
+  /// conflict by start time, and so see the less established node as the younger one.
   private static let standingShift: UInt64 = 62
   private static let timeMask: UInt64 = 1 << standingShift - 1
 

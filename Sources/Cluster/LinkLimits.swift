@@ -10,14 +10,16 @@ struct LinkLimits: Sendable {
   /// retransmits the same segment until the link times out.
   var segmentBytes: Int32 = 1220
 
-  /// The maximum number of requests from one peer that are arriving or executing, including waits for results.
+  /// The maximum number of requests from one peer that are arriving or executing. A call that only waits for a job's
+  /// result counts too.
   var serving = 16_384
   /// The maximum total size of those requests. A single request may use all of it.
   var requestBytes = Frame.maximumMessageBytes
-  /// The backlog of response bytes above which a slow peer's new calls are refused. A single response may still have
-  /// the maximum message size.
+  /// The total size of unsent responses above which a slow peer's new calls are refused. A single response may still
+  /// have the maximum message size.
   var answerBytes = Frame.maximumMessageBytes
-  /// The backlog of unsent bytes that disconnects a peer that keeps sending without reading the control frames.
+  /// The number of unsent bytes at which one more control frame, such as a pong or a refusal, ends the link. It bounds
+  /// the memory for a peer that keeps sending but does not read.
   var controlBytes = 16 << 20
 
   /// How long a peer that owes a response may be silent before it is pinged; also the timeout of that ping.

@@ -11,7 +11,7 @@ actor PeerLinks {
 
   enum Event: Sendable {
     case up(PeerLink)
-    /// The last link to a peer ended.
+    /// A link ended, and no usable link to that peer remains.
     case down(MemberName, PeerLink.End)
     /// A handshake failed, for example on authentication or protocol versions.
     case refused(LinkRefusal, from: String)
@@ -101,6 +101,7 @@ actor PeerLinks {
     if let link = name.flatMap({ link(to: $0) }) { return .success(link) }
     var result = await connector.connection(to: address, until: deadline)
     // When both ends dial at the same time, the peer may have kept the other connection and retired this one.
+    // Use that other link, or dial again, at most three times, if it is not established yet.
     for _ in 0..<3 {
       guard case .success(let newLink) = result, await !newLink.isUsable else { break }
       if let link = link(to: newLink.name) {

@@ -74,8 +74,9 @@ public actor RecordKeeper {
   /// Changes a record, persists it and announces it to peers.
   /// - Parameter decide: receives the current record and all records; returns the change, or `nil` for none.
   /// - Returns: the new record, `nil` if nothing changed, or the error that `decide` threw.
-  /// - Throws: `RecordsUnwritable`. A new value is then replaced by a tombstone. A removal still takes effect, in
-  ///   memory and at the peers, and is written once the disk recovers.
+  /// - Throws: `RecordsUnwritable`. If the disk write failed, a new value is rolled back to the previous record, or to
+  ///   a tombstone if there was none. A removal still takes effect, in memory and at the peers, and is written once the
+  ///   disk recovers.
   public func change<Refusal: Error>(
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?

@@ -39,7 +39,7 @@ struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.")
   var json = false
 
-  /// The default API address, used when no endpoint is given.
+  /// The default API address, used when no endpoint is given and the data directory shows no sign of a node.
   private static let defaultEndpoint = "\(HostPort.defaultAPI)"
 
   private func namedEndpoints(_ environment: [String: String]) -> [String] {
@@ -59,8 +59,9 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// The key to send, if there is one.
-  /// - Parameter isNodeVerified: whether all endpoints are verified as our nodes before anything is sent. The local
-  ///   node's key goes only to those. No key goes to the implicit default address, where any local user could listen.
+  /// - Parameter isNodeVerified: whether every endpoint is a Unix socket in a directory of the user who owns the local
+  ///   node's key. That key goes only to those. No key goes to the implicit default address, where any local user could
+  ///   listen.
   func secret(_ environment: [String: String], isNodeVerified: Bool) throws(CommandFailure) -> Secret? {
     guard let secret = try givenSecret(environment) else {
       return isNodeVerified ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil

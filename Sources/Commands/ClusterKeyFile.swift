@@ -2,7 +2,7 @@ import Configuration
 import Glibc
 import Terminal
 
-/// A file of keys, one a line.
+/// A key file for `cluster.keys`: one key per line, in hexadecimal.
 enum ClusterKeyFile {
   /// Appends a key, creating the file if needed, and syncs it to disk. An existing file keeps its owner and mode,
   /// because the node may run as a different user than this command.

@@ -58,6 +58,7 @@ struct EventsCommand: AsyncParsableCommand {
     return .object(JSONObject(members: members))
   }
 
+  /// Formats an event as one line, such as
   /// `2026-12-21T03:04:05.678Z  n1  job.failed  backup-1 on nightly, attempt 2: exit status 1`
   static func line(_ event: JSON) -> String {
     let attempt = event["attempt"]?.intValue.flatMap { $0 > 1 ? ", attempt \($0)" : nil } ?? ""

@@ -81,6 +81,7 @@ struct ForegroundJob {
   /// Adds a hint on how to resume waiting, because the user may not know the generated job id.
   private func withResumeHint(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
+    // "cannot reach" is the message for `ClientError.cannotConnect`: the call was never sent, so it needs no hint.
     if !failure.message.hasPrefix("cannot reach") {
       failure.hints.append("once a node is back, `hero-supervisor job result \(id)` waits for the job again")
     }

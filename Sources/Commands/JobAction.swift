@@ -5,7 +5,7 @@ import Terminal
 /// An operation that a command applies to several jobs, and the states in which it is allowed.
 struct JobAction: Sendable {
   let method: String
-  /// Completes "there is nothing to …".
+  /// The verb in prompts and hints, e.g. "stop" in "stop 3 jobs?".
   let verb: String
   /// The word that reports success, e.g. "stopped".
   let done: String

@@ -59,7 +59,8 @@ struct JobFields: ParsableArguments {
     }
   }
 
-  /// The job with the ten basic fields of the API and any timing options; the node sets the timestamps itself.
+  /// Builds the `job` parameter of `jobs.create` and `job.run`. The API requires `created_at` and `updated_at`,
+  /// although the node sets them itself.
   func job() throws(CommandFailure) -> (id: String, json: JSON) {
     let id = self.id ?? Self.randomID()
     var variables: [(String, JSON)] = []

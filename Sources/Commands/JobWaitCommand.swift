@@ -52,6 +52,7 @@ struct JobWaitCommand: AsyncParsableCommand {
     do throws(CommandFailure) {
       if try await node.call("job.result", ["job_id": .string(id)])["success"] != nil { return "completed" }
     } catch {
+      // A result too big for one response still means that the job has ended.
       guard error.code == ErrorCode.responseTooBig else { throw error }
     }
     return try await node.status(ofJob: id) ?? "failed"

@@ -99,7 +99,7 @@ struct ManualPage {
     }
   }
 
-  /// `hero-supervisor job stop [option ...] [ids ...]`
+  /// Renders a usage line, such as `hero-supervisor job stop [option ...] [ids ...]`
   private static func synopsis(_ command: JSON, _ path: String) -> String {
     let arguments = arguments(of: command)
     var words = ["\\fB\(escaped(path))\\fR"]
@@ -116,7 +116,7 @@ struct ManualPage {
     return words.joined(separator: " ") + "\n"
   }
 
-  /// `--runner, -r runner`
+  /// Renders an argument's names and value, such as `--runner, -r runner`.
   /// - Parameter firstNameOnly: whether to show only the first name.
   private static func title(_ argument: JSON, firstNameOnly: Bool = false) -> String {
     let names = (argument["names"]?.elements ?? []).prefix(firstNameOnly ? 1 : .max).map { name in

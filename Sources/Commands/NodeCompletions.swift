@@ -13,6 +13,7 @@ extension CompletionKind {
   static var keyName: CompletionKind { words(of: "key.list", [:]) { $0.elements.compactMap { $0["name"]?.cell } } }
   /// The ids of the latest jobs.
   static var jobID: CompletionKind {
+    // The id is always returned; asking for one short field only keeps the response small.
     words(of: "jobs.query", ["limit": 100, "fields": ["runner"]]) { page in
       (page["jobs"]?.elements ?? []).compactMap { $0["id"]?.cell }
     }

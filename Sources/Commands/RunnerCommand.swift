@@ -73,6 +73,7 @@ struct RunnerList: AsyncParsableCommand {
     StandardStreams.out(table: Self.table(result))
   }
 
+  /// Renders the result of `get_all_status`, an array of `[name, state]` pairs.
   private static func table(_ result: JSON) -> String {
     Table(["NAME", "STATE"], rows: result.elements.map { $0.elements.map(\.cell) }.filter { $0.count == 2 }).rendered
   }

@@ -224,7 +224,7 @@ actor WorkLoop {
     }
   }
 
-  /// Reports a job's outcome, retrying transient errors while this worker holds the lease.
+  /// Calls `work.finish` or `work.release`, retrying transient errors while this worker holds the lease.
   private func report(_ method: String, _ lease: WorkLease, _ members: JSONObject) async {
     var params = members
     params["lease"] = .string(lease.text)

@@ -87,6 +87,7 @@ struct WorkerCommand: AsyncParsableCommand {
       let execution = WorkExecution(
         loop: node.loop, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces)
+      // `withheld` are the built-in executors that would bypass the isolation of the configured ones.
       let work = WorkLoop(
         node, execution, runner: runner, worker: worker, concurrency: concurrency,
         executors: executors.names.filter { !executors.withheld.contains($0) }, logger: logger)

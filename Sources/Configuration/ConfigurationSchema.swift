@@ -298,7 +298,7 @@ extension SettingKind<String> {
   /// A file path, absolute or relative to the configuration file.
   static let path = string("the path of a file")
 
-  /// A name or an address as `Host` carries it, with or without a port.
+  /// A name or an address as the HTTP `Host` header carries it, with or without a port.
   static let hostName = string("a host name such as \"hero.example\" or \"hero.example:8082\", or \"*\"") {
     $0 == "*" || HostAuthority($0) != nil
   }

@@ -78,7 +78,7 @@ package struct ClusterConfiguration: Sendable {
   package var isConfigured: Bool
 
   init(node: NodeName, dataDirectory: String, isConfigured: Bool) {
-    guard let address = try? listen.socketAddress else { preconditionFailure("the default address is numeric") }
+    guard let address = try? listen.socketAddress else { preconditionFailure("the default address is not numeric") }
     options = ClusterNode.Configuration(
       name: node.member, cluster: "hero", listen: address, keys: [], snapshotPath: "\(dataDirectory)/cluster.peers")
     self.isConfigured = isConfigured
@@ -107,7 +107,7 @@ package struct AuthConfiguration: Sendable {
   package var userSecrets: [Secret] = []
   /// Keys for registering runners.
   package var registerSecrets: [Secret] = []
-  /// Whether methods whose contract has no `secret` may be called without a key.
+  /// Whether the API methods that have no `secret` parameter in the API contract may be called without a key.
   package var openMethods = OpenMethods.Setting.automatic
   /// The rate limit per key at this node, `nil` for none. Admin keys are exempt.
   package var maxCallsPerSecond: Int?

@@ -2,7 +2,7 @@ import JSONRPC
 import Terminal
 
 /// An unvalidated configuration value and its source. All layers merge into one tree of these, so that an error can
-/// name the layer that caused it.
+/// name the layer that caused it. "Node" here means a node of that tree, not of the cluster.
 struct SettingNode: Sendable {
   enum Value: Sendable {
     case object([(key: String, node: SettingNode)])

@@ -46,7 +46,7 @@ struct TLSFileReader {
       if part == .key, let warning = file.permissionWarning(at: path) {
         warnings.append(TLSFileProblem(setting: setting, reason: warning))
       }
-      // Text before the first boundary is ignored (RFC 7468, section 2), but a byte order mark would hide the boundary.
+      // Text before the `-----BEGIN` line is ignored (RFC 7468, section 2), but a byte order mark would hide that line.
       return file.bytes.beginsWithByteOrderMark ? Array(file.bytes.dropFirst(3)) : file.bytes
     } catch {
       problems.append(

@@ -180,7 +180,7 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
   public func shutdownWrite() async throws(UVError) {
     loop.preconditionCurrent()
     if let error = currentError { throw error }
-    precondition(shutdownWaiter == nil, "a stream is shut down once")
+    precondition(shutdownWaiter == nil, "shutdownWrite is already in progress")
     let request = UnsafeMutablePointer<uv_shutdown_t>.allocate(capacity: 1)
     let error = await withCheckedContinuation { continuation in
       shutdownWaiter = continuation

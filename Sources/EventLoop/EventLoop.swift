@@ -5,7 +5,8 @@ import Synchronization
 
 /// Runs libuv's callbacks and Swift's jobs on one thread.
 ///
-/// A job here is a piece of a Swift task (`ExecutorJob`), not a job of the supervisor.
+/// A job here is a piece of a Swift task (`ExecutorJob`), not a job of the supervisor. A turn is one iteration of
+/// libuv's loop, in which it polls for I/O once.
 ///
 /// It wraps one `uv_loop_t` as an executor. An actor that returns it from `unownedExecutor` runs on the same thread as
 /// the sockets, so a call between two actors of a node never switches threads.
@@ -130,7 +131,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// Runs on the calling thread until `stop`.
   public func run() {
     let isFirst = thread.compareExchange(expected: 0, desired: UInt(pthread_self()), ordering: .relaxed).exchanged
-    precondition(isFirst && !isStopping, "an event loop runs once")
+    precondition(isFirst && !isStopping, "the event loop is running or has already run")
     repeat {
       runCallback { $0.takeRemote() }
       uv_run(uv, UV_RUN_DEFAULT)

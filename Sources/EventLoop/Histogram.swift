@@ -11,7 +11,7 @@ import Synchronization
 public final class Histogram: Sendable {
   /// A set of upper bucket bounds; a final bucket is unbounded.
   public enum Scale: Sendable {
-    /// For calls, commits and starts: 0.5 ms to 10 s.
+    /// For calls, store commits and process launches: 0.5 ms to 10 s.
     case short
     /// For jobs: 10 ms to a day.
     case long

@@ -64,7 +64,7 @@ public class LoopHandle: @unchecked Sendable {
   /// Subclasses override this to resume waiters and release handlers.
   func willClose() {}
 
-  /// Gives the memory back once libuv is done with it.
+  /// Calls `uv_close`, whose callback releases the reference that `opened` took.
   func closeHandle() {
     uv_close(pointer()) { handle in
       let object = Unmanaged<LoopHandle>.fromOpaque(handle!.pointee.data).takeRetainedValue()

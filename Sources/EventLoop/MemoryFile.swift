@@ -14,7 +14,7 @@ public struct MemoryFile: Sendable {
   /// Creates a file that contains `bytes`.
   /// - Throws: the error of memfd_create(2) or write(2), such as too many open files or no memory.
   public init(_ bytes: [UInt8]) throws(UVError) {
-    // The name is only a label in /proc/PID/fd.
+    // The name is only a label in /proc/PID/fd. It comes from the main use, passing a `LaunchOrder` to the launcher.
     descriptor = hero_memory_file("order")
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "make a memory file") }
     do throws(UVError) { try WholeWrite.write(bytes, to: descriptor, "write a memory file") } catch {

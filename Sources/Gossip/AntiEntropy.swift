@@ -4,7 +4,7 @@
 /// second. If digests differ while no update is spreading, an update was lost. While they match, no member sends its
 /// full state, so idle traffic grows with neither the cluster nor its runners.
 struct AntiEntropy: Sendable {
-  /// Seed addresses. A seed is contacted periodically unless a present member has its address.
+  /// Seed addresses. A seed is contacted periodically unless a present (alive or suspected) member has its address.
   var seeds: [MemberAddress] = []
   /// When a peer's digest last matched this member's.
   private var agreedAt: Duration?
@@ -27,9 +27,9 @@ struct AntiEntropy: Sendable {
     }
   }
 
-  /// Runs the periodic push-pull with a random peer, unless a digest matched recently: digests are no help in a cluster
-  /// that never stops changing. Also contacts a failed member and a seed that is not a present member, so that
-  /// partitions heal even if members have changed their addresses.
+  /// Runs the periodic push-pull with a random peer, unless a digest matched recently. It is the fallback for a cluster
+  /// that never stops changing, where digests are no help. Also contacts a failed member and a seed that is not a
+  /// present member, so that partitions heal even if members have changed their addresses.
   func pushPull(_ context: inout ProtocolContext) {
     let interval = context.settings.pushPullInterval(members: context.members.presentCount)
     if agreedAt.map({ context.now - $0 > interval }) ?? true {
@@ -37,7 +37,7 @@ struct AntiEntropy: Sendable {
         context.emit(.pushPull(with: context.members[name]!.profile.address))
       }
     }
-    // A small sample suffices: either most departed members failed, or nearly all of them left.
+    // `gone` also holds members that left on purpose. Look for a failed one in a small sample instead of scanning all.
     let gone = context.generator.choose(4, of: context.members.gone)
     if let failed = gone.compactMap({ context.members[$0] }).first(where: { $0.state == .failed }) {
       context.emit(.pushPull(with: failed.profile.address))

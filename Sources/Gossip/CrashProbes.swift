@@ -78,7 +78,7 @@ struct CrashProbes: Sendable {
   /// - Returns: whether the number belongs to a crash probe, in which case its target is alive.
   mutating func acknowledge(_ number: ProbeNumber) -> Bool { inFlight.removeValue(forKey: number) != nil }
 
-  /// A proxy could not reach the target.
+  /// Records a negative acknowledgement: the proxy could not reach the target.
   mutating func deny(_ number: ProbeNumber, by proxy: MemberAddress) {
     inFlight[number]?.silentProxies.remove(proxy)
   }

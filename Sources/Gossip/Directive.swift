@@ -4,8 +4,8 @@ extension SWIM {
     case send(Packet, to: MemberAddress)
     /// A member is new, or its state or profile changed.
     case changed(Member)
-    /// Probe the member over its peer link, and report an answer by `acknowledged`: UDP may be blocked where TCP is
-    /// not.
+    /// Probe the member over its peer link, and call `SWIM.acknowledged` if it answers: UDP may be blocked where
+    /// TCP is not.
     case probeByPeerLink(ProbeNumber, MemberName)
     /// Run a push-pull with this address and pass the response to `merge`.
     case pushPull(with: MemberAddress)

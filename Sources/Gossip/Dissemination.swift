@@ -6,7 +6,7 @@ struct Dissemination: Sendable {
   private var claims = BroadcastQueue<RunnerClaim>()
   private var records = BroadcastQueue<Record>()
 
-  /// - Parameter maximumPacketBytes: 1,400 less what encryption adds.
+  /// - Parameter maximumPacketBytes: the size limit of a packet before encryption, so that its datagram fits the MTU.
   init(maximumPacketBytes: Int) { self.maximumPacketBytes = maximumPacketBytes }
 
   var isEmpty: Bool { updates.isEmpty && claims.isEmpty && records.isEmpty }

@@ -2,9 +2,9 @@ import Glibc
 
 /// The intervals, timeouts and fan-outs of the gossip protocol.
 ///
-/// `lan` follows memberlist's profile of the same name, except where that was measured to be too slow. In a cluster of
-/// five it detected a silent host in 5.8 s (median) and 8.6 s (worst case); four parallel probes and a shorter
-/// suspicion reduce that to 3.6 s and 4.5 s (docs/gossip.md).
+/// `lan` follows the LAN profile of HashiCorp's memberlist library, except where that was measured to be too slow. In a
+/// cluster of five, memberlist's values detected a silent host in 5.8 s (median) and 8.6 s (worst case); four parallel
+/// probes and a shorter suspicion reduce that to 3.6 s and 4.5 s (docs/gossip.md).
 public struct GossipSettings: Hashable, Sendable {
   /// How long a probe may go unanswered before its target is suspected.
   public var probeInterval: Duration
@@ -92,7 +92,8 @@ extension GossipSettings {
   /// The time for an update to reach thousands of members: log₄(members) rounds plus a margin.
   var convergenceTime: Duration { gossipInterval * 15 }
 
-  /// Scales the interval with the cluster's size, as memberlist does, because the state grows with it.
+  /// Scales the interval with the cluster's size, as memberlist does, because the state grows with it: each doubling
+  /// beyond 32 members adds one `pushPullInterval`.
   func pushPullInterval(members: Int) -> Duration {
     pushPullInterval * max(1, (log2(Double(members) / 32)).rounded(.up) + 1)
   }

@@ -15,7 +15,8 @@ public struct Keyring: Sendable {
   /// What sealing adds to a packet, in bytes.
   public static let overhead = 1 + nonceBytes + tagBytes
 
-  /// The format byte of protocol version 2. Version 1 (0x68) is no longer accepted.
+  /// The first byte of a sealed packet. It stands for version 2 of the layout above, which is numbered independently of
+  /// `SWIM.supportedProtocols`. Version 1 (0x68) is no longer accepted.
   private static let format: UInt8 = 0x69
   private static let nonceBytes = 12
   private static let tagBytes = 16

@@ -8,7 +8,7 @@ struct MemberTable: Sendable {
   private var entries: TreeDictionary<MemberName, Member> = [:]
   /// The alive and suspected peers.
   private var order = ProbeOrder()
-  /// The members that failed or left, oldest departure first.
+  /// The members that failed or left, in the order in which this member learned of it.
   private(set) var gone: [MemberName] = []
   /// A hash of each member's name, incarnation, profile and state. It treats suspected members as alive.
   private(set) var digest: UInt64 = 0

@@ -120,8 +120,8 @@ struct ProtocolContext: Sendable {
   mutating func rebroadcast(_ claim: RunnerClaim) { if !isJoining { dissemination.add(claim) } }
   mutating func rebroadcast(_ record: Record) { if !isJoining { dissemination.add(record) } }
 
-  /// Returns whether a counter is implausibly high, and reports it if so. Both received and locally published items
-  /// pass through this check.
+  /// Returns whether a counter (an incarnation, epoch, revision or record version) is implausibly high, and reports it
+  /// if so. Both received and locally published items pass through this check.
   mutating func rejectsCounters(_ counters: UInt64..., of subject: @autoclosure () -> String, by source: MemberName)
     -> Bool
   {

@@ -36,8 +36,8 @@ public struct Record: Hashable, Sendable {
   public init(
     kind: RecordKind, name: ExactText, version: UInt64, author: MemberName, isRemoved: Bool = false, body: [UInt8]
   ) {
-    precondition((1...Self.maximumNameBytes).contains(name.rawValue.utf8.count), "a name has 1 to 128 bytes")
-    precondition(body.count <= Self.maximumBodyBytes, "a body has at most 1 KiB")
+    precondition((1...Self.maximumNameBytes).contains(name.rawValue.utf8.count), "a record name is empty or too long")
+    precondition(body.count <= Self.maximumBodyBytes, "a record body exceeds 1 KiB")
     self.kind = kind
     self.name = name
     self.version = version

@@ -31,7 +31,7 @@ struct Relays: Sendable {
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
     isSuspected: Bool, isUrgent: Bool, _ context: inout ProtocolContext
   ) {
-    // Cap the relays at what all members could legitimately request at once.
+    // Cap the relays at what all members could legitimately request at once; 4 is the default `parallelProbes`.
     guard inFlight.count < 4 * max(8, context.members.count) else { return }
     let (now, interval) = (context.now, context.settings.crashPingInterval)
     // 80 % of the timeout leaves time for the negative acknowledgement to reach the requester.

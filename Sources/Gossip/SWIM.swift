@@ -116,7 +116,7 @@ public struct SWIM: Sendable {
   var hasPendingGossip: Bool { !context.dissemination.isEmpty }
   var isProbing: Bool { detector.isProbing }
   var date: UInt64 { context.date }
-  /// The highest counter value that is currently acceptable.
+  /// The highest incarnation, epoch, revision or record version that is currently acceptable.
   var highestCounter: UInt64 { Self.highestCounter(at: date) }
 
   // MARK: Time

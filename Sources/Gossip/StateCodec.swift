@@ -1,12 +1,12 @@
 import ExactText
 
-// Updates, claims and the whole state as bytes.
+// Updates, claims and the whole state as bytes. Sizes are in parentheses; a string follows its one-byte length.
 //
-//   update state (1)  [age in seconds (4), of the failed and left]  incarnation (8)  name  address  api  zone  version
-//          flags (1: draining)  lowest and highest protocol (1, 1)  start in ms since 1970 (8)  source
-//   claim  state (1)  [age in seconds (4), of the removed]  epoch (8)  revision (8)  runner  queue  owner
-//   state  format (1)  count of updates (4)  updates …  count of claims (4)  claims …
-//          count of records (4)  records … (`RecordCodec.swift`)
+//   update:  state (1)  [age in seconds (4), if failed or left]  incarnation (8)  name  address  api  zone  version
+//            flags (1: draining)  lowest and highest protocol (1, 1)  process start in ms since 1970 (8)  source
+//   claim:   state (1)  [age in seconds (4), if removed]  epoch (8)  revision (8)  runner  queue  owner
+//   state:   format (1)  count of updates (4)  updates …  count of claims (4)  claims …
+//            count of records (4)  records … (`RecordCodec.swift`)
 
 extension MembershipState {
   /// The version of the encoding, sent as its first byte.

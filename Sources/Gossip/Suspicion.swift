@@ -56,6 +56,7 @@ struct Suspicion: Hashable, Sendable {
   /// - Returns: whether the confirmation counted and should be gossiped.
   mutating func confirm(by accuser: MemberName, at now: Duration) -> Bool {
     guard accusers.count <= expected && accusers.insert(accuser).inserted else { return false }
+    // The confirmation shortened the timeout, which must still leave time for the final pings.
     if hasPendingPing { postpone(by: .zero, atLeastUntil: now + lead) }
     return true
   }

@@ -48,7 +48,7 @@ public struct ByteBudget: Sendable {
   mutating func replace(_ old: Holding, by new: Holding) -> Bool {
     precondition(
       new.bytes >= 0 && old.bytes <= (old.hasValidKey ? authenticated : unauthenticated),
-      "bytes that were never reserved")
+      "more bytes were released than had been reserved")
     add(old, sign: -1)
     let capacity = min(
       limit - authenticated - unauthenticated, new.hasValidKey ? limit : unauthenticatedLimit - unauthenticated)

@@ -153,8 +153,8 @@ actor HTTPConnection: ServedConnection {
   @inline(__always)
   private func answer(_ entry: RequestQueue.Entry) async -> (HTTPResponse, ResponseFraming) {
     switch entry.work {
-    case .answer(let response, let framing, let pause):
-      if pause > .zero { try? await setup.loop.sleep(for: pause) }
+    case .answer(let response, let framing, let delay):
+      if delay > .zero { try? await setup.loop.sleep(for: delay) }
       return (response, framing)
     case .upgrade where reader.isStopped:
       // The bytes after the request exceeded the budget and were dropped, so the WebSocket would lack its beginning.

@@ -1,7 +1,7 @@
 import ExactText
 
 /// A response to a request. The server adds `Content-Length`, `Connection`, any CORS headers, and the headers that
-/// prevent caching, MIME sniffing and framing.
+/// prevent caching, MIME sniffing and embedding in another page's frame.
 public struct HTTPResponse: Sendable {
   /// The three-digit status code (RFC 9110, section 15).
   public var status: Int

@@ -14,7 +14,7 @@ import TLS
 public actor HTTPServer {
   /// The minimum time between warnings about an exhausted budget, in milliseconds.
   private static let warningInterval: UInt64 = 10_000
-  /// How long a sweep may occupy the loop at a time.
+  /// How long a sweep, the periodic check of all connections' timeouts, may occupy the loop at a time.
   private static let sweepSlice = Duration.microseconds(500)
 
   private let loop: EventLoop
@@ -256,6 +256,7 @@ public actor HTTPServer {
     while let id = rest.popFirst() {
       if now >= shutdownDeadline { connections[id]?.abortOnLoop() }
       (connections[id] ?? rejections[id])?.sweepOnLoop(now: now)
+      // Read the clock only for every 16th connection.
       if rest.count.isMultiple(of: 16), ContinuousClock.now >= sliceEnd {
         return loop.executeInNextTurn { [self, rest] in assumeIsolated { $0.sweep(rest, now: now) } }
       }

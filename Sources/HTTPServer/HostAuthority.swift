@@ -16,7 +16,7 @@ public struct HostAuthority: Hashable, Sendable {
   /// Parses `host` or `host:port`. Returns `nil` if the text is empty or malformed.
   public init?(_ text: String) {
     let bytes = text.utf8
-    // A name has at most 253 characters, and a port 5.
+    // A loose bound: the longest valid text has 260 bytes (a name of 253, a trailing dot, a colon and five digits).
     guard bytes.count <= 262 else { return nil }
     let rest: Substring.UTF8View
     if bytes.first == UInt8(ascii: "[") {

@@ -1,4 +1,4 @@
-/// The request line and header fields of one request. It is a class for the same reason as `HTTPRequest`.
+/// The request line and header fields of one request. It is a class, so that passing it on copies no fields.
 ///
 /// It revalidates the bytes that llhttp accepted, because llhttp 8.1 allows input that RFC 9112 tells a server to
 /// reject: folded lines, bare line feeds before a request, a request line without a version or with extra spaces. A

@@ -220,6 +220,7 @@ final class RequestParser {
     wireBytesOfBody - body.count <= limits.maxHeaderBytes + 16 * chunks
   }
 
+  /// The rejection of an oversized head or trailers. Without a line feed, the request line itself is too long.
   private var tooLongHead: Refusal {
     partialLines.contains(.lineFeed) || phase == .trailers
       ? Refusal(431, "the header fields are longer than \(limits.maxHeaderBytes) bytes")
@@ -230,6 +231,7 @@ final class RequestParser {
 
   private func refusal(_ code: llhttp_errno_t, _ bytes: UnsafeRawBufferPointer) -> Refusal {
     switch code {
+    // These codes come from `onBody` and `onChunkHeader`, which fail only for the size of the body.
     case HPE_USER, HPE_CB_CHUNK_HEADER: return tooLargeBody
     case HPE_PAUSED_H2_UPGRADE: return .versionNotSupported
     case HPE_INVALID_METHOD:

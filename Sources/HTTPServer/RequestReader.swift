@@ -30,7 +30,8 @@ final class RequestReader {
   /// The head of the request whose body is being read, and the memory that it holds.
   private var current: (head: RequestHead, bytes: Int)?
   private var admission: Admission
-  /// The head that was admitted last.
+  /// The last head that passed `admission`. The parser returns the same object for a repeated head, which then skips
+  /// the check. `nil` after a head too large to retain outside the budget.
   private var admitted: RequestHead?
   /// Whether the client waits for a 100 (Continue) that must follow the pending responses.
   private var wantsContinue = false
@@ -167,7 +168,7 @@ final class RequestReader {
     else { return enqueue(.request(request, framing, hasValidKey: hasValidKey ?? false), bytes) }
     switch judge.judge(request) {
     case .needsNoKey: enqueue(.request(request, framing, hasValidKey: false), bytes)
-    case .refused(let response, let pause): enqueue(.answer(response, framing, after: pause))
+    case .refused(let response, let delay): enqueue(.answer(response, framing, after: delay))
     case .hasValidKey:
       hasValidKey = true
       guard updateReservation(adding: bytes) else { return refuse(.budgetExhausted) }

@@ -19,13 +19,13 @@ public struct JSONObject: Hashable, Sendable, ExpressibleByDictionaryLiteral {
   public init() { members = [] }
 
   /// Creates an object that keeps the given order.
-  /// - Precondition: no key occurs twice (checked in debug builds; the first one is found).
+  /// - Precondition: no key occurs twice. Only debug builds check this; in others, a lookup finds the first one.
   public init(members: [(key: String, value: JSON)]) {
     self.init(distinct: members)
     assert(Set(members.lazy.map { ExactText($0.key) }).count == members.count, "a key occurs twice")
   }
 
-  /// For the parser, which has compared the keys already.
+  /// Creates an object without checking for duplicate keys, which the parser has already rejected.
   init(distinct members: [(key: String, value: JSON)]) { self.members = members }
 
   public init(dictionaryLiteral elements: (String, JSON)...) {

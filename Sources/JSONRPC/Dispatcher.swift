@@ -9,8 +9,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
 
   private let methods: [ExactText: Method<Context>]
   private let maximumBatch: Int
-  /// Returns the limit on JSON values in a body: 50 per call of a full batch or, if more, one per 12 bytes, so that
-  /// memory stays proportional to size. Ten thousand jobs with all their fields have 120,000 values.
+  /// Returns the limit on JSON values in a body: 50 per call of a full batch, and at least 50,000. A large body may
+  /// instead have one per 12 bytes, so that memory stays proportional to size, up to 250,000. For scale, ten thousand
+  /// jobs with all their fields have 120,000 values.
   private func maximumValues(of body: [UInt8]) -> Int {
     max(50 * max(maximumBatch, 1000), min(body.count / 12, 250_000))
   }
@@ -84,16 +85,16 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   ) async -> [UInt8]? {
     var answers: [UInt8] = []
     var started = 0
-    let budget = BatchBudget(bytes: maximumResponseBytes)
+    let batchBudget = BatchBudget(bytes: maximumResponseBytes)
     await withTaskGroup(of: [UInt8]?.self) { group in
       var running = 0
       while true {
         while started < requests.count, running < batchConcurrency, !Task.isCancelled {
-          // One call may always run, even if the budget is exhausted.
+          // One call may always run, even if `capacity` is exhausted.
           guard running == 0 || capacity.take(Cost.perCall) else { break }
           let request = requests[started]
           let id = ids?[started]
-          group.addTask { await self.answer(to: request, id, context, capacity, budget)?.bytes }
+          group.addTask { await self.answer(to: request, id, context, capacity, batchBudget)?.bytes }
           started += 1
           running += 1
         }
@@ -126,7 +127,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
 
   /// Validates a request and resolves its method and parameters.
   /// - Parameter writtenID: the verbatim id, if the parsed value may not preserve it.
-  private func read(_ request: JSON, _ writtenID: RequestID?) -> ValidatedRequest {
+  private func validate(_ request: JSON, _ writtenID: RequestID?) -> ValidatedRequest {
     func refuse(_ id: RequestID, _ error: JSONRPCError) -> ValidatedRequest { .refused(Answer(error.answer(to: id))) }
     guard case .object(let object) = request else {
       return refuse(.null, .invalidRequest("a request is an object, got \(request.kind)"))
@@ -172,14 +173,14 @@ public struct Dispatcher<Context: Sendable>: Sendable {
 
   /// Executes one request. Returns `nil` for a notification.
   /// - Parameters:
-  ///   - writtenID: as for `read`.
-  ///   - budget: the size budget of the enclosing batch, if any.
+  ///   - writtenID: as for `validate`.
+  ///   - batchBudget: the size budget of the enclosing batch, if any.
   private func answer(
     to request: JSON, _ writtenID: RequestID?, _ context: Context, _ capacity: any AnswerCapacity,
-    _ budget: BatchBudget? = nil
+    _ batchBudget: BatchBudget? = nil
   ) async -> Answer? {
     let call: Call
-    switch read(request, writtenID) {
+    switch validate(request, writtenID) {
     case .refused(let answer): return answer
     case .call(let found): call = found
     }
@@ -202,9 +203,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       if call.id == nil {
         // A notification gets no response.
       } else if let pieces {
-        answer = try await bufferOrStream(pieces, after: bytes, call.method, capacity, budget)
+        answer = try await bufferOrStream(pieces, after: bytes, call.method, capacity, batchBudget)
       } else {
-        try finishResponse(&bytes, reservedBytes: 0, call.method, capacity, budget)
+        try finishResponse(&bytes, reservedBytes: 0, call.method, capacity, batchBudget)
         answer = Answer(bytes)
       }
       observer?(call.name, nil, start.duration(to: .now))
@@ -219,18 +220,18 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   private func bufferOrStream(
     _ pieces: @escaping Answer.Pieces, after envelopeStart: [UInt8], _ method: Method<Context>,
     _ capacity: any AnswerCapacity,
-    _ budget: BatchBudget?
+    _ batchBudget: BatchBudget?
   ) async throws(JSONRPCError) -> Answer {
     var bytes = envelopeStart
     /// The bytes already reserved.
     var reservedBytes = 0
     do throws(JSONRPCError) {
-      while budget != nil || bytes.count <= Cost.streamingThreshold {
+      while batchBudget != nil || bytes.count <= Cost.streamingThreshold {
         guard let piece = try await pieces() else {
-          try finishResponse(&bytes, reservedBytes: reservedBytes, method, capacity, budget)
+          try finishResponse(&bytes, reservedBytes: reservedBytes, method, capacity, batchBudget)
           return Answer(bytes)
         }
-        guard budget == nil || bytes.count + piece.count <= budget!.remaining else {
+        guard batchBudget == nil || bytes.count + piece.count <= batchBudget!.remaining else {
           throw .batchResponseTooBig(limit: maximumResponseBytes)
         }
         bytes.append(contentsOf: piece)
@@ -249,16 +250,16 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// - Parameter reservedBytes: the bytes already reserved, which the caller releases on error.
   private func finishResponse(
     _ bytes: inout [UInt8], reservedBytes: Int, _ method: Method<Context>, _ capacity: any AnswerCapacity,
-    _ budget: BatchBudget?
+    _ batchBudget: BatchBudget?
   ) throws(JSONRPCError) {
     bytes.append(UInt8(ascii: "}"))
-    guard bytes.count <= maximumResponseBytes || method.isStreamed && budget == nil else {
+    guard bytes.count <= maximumResponseBytes || method.isStreamed && batchBudget == nil else {
       throw .responseTooBig(limit: maximumResponseBytes, hint: method.tooBigHint)
     }
-    let needsNoReservation = (budget?.spent ?? 0) + bytes.count <= Cost.uncountedBytes
+    let needsNoReservation = (batchBudget?.spent ?? 0) + bytes.count <= Cost.uncountedBytes
     guard needsNoReservation || capacity.take(bytes.count - reservedBytes) else { throw .budgetExhausted }
     // The extra byte is the comma or bracket before the response.
-    guard budget?.take(bytes.count + 1) != false else {
+    guard batchBudget?.take(bytes.count + 1) != false else {
       if !needsNoReservation { capacity.giveBack(bytes.count - reservedBytes) }
       throw .batchResponseTooBig(limit: maximumResponseBytes)
     }

@@ -137,6 +137,7 @@ struct JSONCursor {
   /// Builds the same duplicate-key error as the parser: it quotes a short name verbatim and points at the closing
   /// quote.
   func duplicateKeyError(_ name: Range<Int>) -> JSONParseError {
+    // libjansson quotes a token of at most 20 bytes, including its two quotation marks.
     let near = name.count <= 18 ? " near '\"\(String(decoding: bytes[name], as: UTF8.self))\"'" : ""
     return JSONParseError("duplicate object key\(near)", at: name.upperBound, of: bytes)
   }

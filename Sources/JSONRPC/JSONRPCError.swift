@@ -71,7 +71,7 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     )
   }
   /// The named object does not exist.
-  /// - Parameter kind: `runner` or `job`, also the key under which `data` has the name.
+  /// - Parameter kind: such as `runner`, `job` or `schedule`; also the key under which `data` has the name.
   public static func notFound(_ kind: String, _ name: String) -> JSONRPCError {
     JSONRPCError(code: ErrorCode.notFound, message: "No \(kind) \"\(name)\"", data: [kind: .string(name)])
   }

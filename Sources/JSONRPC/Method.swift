@@ -26,8 +26,8 @@ public struct Method<Context: Sendable>: Sendable {
   public let parameters: [String]
   /// Whether its one parameter is the object `params`.
   private let wrapsObject: Bool
-  /// All accepted names: `parameters` plus our optional extensions, which are by name only because the contract fixes
-  /// the positions.
+  /// All accepted names: `parameters` plus our optional extensions, which are by name only because the API contract
+  /// (`openrpc.json`) fixes the positions.
   private let names: [String]
   /// The field that receives a bare string passed instead of the `params` object.
   private let shorthandField: String?
@@ -99,7 +99,7 @@ public struct Method<Context: Sendable>: Sendable {
   /// Names the values of a request's `params`: by position, by name, or, for a method whose one parameter is the
   /// object `params`, that object's fields directly.
   ///
-  /// A method whose only parameter is `params` receives that object's fields, or a bare string as the field `shorthandField`.
+  /// A bare string in place of that object becomes the field `shorthandField`, if the method has one.
   func params(from value: JSON?) throws(JSONRPCError) -> Params {
     switch value {
     case nil, .null?: return wrapsObject ? Params(JSONObject(), path: "params") : Params(JSONObject())

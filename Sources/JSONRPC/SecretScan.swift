@@ -2,9 +2,9 @@ import Glibc
 
 /// Finds an API key in a request body without parsing it into values.
 ///
-/// Clients of the contract send their key as `params.secret`, and a large body must not be parsed before a valid key is
-/// found. The scan takes linear time and follows the JSON structure: a `secret` in a payload, in variables or inside a
-/// string does not count.
+/// Clients may send their key in the body, as `params.secret`, and a large body must not be parsed before a valid key
+/// is found. The scan takes linear time and follows the JSON structure: a `secret` in a payload, in variables or inside
+/// a string does not count.
 public struct SecretScan: Sendable {
   /// The outcome of a scan.
   public enum Finding: Sendable {

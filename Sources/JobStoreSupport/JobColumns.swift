@@ -51,6 +51,7 @@ public enum JobColumns {
 
   /// Returns the cursor that continues a listing after this row's job.
   public static func cursor(_ row: some StoredRow) -> String {
+    // Columns 10 and 19 of `list` are `created_at` and `seq`.
     JobCursor(createdAt: Timestamp(milliseconds: row.time(10)!), seq: row.int(19)!).text
   }
 
@@ -75,6 +76,7 @@ extension ExportPosition {
   /// Returns the columns by which this position's part of an export is sorted.
   /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
+    // `.inLine` covers queued and running jobs; `place` is the sort key of the last exported job.
     let columns = part == .inLine ? ["queue_order"] : ["created_at", "seq"]
     guard place.isEmpty || place.count == columns.count else { throw .invalidCursor("\(self)") }
     return columns

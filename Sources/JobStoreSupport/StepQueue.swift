@@ -41,7 +41,7 @@ public struct StepQueue<Step: QueuedStep>: Sendable {
   /// Moves up to `count` of the oldest waiting steps to `inFlight`.
   /// - Precondition: no transaction is in flight.
   public mutating func begin(upTo count: Int = .max) {
-    precondition(inFlight.isEmpty, "one transaction at a time")
+    precondition(inFlight.isEmpty, "a transaction began while another was in flight")
     if count >= waiting.count { return swap(&inFlight, &waiting) }
     inFlight = Array(waiting.prefix(count))
     waiting.removeFirst(count)

@@ -34,7 +34,7 @@ package actor Node {
   private(set) var webhooks: Webhooks?
   /// The jobs' control groups; `nil` if they are disabled or unavailable.
   private(set) var groups: ControlGroups?
-  /// Why the node stops by itself.
+  /// Why the node must stop although no signal asked it to (`mustStop`); `nil` otherwise.
   private var failure: CommandFailure?
 
   /// Runs a node until SIGTERM or SIGINT, then shuts it down.

@@ -1,7 +1,8 @@
 import JobStoreSupport
 import Supervisor
 
-/// Reads the waiting and running jobs of runners for their owner, starting each scan where the last one ended.
+/// Reads the waiting and running jobs of runners for their owner. `check` starts its scan of each backlog at the
+/// first waiting job that the previous scan found (`BacklogFloors`).
 ///
 /// In SQL, `status` is a `JobStatus.number`: 1 is queued and 2 is running.
 final class BacklogReader {

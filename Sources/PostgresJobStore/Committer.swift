@@ -71,7 +71,8 @@ final class Committer {
       while: { pool.writer.connection != nil && steps.first.map { $0.number <= count } == true }, atMost: time)
   }
 
-  /// Runs statements in one transaction on the writer connection. On a reader connection they would bypass the fence.
+  /// Runs statements in one transaction on the writer connection, in up to three attempts. Unlike a `Batch` of steps,
+  /// the transaction has no fence, so the statements must check ownership themselves.
   /// - Parameter onDoubt: called for each attempt that may have committed although its results were lost.
   func write(_ statements: [Statement], onDoubt: () -> Void = {}) async throws(JobStoreError) -> [QueryResult] {
     guard !pool.isClosed else { throw .closed }

@@ -15,7 +15,8 @@ struct Lease: Sendable {
   /// How long other processes treat a renewal as valid.
   let length: Duration
   /// When this process last told a peer that the lease is over. Renewals sent before then do not count: they may
-  /// already be in the database, and the peer must be able to end the lease with the beat that it read before asking.
+  /// already be in the database, and the peer must be able to end the lease with the `LeaseWatch.Row.beat` that it read
+  /// before asking.
   private var declaredOver: ContinuousClock.Instant?
 
   init(length: Duration) { self.length = length }

@@ -43,7 +43,8 @@ final class LeaseKeeper {
   func begin() async throws(JobStoreError) {
     guard pool.schema.isWritable else { return loseToNewerSchema() }
     let begun = ContinuousClock.now
-    // Ended leases are safe to delete: a process that resumes inserts its row again. Locked rows are skipped.
+    // Delete the leases of this node's earlier runs (same `instance`), and all ended leases that are not locked. Ended
+    // leases are safe to delete: a process that resumes inserts its row again.
     let deleteStale = Statement(
       sql: """
         DELETE FROM hero_nodes WHERE instance = $1

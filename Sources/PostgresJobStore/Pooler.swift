@@ -14,6 +14,7 @@ enum Pooler {
     let token = "\(UInt64.random(in: .min ... .max))"
     let mark = Statement(
       sql: "SELECT pg_backend_pid()::bigint, set_config('hero.session', $1, false)", parameters: [.text(token)])
+    // Without a pooler, the backend's process ID is the one announced in the handshake, and there is nothing to check.
     // A database without these functions is not PostgreSQL, so its poolers do not apply.
     guard let row = try? await first.run([mark], within: .seconds(5)).get()[0].first, let session = row.int(0),
       session != first.announcedBackendPID

@@ -256,7 +256,7 @@ final class PostgresConnection: @unchecked Sendable {
     guard let value = values.first else { return body(pointers) }
     guard let bytes = value else { return withPointers(values.dropFirst(), pointers + [nil], body) }
     return bytes.withUnsafeBytes { raw in
-      // An empty value is not NULL.
+      // libpq reads a null pointer as NULL, so an empty value gets a dummy address, from which no byte is read.
       let base = raw.baseAddress ?? UnsafeRawPointer(bitPattern: 1)!
       return withPointers(values.dropFirst(), pointers + [base.assumingMemoryBound(to: CChar.self)], body)
     }

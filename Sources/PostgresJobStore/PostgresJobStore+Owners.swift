@@ -24,7 +24,7 @@ extension PostgresJobStore {
     _ runners: [RegisteredRunner], consented: Bool
   ) async throws(JobStoreError) -> [RegisteredRunner] {
     guard !runners.isEmpty else { return [] }
-    // A start requested during an earlier ownership of the runner must not commit under the new claim.
+    // A job's start that was requested during an earlier ownership of the runner must not commit under the new claim.
     _ = await pool.ready([pool.writer], until: .now + ConnectionPool.timeout)
     guard await committer.flush(within: ConnectionPool.timeout) else {
       throw .unavailable("earlier steps are not written yet")
@@ -190,6 +190,7 @@ extension PostgresJobStore {
     let history = """
       \(SQL.historySoFar) || replace(\(SQL.dated("$7", SQL.now)), E'\\x02', CAST(j.attempt AS TEXT))
       """
+    // The columns that `SQL.logEvents` reads from the CTE `told`; `events` is the history's last line.
     let logged = """
       j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from '[^\\n]*\\n$') AS events,
         j.options

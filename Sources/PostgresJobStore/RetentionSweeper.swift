@@ -42,6 +42,7 @@ final class RetentionSweeper {
           LIMIT 1 OFFSET $1
           """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs))])
       if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
+        // One millisecond later, so that this job is deleted too.
         await delete(before: "$1::timestamptz", .time(time + 1))
       }
     } catch {

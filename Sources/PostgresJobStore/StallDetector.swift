@@ -75,7 +75,8 @@ final class StallDetector {
     onRecovery()
   }
 
-  /// Inserts a dummy job, which `probe` rolls back. It is larger than the free space in most pages.
+  /// Inserts a dummy job, which `probe` rolls back. Its payload of 50 hashes (1,600 bytes) is larger than the free
+  /// space in most pages, so the insert is likely to fail while the disk is full.
   private static let trialInsert = """
     INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
       created_at, updated_at, step)

@@ -1,7 +1,7 @@
 import JobStoreSupport
 import Supervisor
 
-/// What became of a step whose row was not changed.
+/// The outcome of a step whose SQL statement changed no row, determined by rereading the job's row.
 enum StepResolution {
   /// The step counts as applied: it was sent before, and the response was lost.
   case done(JobRecord)

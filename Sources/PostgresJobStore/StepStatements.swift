@@ -51,7 +51,7 @@ struct StepStatements {
   /// Whether some step needs a new position.
   var assignsPositions: Bool { !creations.isEmpty || !enqueues.isEmpty || !retries.isEmpty }
 
-  /// The statements in order. Ends come before starts: a slot is free before it is taken.
+  /// The statements in order. `finish` precedes `start`, so that a runner's slot is freed before it is reused.
   var all: [Statement] {
     var all: [Statement] = []
     if !creations.isEmpty { all.append(insert) }

@@ -3,7 +3,8 @@ import Supervisor
 
 /// Reads pages of one runner's backlog from partial indexes that hold only waiting jobs.
 struct BacklogReader {
-  // `?1` is the runner in every statement. Without `INDEXED BY` the planner would choose other indexes.
+  // `?1` is the runner in every statement, and status 1 is `queued`. Without `INDEXED BY` the planner would choose
+  // other indexes.
   private static let byPriority = "FROM jobs INDEXED BY jobs_by_priority WHERE status = 1 AND runner = ?1"
   private static let byTime = "FROM jobs INDEXED BY jobs_delayed WHERE status = 1 AND runner = ?1 AND not_before >= ?2"
   private static let residents =
@@ -28,14 +29,15 @@ struct BacklogReader {
   }
 
   /// Answers a query with about `limit` jobs that are due and as many delayed ones, besides the resident jobs.
+  /// Those have a start deadline or dependencies, so they always stay in memory; the first page has them all.
   func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
     var page = BacklogPage()
     switch query {
     case .first(let now):
       let future = now + .milliseconds(1)
       try addDelayed(from: future, limit: limit, to: &page)
-      let starts = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
-      try addJobs(after: starts, delayedBefore: future, limit: limit, to: &page)
+      let firstPositions = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
+      try addJobs(after: firstPositions, delayedBefore: future, limit: limit, to: &page)
       page.jobs += try jobs(Self.residents, [])
     case .next(let positions, let time): try addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
     case .delayed(let time): try addDelayed(from: time, limit: limit, to: &page)

@@ -104,7 +104,7 @@ struct Commit: Sendable {
   let time: Int64
   var changes: [JobChange] = []
   var rows: [RowChange] = []
-  /// Whether it adds to the log.
+  /// Whether the transaction appends to the node's event log.
   var hasEvents: Bool { changes.contains { !$0.events.isEmpty } }
 
   init(at time: Int64) { self.time = time }

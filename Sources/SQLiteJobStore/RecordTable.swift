@@ -20,7 +20,8 @@ final class RecordTable {
 
   // MARK: Lookups
 
-  /// Sets the handler for the first miss of a batch. It must schedule a call of `beginBatch`.
+  /// Sets the handler that runs when a record is not in memory and no batch of reads is scheduled or in flight. It must
+  /// schedule a call of `beginBatch`.
   func onMiss(_ handler: @escaping () -> Void) { missHandler = handler }
 
   func cached(_ id: JobID) -> JobRecord? { cache[id] }

@@ -50,7 +50,7 @@ final class RetentionClock: Sendable {
 
   func save() async {
     let clock = read()
-    // If this fails, a later pass saves the clock. Until then the file only undercounts time.
+    // If this fails, the next retention pass saves the clock. Until then the file only undercounts time.
     try? await connections.writing { try Self.save(clock, in: $0) }
   }
 

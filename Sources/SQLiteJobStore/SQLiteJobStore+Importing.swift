@@ -10,7 +10,7 @@ extension SQLiteJobStore {
   /// The caller must have exclusive use of the store.
   /// - Returns: the result that `create` would give for each job; `unavailable` for all if the transaction failed.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    precondition(records.isIdle, "an import has the store to itself")
+    precondition(records.isIdle, "an import began while other steps or reads were pending")
     guard !isClosed else { return jobs.map { _ in .failure(.closed) } }
     connections.beginUse()
     defer {

@@ -38,6 +38,7 @@ extension SQLiteJobStore {
   /// Returns the highest position counter among queued (1) and running (2) jobs, or 0 if there are none.
   ///
   /// A loose index scan: it reads only the last queued job of each runner and generation, not the whole backlog.
+  /// The generation is a position's high bits, the counter its low bits (`QueuePosition`).
   private nonisolated static func lastOrder(_ database: Database) throws -> Int64 {
     let mask = QueuePosition.orderMask
     let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"

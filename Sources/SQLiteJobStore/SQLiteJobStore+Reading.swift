@@ -85,6 +85,8 @@ extension SQLiteJobStore {
     }
   }
 
+  /// Returns the SQL and arguments that list the matching jobs, newest first. It selects one row beyond the limit, to
+  /// detect a further page.
   static func statement(_ query: JobQuery) throws(JobStoreError) -> (sql: String, [BoundValue]) {
     var conditions: [String] = []
     var arguments: [BoundValue] = []

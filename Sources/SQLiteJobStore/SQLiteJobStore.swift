@@ -50,7 +50,7 @@ public actor SQLiteJobStore: JobStore {
   private var pendingRows: [PendingRow] = []
   private var isCommitScheduled = false
   private var isCommitting = false
-  /// Why the last commit failed.
+  /// Why the last commit or test write failed; `nil` while the store accepts writes.
   private var outage: String? {
     didSet { if oldValue != nil && outage == nil { logger.notice("the store accepts writes again") } }
   }
@@ -194,7 +194,7 @@ public actor SQLiteJobStore: JobStore {
       let step = PendingStep(id: id, kind: kind, position: position(of: kind), continuation: continuation)
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
       if case .create = kind, records.lockIfUnknown(id) {
-        // Most jobs are new. The transaction notices if one is not.
+        // Skip the lookup, since most jobs are new. The insert detects one that already exists.
         return add(step, to: .success(nil), accepted)
       }
       records.whenLoaded(id) { loaded in self.add(step, to: loaded, accepted) }
@@ -214,7 +214,7 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  // MARK: Runners
+  // MARK: Rows of other tables
 
   public func save(_ runner: RegisteredRunner) async throws(JobStoreError) { try await submit([.save(runner)]) }
   public func forget(_ runner: RunnerName) async throws(JobStoreError) { try await submit([.forget(runner)]) }
@@ -223,6 +223,7 @@ public actor SQLiteJobStore: JobStore {
     try await submit(pieces.map { .piece($0, of: id, attempt: attempt) })
   }
 
+  /// Adds changes to the next commit, and returns when they are on disk.
   func submit(_ changes: [Commit.RowChange]) async throws(JobStoreError) {
     let error = await withCheckedContinuation { (continuation: CheckedContinuation<JobStoreError?, Never>) in
       guard !isClosed else { return continuation.resume(returning: .closed) }

@@ -3,7 +3,7 @@
 /// `seq` is the creation order. `queue_order` is the enqueue order (`QueuePosition`, with a counter in the low bits); a
 /// job keeps it when it is requeued or transferred. Status is a small integer (`JobStatus.number`). Payloads and
 /// outputs are blobs, so that any byte survives. Each index adds about a microsecond to an insert, so there are only
-/// those that a filter or a start needs.
+/// those that queries, backlog reads and retention need.
 ///
 /// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
 enum Schema {
@@ -13,12 +13,12 @@ enum Schema {
   /// The first word of a job's options, which is its unique key where it has one.
   static let firstOption = "substr(options, 1, instr(options || ' ', ' ') - 1)"
   static let hasUniqueKey = "options GLOB 'unique=*'"
-  /// A job's priority, from its options (`JobOptions.text`).
+  /// A job's priority, from its options (`JobOptions.text`). The 9 is the length of `priority=`.
   static let priority = """
     CASE WHEN instr(' ' || options, ' priority=') > 0
     THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
     """
-  /// `JobTiming.isResident`.
+  /// SQL for `JobTiming.isResident`: the job has a start deadline or dependencies, so its queue keeps it in memory.
   static let isResident = "(instr(' ' || options, ' start_before=') > 0 OR instr(' ' || options, ' after=') > 0)"
 
   static let migrations = [

@@ -43,7 +43,7 @@ package struct StoreIdentity: Hashable {
   var instance: String?
 }
 
-/// What has been written so far.
+/// The content of a `checkpoint` or `end` line: how many runners and jobs precede it, and where to resume.
 struct ExportCheckpoint: Hashable {
   var runners = 0
   var jobs = 0

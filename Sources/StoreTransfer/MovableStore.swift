@@ -76,6 +76,7 @@ package enum MovableStore: Sendable {
     }
   }
 
+  /// The underlying store, of either kind.
   var jobs: any JobStore {
     switch self {
     case .sqlite(let store): store

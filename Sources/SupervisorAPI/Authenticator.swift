@@ -66,8 +66,8 @@ public struct Authenticator: Sendable {
     proxied = ProxiedRequests(logger: logger)
   }
 
-  /// Who may currently call the methods that have no secret in the contract. A key created at run time ends keyless
-  /// local access, just as a configured key does.
+  /// Who may currently call, without a key, the methods that have no `secret` parameter in the API contract
+  /// (`openrpc.json`). A key created at run time ends keyless local access, just as a configured key does.
   public var openMethods: OpenMethods {
     configuredOpenMethods == .toThisMachine && created.hasEverHadKeys
       ? .closed(reason: "a key was created") : configuredOpenMethods
@@ -269,7 +269,7 @@ public struct Authenticator: Sendable {
   /// A new random key: 256 bits, in hexadecimal.
   public static func makeSecret() -> String {
     var bytes = [UInt8](repeating: 0, count: 32)
-    precondition(RAND_bytes(&bytes, Int32(bytes.count)) == 1, "no random numbers")
+    precondition(RAND_bytes(&bytes, Int32(bytes.count)) == 1, "OpenSSL could not generate random bytes for a key")
     return bytes.hexadecimal
   }
 }

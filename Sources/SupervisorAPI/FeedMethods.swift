@@ -125,6 +125,7 @@ private final class PendingOutput: Sendable {
 }
 
 extension JSONRPCError {
+  /// The error for a cursor so old that events after it have been purged.
   /// - Parameter cursor: the oldest cursor from which the client can resume.
   static func cursorExpired(_ cursor: String) -> JSONRPCError {
     .wrongState("Events after this cursor are no longer retained", data: ["oldest": .string(cursor)])

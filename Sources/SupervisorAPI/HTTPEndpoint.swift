@@ -128,6 +128,7 @@ public struct HTTPEndpoint: Sendable {
         }
       }
     }
+    // `Hero-Unreachable` and `Hero-Ignored`, if the calls reported unreachable nodes or ignored fields.
     let notes = call.noteHeaders
     if !notes.isEmpty { response.headers += notes }
     if let trace = call.trace { response.headers.append(("traceresponse", trace.response)) }

@@ -8,6 +8,7 @@ extension SupervisorAPI {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
+        // `changing` maps errors and records the key's name as the cause of the job's events.
         try await changing(by: grant) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
       },

@@ -1,7 +1,7 @@
 import EventLoop
 import HTTPServer
 
-/// Who may call, without a key, the methods that have no `secret` in the contract.
+/// Who may call, without a key, the methods that have no `secret` in the API contract, `openrpc.json`.
 ///
 /// Clients of the contract send no key to these methods, so an unconfigured node accepts local calls. Once any setting
 /// exposes the node to others, a key is required.

@@ -114,6 +114,7 @@ extension Params {
       case "rate": overrides.rate = try startRate()
       case "max_attempts": overrides.retry.maxAttempts = try retryPolicy().maxAttempts
       case "retry_on": overrides.retry.conditions = try retryPolicy().conditions
+      // Only "backoff" remains.
       default: overrides.retry.backoff = try retryPolicy().backoff
       }
     }

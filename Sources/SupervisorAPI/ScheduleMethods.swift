@@ -77,8 +77,8 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Checks that a key may create a job. A schedule's job ids are predictable, so a key for other runners must not take
-  /// them, or the schedule could not fire.
+  /// Checks that a key may create a job. A schedule's job ids are predictable (`NAME@TIME`), so a key for other runners
+  /// must not take them, or the schedule could not fire.
   func authorize(_ job: Job, _ grant: Grant) throws(JSONRPCError) {
     try grant.require(job)
     let id = job.id.rawValue.utf8

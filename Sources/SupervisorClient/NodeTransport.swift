@@ -60,7 +60,7 @@ actor NodeTransport {
     endpoints: [Endpoint], secret: String?, tls: TLSContext?, loop: EventLoop, limits: SupervisorClient.Limits,
     onNotice: @escaping @Sendable (ClientNotice) -> Void
   ) {
-    precondition(!endpoints.isEmpty, "a client needs an endpoint")
+    precondition(!endpoints.isEmpty, "the list of endpoints is empty")
     self.endpoints = endpoints
     self.secret = secret
     self.tls = tls
@@ -187,7 +187,7 @@ actor NodeTransport {
     while (try? await loop.sleep(for: limits.hedgeDelay + (wasConnected ? wait : .zero))) != nil {
       if expectsSilence { return !progress.isConnected }
       let moved = await progress.movedBytes
-      // The wait begins when there is a connection.
+      // A long poll starts only once connected, so a connection made during this sleep still gets its full `wait`.
       let mayWait = wait > .zero && !wasConnected && progress.isConnected
       if moved == previousBytes, !mayWait { return true }
       (previousBytes, wasConnected) = (moved, progress.isConnected)
@@ -229,7 +229,7 @@ actor NodeTransport {
     }
   }
 
-  /// Ends calls under way and closes all connections; the loop has no handle of this client afterwards.
+  /// Cancels the requests in flight and closes all connections, so that they no longer keep the loop alive.
   func close() async {
     isClosed = true
     pool = [:]

@@ -7,7 +7,7 @@ enum SafeCalls {
   /// Whether the method may be retried when the outcome of the first attempt is unknown.
   static func contains(_ method: String) -> Bool { methods[method]?.isSafe ?? false }
 
-  /// Whether there is a row for the method; those of the contract all have one.
+  /// Whether the table lists the method, as it must for every method of `openrpc.json`.
   static func knows(_ method: String) -> Bool { methods[method] != nil }
 
   /// Whether the response may take as long as a job, so that no idle timeout applies. True for unknown methods.

@@ -2,6 +2,7 @@ import Glibc
 
 /// Checks which user listens on a unix socket, so that the client sends nothing to an impostor.
 public enum SocketOwner {
+  /// Decides whether to trust the process that listens on the socket at `path`.
   /// - Parameter uid: the listener's user id (unix(7), `SO_PEERCRED`).
   /// - Returns: why the listener is untrusted; `nil` if it is the caller or root, or if the caller is root and the
   ///   listener owns the socket's directory.

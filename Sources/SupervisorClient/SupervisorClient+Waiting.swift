@@ -111,7 +111,7 @@ extension SupervisorClient {
         hasNotified = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
       case (.silent, _), (.ended, _), (_, .ended):
-        // A check that timed out has shown already that nothing arrives.
+        // If no bytes arrived during a check that took a second or more, `isStalled` need not wait another second.
         if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index,
           await tracker.movedBytes == moved
         {

@@ -52,7 +52,7 @@ final class CiphertextBuffers {
   private static let maximumIdleOutputCapacity = 4096
 
   /// Reserves output capacity for `count` plaintext bytes. Each 16 KiB record adds 22 bytes (RFC 8446, section 5.2), or
-  /// a few more in TLS 1.2.
+  /// a few more in TLS 1.2; 40 covers both.
   func reserve(for count: Int) { output.reserveCapacity(output.count + count + (count / 16_384 + 1) * 40) }
 
   // MARK: BIO callbacks

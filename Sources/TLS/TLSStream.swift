@@ -43,7 +43,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   /// Wraps an accepted connection as the server. Call `handshake` next.
   public convenience init(accepting tcp: TCPStream, _ context: TLSContext) {
-    precondition(context.isServer, "a server needs a server's context")
+    precondition(context.isServer, "a server stream was given a client context")
     self.init(tcp, context, expectedHost: "")
     SSL_set_accept_state(ssl)
   }
@@ -51,7 +51,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// Wraps a connection as the client. Call `handshake` next.
   /// - Parameter host: the name (sent as SNI) or the numeric address that the server's certificate must have.
   public convenience init(connecting tcp: TCPStream, to host: String, _ context: TLSContext) {
-    precondition(!context.isServer, "a client needs a client's context")
+    precondition(!context.isServer, "a client stream was given a server context")
     let name = host.last == "." ? String(host.dropLast()) : host
     self.init(tcp, context, expectedHost: name)
     SSL_set_connect_state(ssl)
@@ -68,7 +68,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   /// Wraps a connection as the client of a peer link. With certificates, the caller must check the server's name.
   public convenience init(connecting tcp: TCPStream, _ context: TLSContext) {
-    precondition(!context.isServer && context.isForPeers, "only a peer link may skip host name verification")
+    precondition(!context.isServer && context.isForPeers, "the context is not a client context for peer links")
     self.init(tcp, context, expectedHost: "")
     SSL_set_connect_state(ssl)
   }

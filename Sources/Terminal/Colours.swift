@@ -15,6 +15,7 @@ package enum Colours {
     return Screen.isTerminal && value("NO_COLOR").isEmpty && value("TERM") != "dumb"
   }
 
+  /// Returns the text with ANSI colour codes around each state that begins a cell.
   /// - Parameter text: table rows whose cells are separated by two spaces.
   static func painted(_ text: String) -> String {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)

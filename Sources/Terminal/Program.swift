@@ -1,5 +1,5 @@
 /// Metadata about this program.
 package enum Program {
-  /// The version reported by `--version`, `GET /health`, cluster membership and exports.
+  /// The version reported by `--version`, the manual page, the metrics, cluster membership and exports.
   package static let version = "0.1.0"
 }

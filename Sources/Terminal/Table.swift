@@ -8,7 +8,7 @@ package struct Table {
   /// Creates a table. Each row must have exactly one cell per column.
   /// - Parameter rightAligned: the titles of the columns that are not aligned left.
   package init(_ header: [String], rightAligned: Set<String> = [], rows: [[String]]) {
-    precondition(rows.allSatisfy { $0.count == header.count }, "a row has a cell for each column")
+    precondition(rows.allSatisfy { $0.count == header.count }, "a row does not have exactly one cell per column")
     self.header = header
     self.rightAligned = rightAligned
     self.rows = rows.map { $0.map { $0.printable() } }

@@ -41,8 +41,9 @@ actor WebhookSender {
   /// Counts of delivered messages, failed attempts, and messages dropped after `maximumAttempts`.
   private var (delivered, failures, givenUp) = (0, 0, 0)
   /// Signaled when a delivery succeeds or is abandoned.
-  private let changes: Waiters
+  private let deliveryEnded: Waiters
 
+  /// Reading the log stops while this many events are undelivered.
   private static let maximumUndelivered = 1000
   private static let maximumRequests = 8
   private static let pageSize = 200
@@ -61,7 +62,7 @@ actor WebhookSender {
     var logger = logger
     logger[metadataKey: "webhook"] = "\(hook.name)"
     self.logger = logger
-    changes = Waiters(on: loop)
+    deliveryEnded = Waiters(on: loop)
   }
 
   var status: WebhookStatus {
@@ -76,7 +77,7 @@ actor WebhookSender {
   func run(from start: Int64?) async {
     var place = start.map(LogPlace.after) ?? .end
     while !Task.isCancelled {
-      await changes.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
+      await deliveryEnded.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
       let signalCountBeforeRead = store.logSignal.count
       let page: LogPage
       do throws(JobStoreError) { page = try await store.log(of: node, from: place, limit: Self.pageSize) } catch {
@@ -101,7 +102,7 @@ actor WebhookSender {
 
   /// Allows pending deliveries up to two seconds, then cancels them. They are sent again after the next start.
   func stop() async {
-    await changes.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
+    await deliveryEnded.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
     isStopping = true
     let remainingTasks = Array(tasks.values)
     for task in remainingTasks { task.cancel() }
@@ -163,7 +164,7 @@ actor WebhookSender {
   private func finish(_ event: LoggedEvent) async {
     undelivered.remove(event.position)
     tasks[event.position] = nil
-    changes.resumeAll()
+    deliveryEnded.resumeAll()
     await reportCheckpoint()
   }
 

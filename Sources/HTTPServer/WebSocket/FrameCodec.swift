@@ -74,7 +74,7 @@ final class FrameCodec {
         return bytes.count
       }, genmask_callback: nil)
     var context: wslay_frame_context_ptr?
-    precondition(wslay_frame_context_init(&context, &callbacks, buffers) == 0, "there is no memory for a connection")
+    precondition(wslay_frame_context_init(&context, &callbacks, buffers) == 0, "out of memory for a frame context")
     return context!
   }
 

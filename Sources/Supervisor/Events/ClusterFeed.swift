@@ -35,7 +35,7 @@ public struct ClusterChange: Hashable, Sendable {
   public var schedule: ScheduleName?
 }
 
-/// Members and runners at one instant.
+/// The members, runners, runner settings and schedules at one instant. `ClusterFeed` reports the differences of two.
 struct ClusterSnapshot: Hashable, Sendable {
   enum NodeState: Hashable, Sendable { case present, draining, failed, left }
 
@@ -127,7 +127,7 @@ struct ClusterSnapshot: Hashable, Sendable {
   }
 }
 
-/// A stream of member and runner changes, as this node learns of them.
+/// A stream of member, runner and schedule changes, as this node learns of them.
 public actor ClusterFeed {
   private nonisolated let registry: RunnerRegistry
   public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }

@@ -57,7 +57,7 @@ public struct JobEvent: Hashable, Sendable {
   /// The length to which a reason is truncated; the job's result keeps the full text.
   public static let maximumReasonBytes = 300
 
-  /// The originator of the current call; empty if there is none.
+  /// The API key behind the current call, as the value for `who`; empty if there is none. Unrelated to `Job.callerID`.
   public static var caller: String { ClusterSystem.origin ?? "" }
 
   /// Creates an event, reducing `reason` and `who` to one line of bounded length each.

@@ -14,7 +14,9 @@ public actor JobFeed {
   private let id: JobID
   private let scope: JobScope
   private var filter = EventFilter()
+  /// Where the next poll of the event logs resumes.
   private var cursor: String?
+  /// The next request for output; its offsets advance as output is received.
   private var request = OutputRequest(stdout: 0, stderr: 0, limit: 1 << 16)
   private var updates: [Update] = []
   /// The job's final event, held back until all output has been delivered.

@@ -40,8 +40,8 @@ struct JobHistory: Sendable {
   /// A ring buffer indexed by the minute of the hour.
   private var ring = (0..<minutes).map { JobMinute($0) }
 
-  /// The first start of a job.
-  /// - Parameter waited: milliseconds.
+  /// Records a job's first start.
+  /// - Parameter waited: how long the job waited, in milliseconds.
   mutating func started(at time: Timestamp, waited: Int64) {
     updateMinute(at: time) { minute in
       minute.started += 1
@@ -49,7 +49,8 @@ struct JobHistory: Sendable {
     }
   }
 
-  /// - Parameter ran: milliseconds; `nil` for a job that never ran.
+  /// Records a job's end.
+  /// - Parameter ran: how long the job ran, in milliseconds; `nil` for a job that never ran.
   mutating func ended(at time: Timestamp, isCompleted: Bool, ran: Int64?) {
     updateMinute(at: time) { minute in
       if isCompleted { minute.completed += 1 } else { minute.failed += 1 }

@@ -47,7 +47,8 @@ public struct ExecutorConfiguration: Hashable, Sendable {
   /// How the child receives the job's payload.
   public var payload: PayloadPassing
   /// Put before the command, e.g. `["bwrap", …]`. Its program is looked up when the node starts, and runs with the
-  /// job's rights, without the job's variables. It must pass descriptor 3 on.
+  /// job's rights, without the job's variables. It must keep descriptor 3 open: the launcher, which is
+  /// appended to the wrapper's command, reads the job's command from it.
   public var wrapper: [String]
   /// Set for every job of this executor; a job's own `env_vars` come later and win.
   public var environment: [VariableName: String]

@@ -56,7 +56,7 @@ actor JobProcess {
   private var spool = OutputSpool()
   /// Whether the store may have some of the output.
   private var hasPieces = false
-  /// Bytes that were written since `keepOutput`.
+  /// The number of output bytes received since `keepOutput` last flushed.
   private var unstoredBytes = 0
   /// This much new output is flushed immediately; less is flushed after a second.
   private static var flushThreshold: Int { 65_536 }
@@ -65,7 +65,7 @@ actor JobProcess {
   /// - Parameters:
   ///   - directory: where the job starts.
   ///   - group: its control group, which the caller closes.
-  ///   - readsInput: whether `run` gets the job's standard input, which is empty otherwise.
+  ///   - readsInput: whether the job's standard input is a pipe, which `run` feeds; otherwise it is empty.
   ///   - onExec: called on the loop when the job's command runs; not at all if it cannot.
   init(
     _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
@@ -203,7 +203,8 @@ actor JobProcess {
     }
   }
 
-  /// Whether there is output that the job's result does not contain.
+  /// Whether the job's result cannot stand in for its output: there is standard error, standard output was cut, or
+  /// pieces are already stored.
   var hasMoreThanResult: Bool { hasPieces || stderr.count > 0 || stdout.dropped > 0 }
 
   /// Flushes the output that has not been stored yet.

@@ -1,6 +1,7 @@
 /// A request for a range of a job's output, with an optional long-poll timeout.
 public struct OutputRequest: Hashable, Sendable {
-  /// The attempt that the offsets refer to; 0 means the current one. Offsets of an earlier attempt count as 0.
+  /// The attempt from which the offsets come; 0 if unspecified. If another attempt is read, reading restarts at offset
+  /// 0. It does not select the attempt: `wanted` does.
   public var attempt = 0
   /// The attempt whose output is wanted; `nil` for the last.
   public var wanted: Int?
@@ -58,12 +59,13 @@ extension OutputRequest {
       guard let requestedOffset else { return OutputPart.Stream() }
       // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
       let headLength = bytes.count - end
-      let place =
+      let resumeIndex =
         requestedOffset <= headLength ? requestedOffset : max(headLength, min(requestedOffset - dropped, bytes.count))
       let start =
-        tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) } ?? (isOtherAttempt ? 0 : place)
+        tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) }
+        ?? (isOtherAttempt ? 0 : resumeIndex)
       let stop = min(start + limit, start < headLength ? headLength : bytes.count)
-      // If the tail was dropped, one last jump of the offset remains to be reported.
+      // At the end of the head, the offset jumps over the dropped bytes once a tail follows or the output is final.
       let skipsDropped = start == headLength && (end > 0 || isFinal)
       return OutputPart.Stream(
         offset: start > headLength || skipsDropped ? start + dropped : start, bytes: Array(bytes[start..<stop]),

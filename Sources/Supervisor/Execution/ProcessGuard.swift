@@ -25,7 +25,7 @@ public actor ProcessGuard {
   private var isClosed = false
   /// Whether this process is a subreaper yet. Until then, its other children cannot be orphans of jobs.
   private var isSubreaper = false
-  /// The deadline for running jobs, if a lease sets one.
+  /// When the guard process kills all jobs, unless the node or worker renews its lease first; `nil` for never.
   private var killDeadline: ContinuousClock.Instant?
 
   /// Creates a guard that is inactive until `start`.

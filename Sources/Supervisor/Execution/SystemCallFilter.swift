@@ -90,11 +90,12 @@ enum SystemCallFilter {
     ]
     // ioctl(2): TIOCSTI injects terminal input; TIOCLINUX selects and pastes on a console.
     let requests: [UInt64] = [0x5412, 0x541C]
-    // The kernel has fewer than 64 address families. The only netlink protocol allowed is the one that lists addresses.
+    // The kernel has fewer than 64 address families.
     let families = (0..<64).filter { ![AF_UNIX, AF_INET, AF_INET6, AF_NETLINK].contains(Int32($0)) }.map(UInt64.init)
     let refusedFamily = ["socket", "socketpair"].flatMap { call in
       families.map { Rule(call: call, error: EAFNOSUPPORT, arguments: [argument(0, low32, is: $0)]) }
     }
+    // Of the 32 netlink protocols, only 0 is allowed: NETLINK_ROUTE, which lists addresses.
     let netlink = (1..<32).map { protocolNumber in
       Rule(
         call: "socket", error: EPROTONOSUPPORT,

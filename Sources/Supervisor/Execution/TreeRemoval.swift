@@ -36,7 +36,7 @@ struct TreeRemoval: ~Copyable {
   private var root: Int32 = -1
   /// Directories in the root that are not empty.
   private var pending: [FileName] = []
-  /// Entries that were removed or moved.
+  /// The number of entries removed or moved so far, which shows whether a round made progress.
   private var changes = 0
   private var outcome = Outcome()
 
@@ -78,8 +78,8 @@ struct TreeRemoval: ~Copyable {
     if code == 0 || code == ENOENT { outcome.isGone = true } else { recordFailure(code, []) }
   }
 
-  /// One round over the tree.
-  /// - Returns: whether it came to the end of the tree.
+  /// Runs one round: tries to remove everything below the root.
+  /// - Returns: `false` if the deadline passed or opening the root failed with a recorded error.
   private mutating func emptyRoot() -> Bool {
     if root >= 0 {
       lseek(root, 0, SEEK_SET)

@@ -166,6 +166,7 @@ public actor WorkExecution {
     guardDeadline = end
   }
 
+  /// If the guard's deadline has passed, marks all running jobs as possibly killed by the guard process.
   private func detectStall() {
     guard let end = guardDeadline, end <= .now else { return }
     guardDeadline = nil

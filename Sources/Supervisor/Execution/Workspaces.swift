@@ -27,9 +27,10 @@ public actor Workspaces {
 
   /// The longest that one removal may occupy a pool thread, which other work, including the store's, needs too.
   private static var slice: Duration { .milliseconds(100) }
-  /// Whether a slice of a removal is under way, and who waits for its turn.
+  /// Whether a slice of a removal is under way. Only one runs at a time.
   private var isRemoving = false
-  private let turns: Waiters
+  /// Removals that wait for the current slice to end.
+  private let sliceEnds: Waiters
 
   /// Opens the directory, or makes it.
   /// - Parameters:
@@ -42,7 +43,7 @@ public actor Workspaces {
   ) throws(UnusableWorkDirectory) {
     directory = try WorkDirectory(at: path)
     self.loop = loop
-    turns = Waiters(on: loop)
+    sliceEnds = Waiters(on: loop)
     changes = SerialWork(on: loop)
     self.logger = logger
     self.retryInterval = retryInterval
@@ -117,14 +118,14 @@ public actor Workspaces {
     var rest = names
     repeat {
       let part = rest
-      await turns.wait(while: { isRemoving })
+      await sliceEnds.wait(while: { isRemoving })
       isRemoving = true
       let outcomes = try? await loop.blocking {
         let end = min(deadline, ContinuousClock.now + Self.slice)
         return part.map { TreeRemoval.run($0, in: directory, isFile: $0 != part.last, until: end) }
       }
       isRemoving = false
-      turns.resumeAll()
+      sliceEnds.resumeAll()
       guard let outcomes else { break }
       rest = []
       for (name, outcome) in zip(part, outcomes) {

@@ -53,6 +53,7 @@ struct CivilTime: Hashable, Sendable {
 
     /// Returns the first day of the next month, in days since 1970-01-01.
     static func firstDay(ofMonthAfter date: Date) -> Int64 {
+      // No month ends before its 28th day, so the search begins on the day after that.
       var day = date.day + Int64(29 - date.dayOfMonth)
       while Date(day: day).month == date.month { day += 1 }
       return day

@@ -113,8 +113,8 @@ public struct JobRecord: Hashable, Sendable {
   public var result: JobResult?
   /// Present while running, once the child exists.
   public var process: ProcessIdentity?
-  /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards. A
-  /// record created as queued passes in the base of its owner's positions (`QueuePosition`).
+  /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards. To
+  /// create a job as queued, set it to `QueuePosition.first(of:)` the queue's generation; the store adds the order.
   public var position: Int64?
   /// The earliest start time of a waiting job.
   public var notBefore: Timestamp?

@@ -64,7 +64,7 @@ public enum JobTransition: Hashable, Sendable {
       next.lease = nil
       next.updatedAt = at
     case .finish(let status, let result, _, let at) where !record.status.isFinal:
-      precondition(status.isFinal, "a job finishes in a final state")
+      precondition(status.isFinal, "finish was given a status that is not final")
       next.status = status
       next.result = result
       next.completedAt = at

@@ -34,6 +34,7 @@ extension LocalJobs {
     guard didCloseLease || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
   }
 
+  /// Ends a lease at its worker's request and returns the job to the backlog, without counting the attempt.
   func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
     if await leasedWork(lease)?.close(lease, by: .released) == true { return }
     try refuseIfAwaitingOwner(try await record(lease.job), lease)

@@ -165,7 +165,7 @@ actor LocalNode {
     acquiring.formUnion(names)
   }
 
-  /// Call it on the loop.
+  /// Clears the mark that `beginAcquisition` set, and wakes the calls that wait for that. Call it on the loop.
   nonisolated func endAcquisition(_ names: [RunnerName]) {
     assumeIsolated { $0.acquiring.subtract(names) }
     acquisitionEnds.resumeAll()

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The only record of whether this node takes work, and why not.
+/// The single source of truth for whether this node takes work and, if it does not, why.
 final class NodeLifecycle: Sendable {
   /// The phases in the order in which a node passes them.
   enum Phase: Comparable {

@@ -10,7 +10,7 @@ protocol RunnerOwnership: Sendable {
   /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
   /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
   func recover(isStandalone: Bool) async throws(SupervisorError)
-  /// Returns the actions that must precede the node's first call.
+  /// Returns the placement actions to carry out when the node opens, before its runners start taking jobs.
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async -> [PlacementAction]
   /// Reacts to a cluster event that the `ClusterView` already reflects.
@@ -22,7 +22,7 @@ protocol RunnerOwnership: Sendable {
 
   // MARK: Placement
 
-  /// Returns the actions that make this node host what it owns, and its share of the runners that have lost their owner.
+  /// Returns the actions that make this node host what it owns, and its share of the orphaned runners.
   func failovers() async -> [PlacementAction]
   /// Whether `failovers` must be asked again soon, even without an event.
   var hasPendingFailovers: Bool { get }

@@ -15,7 +15,7 @@ struct Backlog: Sendable {
   private struct Held {
     let runner: RunnerName
     var hasSlot = true
-    /// Whether the backoff before its next attempt was lifted.
+    /// Whether `endDelay` was called while the job was held, so that its next attempt skips the backoff.
     var isHurried = false
   }
 
@@ -173,8 +173,8 @@ struct Backlog: Sendable {
     evictIfFull()
   }
 
-  /// Leaves all but a page of the ready jobs, or of the delayed ones, to the store. What remains may double before the next
-  /// eviction, which keeps the cost per job constant even if few jobs can be evicted.
+  /// Evicts all but a page of the ready jobs, or of the delayed ones, from memory once they exceed `capacity`. What
+  /// remains may double before the next eviction, which keeps the cost per job constant even if few can be evicted.
   private mutating func evictIfFull() {
     guard window.size < .max, !window.isReading else { return }
     capacity = (min(capacity.ready, doubled(ready.count)), min(capacity.delayed, doubled(deferred.delayed.count)))
@@ -415,7 +415,7 @@ struct Backlog: Sendable {
   /// Completes a page read and inserts its jobs.
   mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) {
     let lackedFirst = ready.lacksFirst && !window.isBlocked
-    // The next search notes the starvation again if it still finds nothing.
+    // `takeFirst` sets `isStarved` again if the job that it needs is still only in the store.
     ready.resetStarvation()
     insert(window.endReading(pages, at: now))
     // Jobs that had to be read to find one that can start would be read again at once if they were evicted.

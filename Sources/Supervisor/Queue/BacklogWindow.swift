@@ -14,7 +14,7 @@ struct BacklogWindow: Sendable {
     let priority: Int
     let position: Int64
 
-    /// Sorts as the jobs start.
+    /// The sort key for the order in which jobs start: highest priority first, then lowest position.
     var rank: (Int, Int64) { (-priority, position) }
   }
 
@@ -106,7 +106,7 @@ struct BacklogWindow: Sendable {
 
   /// Lowers the horizons below jobs that leave memory. No read may be in flight.
   mutating func evict(_ tickets: [Ticket]) {
-    precondition(!isReading, "a page in flight would move the horizons past the evicted jobs")
+    precondition(!isReading, "jobs were evicted during a page read, which would move the horizons past them")
     for ticket in tickets {
       var extent = extents[ticket.runner] ?? Extent()
       if let time = ticket.timing.value?.notBefore {

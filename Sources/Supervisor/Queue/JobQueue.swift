@@ -4,7 +4,7 @@ import Logging
 
 /// The queue that one or more runners drain: `Backlog` says which job starts where, and this actor starts it. It holds
 /// ids only; payloads stay in the store until a job starts. The store decides what a job's state is; a ticket whose job
-/// has meanwhile ended is dropped when its turn comes.
+/// has meanwhile ended is dropped when it is dequeued.
 public actor JobQueue {
   nonisolated let context: RunnerContext
   nonisolated var loop: EventLoop { context.loop }
@@ -129,7 +129,7 @@ public actor JobQueue {
     pump()
   }
 
-  /// Suspends all starts until the gate reopens the queue.
+  /// Starts no more jobs until `StartGate` calls `tryOne` or `open`.
   /// - Returns: `false` if the queue is draining and will never start a job again.
   func hold(onDrain: @escaping @Sendable () -> Void) -> Bool {
     guard !isDraining else { return false }
@@ -400,7 +400,7 @@ public actor JobQueue {
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
       last = start.ticket.id
-      guard let runner = runners[start.runner] else { preconditionFailure("a runner without a queue") }
+      guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
       if let fetcher = start.fetcher {
         runner.handle(.fetched(start.ticket.id))
         fetches[fetcher]!.tickets.append(start.ticket)

@@ -1,8 +1,8 @@
 import EventLoop
 import HeapModule
 
-/// Begins lookups of jobs when they are due, 2,000 a second at most. A lookup is a task of some 13 KiB, and a request can
-/// ask for one with 10 bytes. Used on the loop only.
+/// Begins the lookups of `JobDependencies` when they are due, 2,000 a second at most. The limit protects memory: each
+/// lookup is a task of some 13 KiB, while a client needs only 10 bytes to name a dependency. Use it on the loop only.
 final class LookupPacer {
   private struct Lookup: Comparable {
     let time: ContinuousClock.Instant
@@ -30,7 +30,7 @@ final class LookupPacer {
     beginDue()
   }
 
-  /// Drops what is left. Must be called before the loop stops.
+  /// Closes the timer, so that pending lookups never begin. Must be called before the loop stops.
   func close() { timer.close() }
 
   private func beginDue() {

@@ -8,7 +8,7 @@ protocol QueueConsumer: AnyObject, Sendable {
   /// The executors of this node that it may use.
   var executors: [ExecutorName] { get }
 
-  /// Receives an event synchronously on the loop, so that a job is never in neither the backlog nor a runner.
+  /// Receives an event synchronously on the loop, so that a job is always in the backlog or held by a runner.
   func handle(_ event: QueueEvent)
 }
 

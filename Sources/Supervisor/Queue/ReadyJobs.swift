@@ -1,19 +1,19 @@
-/// The jobs of a backlog that wait only for their turn. Picks the next one by priority, position, aging and per-key
-/// limits.
+/// The jobs of a backlog that are due and have no unmet dependencies. Picks the next one by priority, position, aging
+/// and per-key limits.
 struct ReadyJobs: Sendable {
   typealias Ticket = Backlog.Ticket
   private typealias Lane = Backlog.Lane
 
   /// Tickets by position, in one lane per priority and executor, since a runner may be restricted to some executors.
   private var lanes: [Lane: TicketLane] = [:]
-  /// The jobs that wait only for their turn, with the position of each one's valid ticket.
+  /// The position of each ready job. A ticket in `lanes` that does not match an entry here is stale.
   private var waiting: [JobID: Int64] = [:]
   private var limits: KeyedLimits
-  /// Prevents starvation: one in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
+  /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
   private var priorityStreak = 0
-  /// Whether the last search could not tell from memory which job is first, and which is the oldest.
+  /// Whether the last `takeFirst` could not tell from the jobs in memory which is first, and which is the oldest.
   private(set) var (lacksFirst, lacksOldest) = (false, false)
 
   init(aging: Int, perCaller: Int?) {
@@ -23,6 +23,7 @@ struct ReadyJobs: Sendable {
 
   var count: Int { waiting.count }
   var isEmpty: Bool { waiting.isEmpty }
+  /// Whether the last `takeFirst` needed jobs that are only in the store, so that another page must be read.
   var isStarved: Bool { lacksFirst || lacksOldest }
   /// When a key's rate limit next allows a start; `nil` if none holds a job back.
   var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
@@ -80,7 +81,8 @@ struct ReadyJobs: Sendable {
   mutating func evict(keeping count: Int, where isEvictable: @escaping (Ticket) -> Bool) -> [Ticket] {
     let share = BacklogPage.share(of: count, among: lanes.count)
     var evicted: [Ticket] = []
-    // A ticket may be the one that passes its key's turn on to the jobs set aside (`clearHeads`).
+    // Keep tickets that share a key with jobs set aside: their readmission may be waiting until such a ticket is
+    // skipped (`clearHeads`) or its job has ended.
     let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
     for lane in Array(lanes.keys) {
       for ticket in lanes[lane]!.removeAll(after: share, where: isRemoved) where waiting[ticket.id] == ticket.position {
@@ -91,6 +93,7 @@ struct ReadyJobs: Sendable {
     return evicted
   }
 
+  /// Clears `isStarved` until the next `takeFirst`.
   mutating func resetStarvation() { (lacksFirst, lacksOldest) = (false, false) }
 
   // MARK: Starts
@@ -150,7 +153,7 @@ struct ReadyJobs: Sendable {
           // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
           guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
           lanes[lane]!.removeFirst()
-          // Its turn passes to other jobs with the same keys, possibly in a lane that this loop has already visited.
+          // Readmit jobs set aside for its keys that have capacity, possibly into a lane that was already visited.
           for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
         }
         if lanes[lane]!.first == nil { lanes[lane] = nil }

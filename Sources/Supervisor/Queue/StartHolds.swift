@@ -99,7 +99,7 @@ struct StartHolds: Sendable {
   /// Handles a successful trial: resumes the queue and lets more queues try.
   mutating func started(_ queue: QueueName) -> [Directive] {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
-    // This limit is enough to clear the longest wait list in a few rounds.
+    // A cap of 1,024 concurrent trials is enough to clear the longest wait list in a few rounds.
     waitLists[hold.cause]!.maximumTrials = min(waitLists[hold.cause]!.maximumTrials * 2, 1024)
     waitLists[hold.cause]!.pause = waitLists[hold.cause]!.firstPause
     return [.open(queue)] + endTrial(queue, hold.cause)

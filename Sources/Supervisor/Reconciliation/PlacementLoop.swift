@@ -74,7 +74,7 @@ actor PlacementLoop: NodeActor {
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
   }
 
-  /// Lets the node take calls, and starts the loop.
+  /// Lets the node take calls, and starts the reconciliation task.
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async {
     context.lifecycle.enter(.open)
@@ -223,7 +223,7 @@ actor PlacementLoop: NodeActor {
     }
   }
 
-  /// Undoes `prioritizeAdoption`. Call it on the loop.
+  /// Undoes `prioritizeAdoption`. Call it on the event loop.
   nonisolated func stopPrioritizingAdoption(of name: RunnerName) { assumeIsolated { $0.prioritized[name] = nil } }
 
   // MARK: Configured runners

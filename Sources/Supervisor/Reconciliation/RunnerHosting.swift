@@ -73,8 +73,8 @@ actor RunnerHosting: NodeActor {
     }
   }
 
-  /// Records ownership. An acquisition that waits for this one goes on only once the caller has suspended, and so sees
-  /// the claims that the caller announces next.
+  /// Records this node as the owner of runners, and returns those that it now owns. A task that waits for this
+  /// acquisition resumes only once the caller has suspended, so it sees the claims that the caller announces next.
   private func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {
@@ -181,7 +181,7 @@ actor RunnerHosting: NodeActor {
       throw error
     }
     // The new owner's claims have normally arrived by now. Announce them in case the update was lost, unless a later
-    // claim is known: the runner may already be back.
+    // claim is known: the runner may already be back. Revision 0 lets the new owner's own claims override these.
     let inferred = entries.filter { view.ownership.nextEpoch($0.name) <= $0.epoch }.map {
       RunnerClaim($0, owner: target, revision: 0)
     }

@@ -4,8 +4,8 @@ import EventLoop
 // individually, as single calls.
 
 extension RunnerRegistry {
-  /// The limits of one batch: the number of jobs and their payload bytes. Its owner handles a batch in one turn of
-  /// its loop, which takes about 10 µs a job.
+  /// The limits of one batch: the number of jobs and their payload bytes. The runners' owner handles a batch without
+  /// yielding its event loop, at about 10 µs a job.
   private static var batchJobs: Int { 250 }
   private static var batchBytes: Int { 4 << 20 }
   /// An estimate of a job's encoded size without its payload.

@@ -41,7 +41,8 @@ extension RunnerRegistry {
     let deadline = ContinuousClock.now + time
     var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, waitMilliseconds: 0)
     var page = await read(request, try ClusterCursor(cursor), isFirstPage: cursor == nil)
-    // A log that could not be read is followed from this cursor's start time, which other watchers do not share.
+    // A log that could not be read is followed from this cursor's start time. Equal requests share one long poll, so
+    // put that time into the request to keep it apart from those of other cursors.
     if let start = page.positions.start, !([node] + view.ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
       request.place = .since(start)
     }

@@ -61,6 +61,7 @@ extension RunnerRegistry {
     }
   }
 
+  /// Returns the jobs of a dependency graph that are in a cycle or depend on one.
   /// - Parameter after: the dependencies of each job that has any.
   static func blockedByCycle(_ after: [JobID: [JobID]]) -> Set<JobID> {
     var dependents: [JobID: [JobID]] = [:]

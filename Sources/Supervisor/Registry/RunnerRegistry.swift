@@ -53,7 +53,7 @@ public actor RunnerRegistry {
     switch context.store {
     case let store as any SharedJobStore: ownership = LeasedOwnership(services, store)
     case let store as any EmbeddedJobStore: ownership = GossipOwnership(services, store)
-    default: preconditionFailure("a node's store is either shared or embedded")
+    default: preconditionFailure("the store is neither a SharedJobStore nor an EmbeddedJobStore")
     }
     let jobs = LocalJobs(services, ownership)
     hosting = RunnerHosting(services, ownership)

@@ -15,7 +15,8 @@ public distributed actor NodeSupervisor {
   private let hosting: RunnerHosting
   private let placement: PlacementLoop
   private let faultReports: FaultReports
-  /// Each kind of ownership has its own messages between nodes. Those of the other kind get an empty response.
+  /// Only one of these is set: `transfers` with an embedded store, `leases` with a shared one. Calls that need the
+  /// other get an empty response.
   private let transfers: GossipOwnership?
   private let leases: PeerLeases?
   private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
@@ -84,7 +85,7 @@ public distributed actor NodeSupervisor {
     try await hosting.takeOver(runners, from: giver)
   }
 
-  /// Announces that an operator moves a queue to this node, so that it does not pass the queue on to a newcomer.
+  /// Announces that an operator moves a queue to this node, so that it keeps the queue when members join.
   distributed func pin(_ queue: QueueName) async throws { await hosting.pin(queue) }
 
   /// Transfers the runners of a local queue to another node. Returns once the backlog has arrived there too.

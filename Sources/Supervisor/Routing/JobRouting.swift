@@ -20,7 +20,8 @@ protocol JobRouting: Sendable {
     of id: JobID, within limit: Duration?, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value
 
-  /// Calls a node that has the store in which this job would be created. Unlike a search by id, it needs no other member.
+  /// Calls a node that has the store in which this job would be created. Unlike a search by id, this works while other
+  /// members are unreachable.
   func askStore<Value: Sendable>(
     of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value

@@ -34,7 +34,8 @@ actor SharedRouting: NodeActor, JobRouting {
     }
   }
 
-  /// The job survives its owner, and its id makes it safe to submit again.
+  /// Runs a job on its runner's owner. If the owner is unreachable or lost, enqueues the job in the store and waits for
+  /// its result there. The owner may have stored it already; the job's id prevents a duplicate.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     do { return try await router.askOwner(of: job.runner, within: nil, waits: false) { try await $0.run(job) } } catch {
       guard error.isUnreachable else { throw error }

@@ -9,7 +9,7 @@ public struct JobSettings: Sendable {
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
-  /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
+  /// Of this many jobs that a queue starts, one is its oldest waiting job, whatever its priority; 0 disables aging.
   public var priorityAging = 20
   /// How many jobs of one caller may wait; `nil` for no bound.
   public var maxWaitingPerCaller: Int?
@@ -121,7 +121,7 @@ public final class RunnerContext: Sendable {
     if let record = try? await store.transition(id, step) { logEnd(of: record, reason: reason) }
   }
 
-  /// Fails many such jobs, several in one commit.
+  /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.
   func fail(_ ids: [JobID], _ reason: String) async {
     _ = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
   }

@@ -11,6 +11,7 @@ actor LeasedWork {
   private var outputBytes = 0
   /// Whether the job has left its runner.
   private var isDropped = false
+  /// Tasks that wait for the lease to end or for `isDropped`.
   private let changes: Waiters
   /// Signalled when the worker uploads output, and when the job leaves its runner.
   nonisolated let outputSignal: ChangeSignal

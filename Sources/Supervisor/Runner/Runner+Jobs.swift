@@ -74,6 +74,7 @@ extension Runner {
   /// Creates and enqueues a job. Idempotent.
   func submit(_ job: Job) async throws(SupervisorError) { _ = try await createAndStart(job) }
 
+  /// Stores a job as queued and adds it to the backlog. If it exists already, enqueues it unless it has started.
   /// - Returns: the record if the job has ended already.
   private func createAndStart(_ job: Job) async throws(SupervisorError) -> JobRecord? {
     beginWrite()

@@ -30,6 +30,7 @@ extension Runner {
     let lease = JobLease(seconds: settings.leaseSeconds, worker: worker)
     let record: JobRecord
     do throws(NotExecuted) { record = try await recordStart(ticket, by: lease) } catch {
+      // Rethrow inside `carryOut`, which frees the job's slot or puts the job back, as the error requires.
       await carryOut(ticket) { () async throws(NotExecuted) in throw error }
       return nil
     }

@@ -101,7 +101,7 @@ extension Runner {
     _ = try? await context.store.transition(id, .spawned(identity, at: .now))
   }
 
-  /// Records the end of an attempt: finishes, retries or requeues the job. If a caller stopped it, its history says who.
+  /// Records the end of an attempt: finishes, retries or requeues the job. Its history names whoever stopped it.
   func end(_ record: JobRecord, _ ending: JobEnding, of process: JobProcess?, timeoutSeconds: Double = 0) async {
     await ClusterSystem.$origin.withValue(running[record.job.id]?.stoppedBy) {
       await recordEnd(record, ending, of: process, timeoutSeconds: timeoutSeconds)

@@ -26,7 +26,7 @@ public actor Runner: QueueConsumer {
     var process: JobProcess?
     /// Set when it is to be stopped.
     var stopReason: String?
-    /// The origin of the stop request.
+    /// The name of the caller that asked to stop it (`ClusterSystem.origin`), for the job's history.
     var stoppedBy: String?
     /// Its end is about to be written: too late to stop it.
     var isEnding = false
@@ -55,6 +55,7 @@ public actor Runner: QueueConsumer {
   private var observer: (@Sendable () -> Void)?
   /// Counts the jobs that have ended since this node began to host the runner.
   private var ended = EndedJobs()
+  /// Tasks that wait for a change of `state`, `running` or `writes`.
   private let changes: Waiters
   /// Signalled when a job's process is spawned.
   nonisolated let processSignal: ChangeSignal
@@ -121,6 +122,7 @@ public actor Runner: QueueConsumer {
     observer?()
   }
 
+  /// Sets the observer of `activity`, replacing any earlier one.
   /// - Parameter observer: called on the loop whenever a job that may have to be transferred has come or gone.
   func observe(_ observer: @escaping @Sendable () -> Void) { self.observer = observer }
 
@@ -185,13 +187,14 @@ public actor Runner: QueueConsumer {
   func drain(for time: Duration) async {
     let deadline = Task(executorPreference: context.loop) { [loop = context.loop] in
       try? await loop.sleep(for: time)
-      if !Task.isCancelled { await self.handBack() }
+      if !Task.isCancelled { await self.stopAllForShutdown() }
     }
     await changes.wait(while: { !running.isEmpty })
     deadline.cancel()
   }
 
-  private func handBack() async {
+  /// Stops all running jobs at shutdown, so that they are requeued as `onNodeLoss` says. Leased jobs continue.
+  private func stopAllForShutdown() async {
     requeuesOnStop = true
     for id in Array(running.keys) { await end(id, reason: "the node was stopped") }
   }
@@ -225,6 +228,7 @@ public actor Runner: QueueConsumer {
     changes.resumeAll()
   }
 
+  /// Returns the runner's status, counting only the jobs that have ended since this node began to host it.
   /// - Parameter queued: how many jobs wait in its queue.
   func status(queued: Int) async -> RunnerStatus {
     RunnerStatus(
@@ -288,6 +292,7 @@ public actor Runner: QueueConsumer {
       if let next = running[id]?.next { await queue.enqueueAgain(next, of: self) }
       removeFromRunning(id)
       await queue.drop(id)
+      // If this job was the trial of a queue on hold and has not reported its start yet, end the trial now.
       await context.gate.started(queue, id)
     } catch {
       removeFromRunning(id)
@@ -320,7 +325,7 @@ public actor Runner: QueueConsumer {
     await finish(id, .completed, .success(payload), JobOutput(stdout: Array(payload.utf8)))
   }
 
-  /// Records the start.
+  /// Marks a dequeued job as running in the store.
   /// - Parameter lease: the remote worker's lease; `nil` for local execution.
   func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease? = nil) async throws(NotExecuted) -> JobRecord {
     do {

@@ -46,8 +46,8 @@ public struct RunnerOverrides: Hashable, Sendable {
     self.isPaused = isPaused
   }
 
-  /// The configured settings with these on top. Executors can only be taken away: the configuration decides with which
-  /// rights jobs run, and no key of the API does.
+  /// The configured settings with these on top. Overrides can only narrow the executors: the configuration decides
+  /// with which privileges jobs run, and no API key may raise them.
   /// - Parameter withheld: the executors that a runner may use only if its configuration names them.
   func applied(to settings: RunnerSettings, withheld: [ExecutorName]) -> RunnerSettings {
     var settings = settings

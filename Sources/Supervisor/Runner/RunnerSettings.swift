@@ -14,7 +14,7 @@ public struct RunnerSettings: Hashable, Sendable {
   public let queue: QueueName
   /// How many jobs at a time, at least 1.
   public var concurrency: Int
-  /// The executors it may use; `nil` means all that the node knows.
+  /// The executors it may use; `nil` means all that the node knows, except `Executors.withheld`.
   public var executors: Set<ExecutorName>?
   /// What happens to a running job when its node or remote worker is lost.
   public var onNodeLoss: NodeLossPolicy

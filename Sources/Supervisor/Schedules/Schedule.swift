@@ -37,9 +37,9 @@ public struct Schedule: Hashable, Sendable {
     case all
   }
 
-  /// The seconds that `Timing.every` may have: up to a year.
+  /// The valid intervals of `Timing.every`, in seconds: up to a year.
   public static let intervals: ClosedRange<Int64> = 1...31_536_000
-  /// The seconds that `jitterSeconds` may have: up to a day.
+  /// The valid values of `jitterSeconds`: up to a day.
   public static let jitters: ClosedRange<Int64> = 0...86_400
   /// From 1970 to the year 9999, in seconds. A record with another time is invalid: arithmetic with it could overflow.
   fileprivate static let dates: ClosedRange<Int64> = 0...253_402_300_799

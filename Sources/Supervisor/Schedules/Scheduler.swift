@@ -38,6 +38,7 @@ public actor Scheduler {
   /// Starts firing schedules. Call it once the node knows which runners it owns.
   public func start() {
     let loop = registry.context.loop
+    // `run` sleeps until the cluster view changes, so signalling the view wakes it.
     directory.observe { [view = registry.view] in loop.execute { view.changed() } }
     task = Task(executorPreference: loop) { await self.run() }
   }
@@ -77,6 +78,7 @@ public actor Scheduler {
       } else if !isOwner {
         continue
       } else if let last = entry.last, last.time > second + Self.toleratedLead {
+        // A wrong clock recorded the last firing in the future. Reset it to now, or nothing would fire until then.
         fire([second], schedule, makesJobs: false)
       } else if let known = former[schedule.name], second < known.until, known.entry == entry {
         nextDue[schedule.name] = known
@@ -96,6 +98,7 @@ public actor Scheduler {
     return .milliseconds(max(next * 1000 - now.milliseconds, 1))
   }
 
+  /// Starts a task that fires a schedule for each of these times in order, and stops at the first failure.
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
   private func fire(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
     firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
@@ -128,6 +131,7 @@ public actor Scheduler {
     registry.view.changed()
   }
 
+  /// Carries out one firing: announces it, creates its job, and records it as done.
   /// - Returns: whether the firing is done; if not, it is retried later.
   private func fire(_ time: Int64, _ schedule: Schedule, makesJob: Bool) async -> Bool {
     do {
@@ -156,6 +160,7 @@ public actor Scheduler {
     }
   }
 
+  /// Applies the overlap policy, then submits the job of a firing unless the policy skips it.
   /// - Parameter formerTime: the time of the schedule's latest job, to which the overlap policy applies.
   /// - Throws: a transient error; the firing is then tried again.
   private func makeJob(at time: Int64, _ schedule: Schedule, after formerTime: Int64?) async throws -> FiringOutcome {

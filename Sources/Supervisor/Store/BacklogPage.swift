@@ -1,7 +1,7 @@
 /// Which part of a runner's backlog to read from an embedded store (docs/decisions/0022).
 public enum BacklogQuery: Hashable, Sendable {
-  /// The beginning: all resident jobs (`JobTiming.isResident`), the first jobs of each priority, and the delayed jobs that
-  /// are due next after `now`.
+  /// The beginning: all jobs that must stay in memory (`JobTiming.isResident`), the first jobs of each priority, and
+  /// the delayed jobs that are due next after `now`.
   case first(now: Timestamp)
   /// For each priority, the jobs after a position. Leaves out those that are delayed until `delayedFrom` or later.
   case next(after: [Int: Int64], delayedFrom: Timestamp?)

@@ -40,8 +40,8 @@ public protocol EmbeddedJobStore: JobStore {
   /// How many jobs wait for each runner that has any. Costs the same however many there are.
   func countWaiting() async throws(JobStoreError) -> [RunnerName: Int]
 
-  /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before `position`.
-  /// Counts at most `limit`.
+  /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before
+  /// `position`. Counts at most `limit`.
   func countWaiting(
     of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
   ) async throws(JobStoreError) -> Int

@@ -16,8 +16,8 @@ public protocol JobStore: Sendable {
   /// Applies one step (`JobTransition.apply`).
   ///
   /// While the disk refuses writes, `finish`, `requeue`, `retryAfterBackoff`, `putBack` and `spawned` are kept in
-  /// memory and written when it accepts them again (the call waits for that); every other step fails with `unavailable` and has no
-  /// effect.
+  /// memory and written when it accepts them again (the call waits for that); every other step fails with
+  /// `unavailable` and has no effect.
   /// - Parameter accepted: called on the store's loop, at most once, when the step's place in the write order is fixed:
   ///   later requests commit with it or after it. The step may still be rejected.
   /// - Throws: `notFound`, `wrongState`, `unavailable`.

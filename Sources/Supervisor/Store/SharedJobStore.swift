@@ -248,7 +248,7 @@ public struct JobPlace: Hashable, Sendable {
 public struct SharedStoreStatus: Sendable {
   /// The time until this node must stop its jobs unless it renews its lease; `nil` without a lease.
   public let leaseRemaining: Duration?
-  /// How often this process has reconnected to the database.
+  /// How many connections to the database this process has established, including the initial ones.
   public let reconnections: Int
   /// The database's schema version.
   public let schema: Int

@@ -51,9 +51,9 @@ struct CreatedKey: Hashable, Sendable {
   static func hash(of secret: String) -> [UInt8] { SHA256.digest(Array(secret.utf8)) }
 }
 
-// The body of its record:
+// The body of a key's record, with sizes in bytes:
 //
-//   format (1)  SHA-256 (32)  scopes (1)  made at (8)  expires at, or 0 (8)
+//   format (1)  SHA-256 (32)  scopes (1)  created at (8)  expires at, or 0 (8)
 //   count of runners (1)  runners, each: length (1), name
 //
 // A key with a caller has format 2, which older versions refuse, and the caller at its end: length (1), name.

@@ -112,6 +112,7 @@ extension GuessDelay.Source {
   init(_ peer: HTTPPeer) {
     switch peer {
     case .user(let uid): self = .user(uid)
+    // Eight bytes are the /64 prefix of an IPv6 address, and cover all of an IPv4 address.
     case .address(let address): self = .ip(Array(address.unmapped.bytes.prefix(8)))
     }
   }

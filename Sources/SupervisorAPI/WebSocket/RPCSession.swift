@@ -45,7 +45,7 @@ actor RPCSession {
           break
         }
         if await acquireSlot(message.capacity) {
-          // Messages begin in their order, so the next one waits while a large one is parsed on another thread.
+          // Calls must start in arrival order, so the next message waits while a large one is parsed off the loop.
           let parsed = message.bytes.count > ParsedBody.offloadThreshold ? Promise<Void>(on: service.loop) : nil
           group.addTask { await self.answer(message, parsed: parsed) }
           await parsed?.value()

@@ -24,8 +24,9 @@ actor JobGiver: NodeActor {
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
   private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
   private var outgoing = OutgoingTransfers()
-  /// Counts the changes that a transfer may wait for.
+  /// Counts the calls of `changed`, so that a transfer notices one that happened while it was suspended.
   private var changeCount: UInt64 = 0
+  /// Calls that wait for `changeCount`, `progress` or `outgoing` to change.
   private let changes: Waiters
 
   init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs) {
@@ -161,7 +162,7 @@ actor JobGiver: NodeActor {
           // A call that found the runner may just have written a job.
           guard changeCount == seenChangeCount else { continue }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
-            // `TransferRetries` asks the other nodes.
+            // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background.
             await changes.waitUnlessCancelled(while: { changeCount == seenChangeCount })
             continue
           }

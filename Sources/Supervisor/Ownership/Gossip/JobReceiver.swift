@@ -2,8 +2,8 @@ import Cluster
 import EventLoop
 import Logging
 
-/// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes one
-/// that still waits there, and jobs that still run there occupy slots here.
+/// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes
+/// one that still waits there, and jobs that still run there occupy slots here.
 actor JobReceiver: NodeActor {
   nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
@@ -202,8 +202,8 @@ actor JobReceiver: NodeActor {
     return verdicts
   }
 
-  /// Resolves transfers one at a time, because without a pull the queue starts each job as soon as it is admitted. After
-  /// a failure the later jobs of that runner stay staged, except after an id conflict, which may last for ever.
+  /// Resolves transfers one at a time, because without a pull the queue starts each job as soon as it is admitted.
+  /// After a failure the later jobs of that runner stay staged, except after an id conflict, which may last for ever.
   /// - Returns: the errors.
   private func resolveInOrder(_ decisions: [(TransferID, Bool)]) async -> [SupervisorError] {
     var errors: [SupervisorError] = []
@@ -221,7 +221,7 @@ actor JobReceiver: NodeActor {
     return errors
   }
 
-  /// Pulls again from a giver that is back, since it may still run or have requeued a job that precedes the staged ones.
+  /// Pulls again from a giver that is back: it may be running, or have requeued, a job that precedes the staged ones.
   private func resumePull(of name: RunnerName, from giver: NodeName) async {
     guard pulls[Backlog.Transfer(runner: name, giver: giver)] == nil, view.isPresent(giver.member),
       (try? context.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]

@@ -2,7 +2,7 @@ import Cluster
 import ExactText
 
 // With per-node stores, jobs are transferred from a runner's previous owner, the giver, to its new owner, the receiver.
-// Each side is a value without clock, disk or socket.
+// This file has each side's state, as a value without clock, disk or socket; `JobGiver` and `JobReceiver` do the I/O.
 //
 //   receiver                                   giver
 //   release ------------------------------->   offers waiting jobs, each under an id that is used once
@@ -134,7 +134,7 @@ struct OutgoingTransfers: Sendable {
 
   /// Offers a job, replacing any open offer of it.
   mutating func offer(_ record: JobRecord, to receiver: NodeName, as id: TransferID) {
-    precondition(states[id] == nil, "the id of an offer is used once")
+    precondition(states[id] == nil, "a transfer id was used for a second offer")
     let job = record.job
     if let former = open.updateValue(id, forKey: job.id) { states[former] = nil }
     states[id] = .open(

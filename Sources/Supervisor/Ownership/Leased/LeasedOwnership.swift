@@ -3,8 +3,8 @@ import EventLoop
 import Gossip
 import Logging
 
-/// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only while
-/// it holds a lease, and a runner is taken without its owner's consent only after that lease was ended.
+/// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only
+/// while it holds a lease, and a runner is taken without its owner's consent only after that lease was ended.
 actor LeasedOwnership: NodeActor, RunnerOwnership {
   nonisolated let services: NodeServices
   private let shared: any SharedJobStore

@@ -62,7 +62,8 @@ actor SharedBacklogs: NodeActor {
 
   private nonisolated func queue(of name: RunnerName) -> JobQueue? { local.assumeIsolated { $0.runners[name]?.queue } }
 
-  /// No node transfers jobs to itself, so its own name stands for the store.
+  /// Returns the transfer under which the backlog waits for jobs that other nodes have enqueued in the store. No node
+  /// transfers jobs to itself, so this node's name as the giver stands for the store.
   private nonisolated func transferFromStore(of name: RunnerName) -> Backlog.Transfer {
     Backlog.Transfer(runner: name, giver: node)
   }
