@@ -90,7 +90,10 @@ final class RequestReader {
   /// Parses input. After the last request it drops input, up to a limit, so that the peer can finish sending and read
   /// the response.
   func read(_ bytes: UnsafeRawBufferPointer) {
-    guard case .stopped(let discardedBytes) = state else { return parse(bytes) }
+    guard case .stopped(let discardedBytes) = state else {
+      // The previous read may have ended with the request that filled the queue.
+      return queue.isFull ? pause(as: .paused(unparsed: Array(bytes))) : parse(bytes)
+    }
     state = .stopped(discardedBytes: discardedBytes + bytes.count)
     if !isReading { transport.stream.stopReading() }
   }

@@ -13,6 +13,16 @@ struct RequestReaderTests {
     }
   }
 
+  @Test func `reading also pauses if each read has exactly one request`() async throws {
+    try await ConnectionParts.run { parts in
+      for number in 1...17 { parts.receive("GET /\(number) HTTP/1.1\r\nHost: localhost\r\n\r\n") }
+      #expect(!parts.reader.isReading)
+      #expect(parts.takeWork().count == 16)
+      #expect(parts.reader.resume())
+      #expect(parts.takeWork() == ["/17"])
+    }
+  }
+
   @Test func `a rejection follows the earlier requests and discards the later ones`() async throws {
     try await ConnectionParts.run { parts in
       for host in ["localhost", "evil.example", "localhost"] {
