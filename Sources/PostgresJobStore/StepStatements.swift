@@ -164,7 +164,8 @@ struct StepStatements {
       ])
   }
 
-  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried.
+  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried. A completed job's result is its
+  /// output, unless a remote worker (`lease`) has sent pieces.
   private var moveOutputs: [Statement] {
     let isStored = "j.id = ANY($1) AND \(Self.status) IN (3, 4, 5) AND (\(Self.status) = 3 OR j.stderr IS NOT NULL)"
     let ids = Self.ids(retries.map(\.step))
@@ -173,6 +174,7 @@ struct StepStatements {
         name: "drop pieces",
         sql: """
           DELETE FROM hero_pieces AS p USING hero_jobs AS j WHERE p.job = j.id AND p.attempt = j.attempt AND \(isStored)
+            AND (j.lease IS NULL OR j.stderr IS NOT NULL)
           """, parameters: [ids]),
       Statement(
         name: "move outputs",
@@ -180,7 +182,9 @@ struct StepStatements {
           INSERT INTO hero_pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
           SELECT j.id, j.attempt, 0, COALESCE(j.stdout, CASE WHEN j.status = 3 THEN j.result END, ''::bytea),
             COALESCE(j.stderr, ''::bytea), COALESCE(j.stdout_dropped, 0), COALESCE(j.stderr_dropped, 0)
-          FROM hero_jobs AS j WHERE \(isStored) ON CONFLICT DO NOTHING
+          FROM hero_jobs AS j WHERE \(isStored)
+            AND NOT EXISTS (SELECT 1 FROM hero_pieces AS p WHERE p.job = j.id AND p.attempt = j.attempt)
+          ON CONFLICT DO NOTHING
           """, parameters: [ids]),
     ]
   }

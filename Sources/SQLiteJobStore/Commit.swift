@@ -136,6 +136,7 @@ struct Commit: Sendable {
         changes[index].record?.position = step.position
         // The previous attempt ended in this same transaction, so store its output directly as a piece.
         if let output = changes[index].output, let attempt = changes[index].record?.attempt {
+          self.rows.append(.dropPieces(of: step.id, attempt: attempt))
           self.rows.append(.piece(OutputPiece(number: 0, output: output), of: step.id, attempt: attempt))
           changes[index].output = nil
         }
@@ -166,6 +167,8 @@ struct Commit: Sendable {
     case forgetMoved(TransferID)
     /// Stores a part of an attempt's output.
     case piece(OutputPiece, of: JobID, attempt: Int)
+    /// Deletes the parts of an attempt's output.
+    case dropPieces(of: JobID, attempt: Int)
     /// Gives an admitted job the output that came with its transfer.
     case copyIncomingPieces(of: TransferID, to: JobID)
   }
@@ -260,6 +263,10 @@ struct Commit: Sendable {
     case .forgetMoved(let id): try database.run("DELETE FROM moved WHERE transfer = ?", [.text(id.rawValue)])
     case .piece(let piece, let id, let attempt):
       try database.run(JobRow.insertPiece, JobRow.pieceValues(piece, of: id.rawValue, attempt: attempt))
+    case .dropPieces(let id, let attempt):
+      try database.run(
+        "DELETE FROM pieces WHERE job = (SELECT seq FROM jobs WHERE id = ?) AND attempt = ?",
+        [.text(id.rawValue), .integer(Int64(attempt))])
     case .copyIncomingPieces(let transfer, let job):
       try database.run(JobRow.copyIncomingPieces, [.text(job.rawValue), .text(transfer.rawValue)])
     }

@@ -78,18 +78,20 @@ enum JobRow {
     AND attempt = (SELECT attempt FROM jobs WHERE id = ?1)
     """
 
-  /// Moves the last attempt's output to `pieces` before a finished job is retried. Status 3 is `completed`.
+  /// Moves the last attempt's output to `pieces` before a finished job is retried. Status 3 is `completed`; its result
+  /// is the output, unless a remote worker (`lease`) has sent pieces.
   static let moveOutput = [
     """
     DELETE FROM pieces WHERE (job, attempt) = (
       SELECT seq, attempt FROM jobs LEFT JOIN outputs USING (seq)
-      WHERE id = ? AND (status = 3 OR outputs.stderr IS NOT NULL))
+      WHERE id = ? AND (status = 3 AND lease IS NULL OR outputs.stderr IS NOT NULL))
     """,
     """
     INSERT INTO pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
     SELECT seq, attempt, 0, coalesce(stdout, CASE WHEN status = 3 THEN result END, x''), coalesce(stderr, x''),
       coalesce(stdout_dropped, 0), coalesce(stderr_dropped, 0)
     FROM jobs LEFT JOIN outputs USING (seq) WHERE id = ? AND (status = 3 OR outputs.stderr IS NOT NULL)
+      AND NOT EXISTS (SELECT 1 FROM pieces AS p WHERE p.job = jobs.seq AND p.attempt = jobs.attempt)
     """,
     "DELETE FROM outputs WHERE seq = (SELECT seq FROM jobs WHERE id = ?)",
   ]

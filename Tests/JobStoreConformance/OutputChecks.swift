@@ -59,6 +59,20 @@ extension StoreCheck {
         #expect(try await store.output(id, attempt: 4) == JobOutput())
       }
     },
+    StoreCheck("a retry keeps what a remote worker wrote, or else its result") { under in
+      let store = under.store
+      let written = JobOutput(stdout: [1], stderr: [2])
+      for (name, expected) in [("wrote", written), ("silent", JobOutput(stdout: Array("done".utf8)))] {
+        let id = JobID(trusted: name)
+        try await store.make(.sample(name), .queued)
+        _ = try await store.transition(
+          id, .start(at: .at(3), lease: JobLease(seconds: 60, worker: WorkerName(trusted: "w"))))
+        if expected == written { try await store.keep([OutputPiece(number: 0, output: written)], of: id, attempt: 1) }
+        _ = try await store.transition(id, .finish(.completed, .success("done"), nil, at: .at(4)))
+        _ = try await store.transition(id, .retry(at: .at(5)))
+        #expect(try await store.output(id, attempt: 1) == expected)
+      }
+    },
     StoreCheck("of the log those steps come that match, and the place behind all that were looked at") { under in
       let store = under.store
       var traced = JobOptions()

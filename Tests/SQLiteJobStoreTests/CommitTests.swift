@@ -22,4 +22,23 @@ struct CommitTests {
     #expect(changes.first?.record?.status == .queued)
     #expect(changes.first?.record?.position == 7)
   }
+
+  @Test func `an end and a retry in one transaction store the output once`() async throws {
+    try await StoreFixture.with { fixture in
+      let (store, id, loop) = (try await fixture.open(), JobID(trusted: "job"), fixture.loop)
+      try await store.make(.sample("job"), .running)
+      try await store.keep(
+        [1, 2].map { OutputPiece(number: $0 - 1, output: JobOutput(stdout: [UInt8($0)])) }, of: id, attempt: 1)
+      let steps: [JobTransition] = [
+        .finish(.failed, .error("no"), JobOutput(stdout: [1, 2, 3]), at: .at(4)), .retry(at: .at(5)),
+      ]
+      let commits = await store.statistics.commits
+      try await Task(executorPreference: loop) {
+        let tasks = steps.map { step in Task(executorPreference: loop) { try await store.transition(id, step) } }
+        for task in tasks { _ = try await task.value }
+      }.value
+      #expect(await store.statistics.commits == commits + 1)
+      #expect(try await store.output(id, attempt: 1).stdout == [1, 2, 3])
+    }
+  }
 }
