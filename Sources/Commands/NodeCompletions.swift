@@ -42,13 +42,13 @@ enum NodeCompletions {
   /// - Parameter words: the command line as far as it was typed.
   /// - Returns: `nil` on failure or timeout.
   static func ask(_ method: String, _ params: JSON, as words: [String]) async -> JSON? {
-    guard let node = try? NodeConnection.open(options(in: words)).silent else { return nil }
+    guard let options = options(in: words), let node = try? NodeConnection.open(options).silent else { return nil }
     let result = await node.loop.withTimeout(timeout) { try? await node.call(method, params, timeout: timeout) }
     return result ?? .none
   }
 
-  /// Extracts the endpoint and credential options from a partial command line.
-  static func options(in words: [String]) -> ClientOptions {
+  /// Extracts the endpoint and credential options from a partial command line; `nil` if they are invalid.
+  static func options(in words: [String]) -> ClientOptions? {
     let names = ["--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key"]
     var found: [String] = []
     for (index, word) in words.enumerated() where names.contains(String(word.prefix { $0 != "=" })) {
@@ -59,6 +59,6 @@ enum NodeCompletions {
       }
     }
     // The command itself reports invalid options when it runs.
-    return (try? ClientOptions.parse(found)) ?? ClientOptions()
+    return try? ClientOptions.parse(found)
   }
 }
