@@ -39,7 +39,7 @@ extension ClusterNode {
       )
       return await announce([record])
     }
-    let change: RecordKeeper.Change = isRemoved ? .remove(body: body) : .state(body: body)
+    let change: RecordKeeper.Change = isRemoved ? .remove(body: body) : .set(body: body)
     _ = try await records.change(subject) { (_, _) throws(Never) in change }
   }
 

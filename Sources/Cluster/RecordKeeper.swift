@@ -67,7 +67,7 @@ public actor RecordKeeper {
   /// What to write for a subject: a new value or a tombstone.
   public enum Change: Sendable {
     /// A new value.
-    case state(body: [UInt8])
+    case set(body: [UInt8])
     case remove(body: [UInt8])
   }
 
@@ -92,7 +92,7 @@ public actor RecordKeeper {
     }
     let record: Record
     switch change {
-    case .state(let body): record = nextVersion(subject, body, isRemoved: false)
+    case .set(let body): record = nextVersion(subject, body, isRemoved: false)
     case .remove(let body): record = nextVersion(subject, body, isRemoved: true)
     }
     do throws(RecordsUnwritable) { try await commit(record) } catch {

@@ -8,7 +8,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
     abstract: "Runs jobs on runners, and survives the machines it runs on.",
     discussion: """
       `hero-supervisor node` starts a node. The other commands call a running node,
-      except `store` and `config`, which read its data directly.
+      except `store`, `config`, `cluster keygen` and `cluster certs`, which use files.
 
       EXAMPLES
         hero-supervisor node

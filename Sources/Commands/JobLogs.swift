@@ -52,7 +52,7 @@ struct JobLogs: AsyncParsableCommand {
     if let stream, stream != "stdout", stream != "stderr" { throw ValidationError("--stream must be stdout or stderr") }
     if (id == nil) == (runner == nil) { throw ValidationError("name a job, or a runner by --runner") }
     if runner != nil, !follow, since != nil || stream != nil {
-      throw ValidationError("--since and --stream are for one job, or for --runner with --follow")
+      throw ValidationError("with --runner, --since and --stream require --follow")
     }
     if runner != nil, attempt != nil { throw ValidationError("--attempt is for one job") }
     if timestamps, !follow { throw ValidationError("--timestamps requires --follow: nodes do not timestamp lines") }

@@ -210,7 +210,7 @@ struct ConfigurationSchema {
     var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
     section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
-    section.fill(&jobs.drainTimeout, "drain_seconds", seconds: 0...86_400)
+    section.fill(&jobs.shutdownGrace, "drain_seconds", seconds: 0...86_400)
     section.fill(&jobs.controlGroups, "control_groups", .controlGroups)
     section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
     jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))

@@ -140,7 +140,7 @@ package struct JobsConfiguration: Sendable {
   /// The settings for all jobs. The node or worker sets their instance and base environment when it starts.
   package var options: JobSettings
   /// How long a stopping node lets its running jobs run.
-  package var drainTimeout = Duration.seconds(30)
+  package var shutdownGrace = Duration.seconds(30)
   /// Whether each job gets a control group.
   package var controlGroups = ControlGroups.whereAvailable
 

@@ -79,7 +79,7 @@ struct CrashProbes: Sendable {
   mutating func acknowledge(_ number: ProbeNumber) -> Bool { inFlight.removeValue(forKey: number) != nil }
 
   /// Records a negative acknowledgement: the proxy could not reach the target.
-  mutating func deny(_ number: ProbeNumber, by proxy: MemberAddress) {
+  mutating func noteNegativeAck(_ number: ProbeNumber, by proxy: MemberAddress) {
     inFlight[number]?.silentProxies.remove(proxy)
   }
 

@@ -68,7 +68,7 @@ struct FailureDetector: Sendable {
 
   /// Handles a negative acknowledgement: the proxy is alive but got no response from the target.
   mutating func noteNegativeAck(_ number: ProbeNumber, by proxy: MemberAddress) {
-    crashProbes.deny(number, by: proxy)
+    crashProbes.noteNegativeAck(number, by: proxy)
     probes.noteNegativeAck(number)
   }
 

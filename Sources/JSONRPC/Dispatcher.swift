@@ -190,15 +190,15 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     do throws(JSONRPCError) {
       do throws(JSONRPCError) {
         switch call.method.body(isNotification: call.id == nil) {
-        case .makes(let handler): try await handler(call.params, context).write(into: &bytes)
-        case .writes(let writer): try await writer(call.params, context, &bytes)
-        case .opens(let opener): pieces = try await opener(call.params, context)
+        case .returnsValue(let handler): try await handler(call.params, context).write(into: &bytes)
+        case .writesBytes(let writer): try await writer(call.params, context, &bytes)
+        case .streams(let opener): pieces = try await opener(call.params, context)
         }
       } catch {
-        call.method.witness?(call.params, context, error)
+        call.method.afterCall?(call.params, context, error)
         throw error
       }
-      call.method.witness?(call.params, context, nil)
+      call.method.afterCall?(call.params, context, nil)
       var answer: Answer?
       if call.id == nil {
         // A notification gets no response.

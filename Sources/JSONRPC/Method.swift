@@ -13,13 +13,13 @@ public struct Method<Context: Sendable>: Sendable {
   public typealias Opener = @Sendable (Params, Context) async throws(JSONRPCError) -> Answer.Pieces
 
   /// A callback that receives each call's parameters, context and error, if any, after the method has run.
-  public typealias Witness = @Sendable (Params, Context, JSONRPCError?) -> Void
+  public typealias CallObserver = @Sendable (Params, Context, JSONRPCError?) -> Void
 
   /// The implementation, which returns its result, writes it into the response, or streams it.
   enum Body {
-    case makes(Handler)
-    case writes(Writer)
-    case opens(Opener)
+    case returnsValue(Handler)
+    case writesBytes(Writer)
+    case streams(Opener)
   }
 
   /// The names of its parameters, in order, as `openrpc.json` has them.
@@ -36,7 +36,7 @@ public struct Method<Context: Sendable>: Sendable {
   private let body: Body
   /// A separate handler for notifications; `nil` if they run like ordinary calls.
   private var notification: Handler?
-  private(set) var witness: Witness?
+  private(set) var afterCall: CallObserver?
 
   /// Creates a method that returns its result as a value.
   /// - Parameters:
@@ -47,19 +47,19 @@ public struct Method<Context: Sendable>: Sendable {
     tooBigHint: String = "ask for less",
     handler: @escaping Handler
   ) {
-    self.init(.makes(handler), parameters, byName, shorthandField: shorthandField, tooBigHint)
+    self.init(.returnsValue(handler), parameters, byName, shorthandField: shorthandField, tooBigHint)
   }
 
   /// Creates a method that writes a possibly large result directly into the response, without building a JSON tree.
   public init(
     parameters: [String] = [], byName: [String] = [], tooBigHint: String, writer: @escaping Writer
   ) {
-    self.init(.writes(writer), parameters, byName, tooBigHint)
+    self.init(.writesBytes(writer), parameters, byName, tooBigHint)
   }
 
   /// Creates a method that streams its result. In a batch, the result is buffered and the response size limit applies.
   public init(parameters: [String] = [], byName: [String] = [], tooBigHint: String, opener: @escaping Opener) {
-    self.init(.opens(opener), parameters, byName, tooBigHint)
+    self.init(.streams(opener), parameters, byName, tooBigHint)
   }
 
   private init(
@@ -74,7 +74,7 @@ public struct Method<Context: Sendable>: Sendable {
   }
 
   /// Whether the result is streamed, and so has no size limit outside a batch.
-  var isStreamed: Bool { if case .opens = body { true } else { false } }
+  var isStreamed: Bool { if case .streams = body { true } else { false } }
 
   /// Returns a copy with a separate handler for notifications. Use it for a method that waits, so that a notification
   /// does not delay later responses.
@@ -84,16 +84,16 @@ public struct Method<Context: Sendable>: Sendable {
     return method
   }
 
-  /// Returns a copy that reports each call to `witness`.
-  public func witnessed(by witness: @escaping Witness) -> Method {
+  /// Returns a copy that reports each call to `afterCall`.
+  public func observed(by afterCall: @escaping CallObserver) -> Method {
     var method = self
-    method.witness = witness
+    method.afterCall = afterCall
     return method
   }
 
   /// Returns the implementation for a call or a notification.
   func body(isNotification: Bool) -> Body {
-    if isNotification, let notification { .makes(notification) } else { body }
+    if isNotification, let notification { .returnsValue(notification) } else { body }
   }
 
   /// Names the values of a request's `params`: by position, by name, or, for a method whose one parameter is the

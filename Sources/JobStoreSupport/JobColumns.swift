@@ -76,8 +76,8 @@ extension ExportPosition {
   /// Returns the columns by which this position's part of an export is sorted.
   /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
-    // `.inLine` covers queued and running jobs; `place` is the sort key of the last exported job.
-    let columns = part == .inLine ? ["queue_order"] : ["created_at", "seq"]
+    // `.queuedOrRunning` covers queued and running jobs; `place` is the sort key of the last exported job.
+    let columns = part == .queuedOrRunning ? ["queue_order"] : ["created_at", "seq"]
     guard place.isEmpty || place.count == columns.count else { throw .invalidCursor("\(self)") }
     return columns
   }

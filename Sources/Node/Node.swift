@@ -355,7 +355,7 @@ package actor Node {
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
     // A node that lost a name conflict must not announce a leave or transfer runners under that name.
     if failure != nil { await cluster?.node?.close() }
-    let timeout = configuration.jobs.drainTimeout
+    let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.drain(for: timeout)
     // Callers that wait for jobs which ended just now still get their answer.

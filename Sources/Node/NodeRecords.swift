@@ -37,7 +37,7 @@ struct NodeRecords {
         })
     } catch {
       throw .failed(
-        "cannot read the keys that were made at run time, \(error.path): \(error.reason)",
+        "cannot read the keys, schedules and settings that were made at run time, \(error.path): \(error.reason)",
         hints: [
           "restore the file, or copy that of another node of the cluster",
           "without the file this node knows no such keys until it meets its peers",
@@ -55,7 +55,7 @@ struct NodeRecords {
     let subject = Record.Subject(kind: LabelDirectory.kind, name: ExactText(node.rawValue))
     do throws(RecordsUnwritable) {
       _ = try await keeper.change(subject) { (known, _) throws(Never) in
-        known?.isRemoved == false && known?.body == body ? nil : .state(body: body)
+        known?.isRemoved == false && known?.body == body ? nil : .set(body: body)
       }
     } catch {
       logger.warning("cannot save the labels of this node", metadata: ["reason": "\(error.reason)"])
@@ -71,7 +71,7 @@ struct NodeRecords {
           let existing =
             known?.isRemoved == false ? known.flatMap { Schedule(name: schedule.name, body: $0.body) } : nil
           let body = schedule.following(existing).body
-          return existing != nil && known?.body == body ? nil : .state(body: body)
+          return existing != nil && known?.body == body ? nil : .set(body: body)
         }
       } catch {
         logger.error(

@@ -12,9 +12,10 @@ extension PostgresJobStore {
     let order = sortColumns.map { "j.\($0)" }.joined(separator: ", ")
     var parameters: [Parameter] = [.int(Int64(maximumBytes))]
     var filter = "j.status IN (\(part.statuses.map { "\($0.number)" }.joined(separator: ", ")))"
-    // Resume after `place`, the sort key of the last exported job. `.inLine` covers queued and running jobs.
+    // Resume after `place`, the sort key of the last exported job. `.queuedOrRunning` covers queued and running jobs.
     if !position.place.isEmpty {
-      parameters += part == .inLine ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
+      parameters +=
+        part == .queuedOrRunning ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
       filter += " AND (\(order)) > (\(sortColumns.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"
     }
     // Rows beyond the byte limit are not fetched, but `found` still counts them.
@@ -37,7 +38,7 @@ extension PostgresJobStore {
       let output = record.status.isFinal ? JobOutput(row, at: JobColumns.count, result: record.result) : nil
       jobs.append(ExportedJob(record: record, output: output))
       // The sort key: `queue_order`, or `created_at` and `seq` (`JobColumns.list`).
-      last = part == .inLine ? [row.int(18)!] : [row.time(10)!, row.int(19)!]
+      last = part == .queuedOrRunning ? [row.int(18)!] : [row.time(10)!, row.int(19)!]
     }
     let found = rows.first.map { Int($0.int(JobColumns.count + 4)!) } ?? 0
     return ExportPage(jobs, of: part, isLastOfPart: jobs.count == found && found <= limit, lastPlace: last)

@@ -214,7 +214,7 @@ public actor PostgresJobStore: SharedJobStore {
 
   public func sharedStatus() -> SharedStoreStatus {
     SharedStoreStatus(
-      leaseRemaining: lease.remaining, reconnections: pool.statistics.connections, schema: pool.schema.version,
+      leaseRemaining: lease.remaining, connectionsMade: pool.statistics.connections, schema: pool.schema.version,
       knownSchema: Schema.migrations.count)
   }
 

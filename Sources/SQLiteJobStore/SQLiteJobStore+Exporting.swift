@@ -44,7 +44,7 @@ extension SQLiteJobStore {
     var filter =
       switch part {
       case .created: "status = 0"
-      case .inLine: "status IN (1, 2)"
+      case .queuedOrRunning: "status IN (1, 2)"
       case .ended: "+status >= 3"
       }
     if !position.place.isEmpty {

@@ -95,7 +95,7 @@ public struct AuditTrail: Sendable {
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
     let recordsChanges = Self.subjectsByMethod[name] != nil && keeps(name)
-    return method.witnessed { (params, call, error) in
+    return method.observed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
         emit(.refusal, name, params, call, keys, code: error?.code)
       } else if recordsChanges, error != nil || !Self.longRunning.contains(name) {

@@ -126,7 +126,7 @@ extension JSON {
     let lease = status.leaseRemaining.map { JSON.double(max(0, ($0 / .milliseconds(100)).rounded() / 10)) }
     return [
       "shared": true, "lease_remaining_seconds": lease ?? .null, "schema": .int(Int64(status.schema)),
-      "known_schema": .int(Int64(status.knownSchema)), "connections_made": .int(Int64(status.reconnections)),
+      "known_schema": .int(Int64(status.knownSchema)), "connections_made": .int(Int64(status.connectionsMade)),
     ]
   }
 }

@@ -75,7 +75,7 @@ extension SupervisorAPI {
       guard body.count <= Record.maximumBodyBytes else {
         throw .invalidParams(field: "executors", expected: "names that together have less than 1 KiB")
       }
-      return body.elementsEqual(current.utf8) ? nil : .state(body: body)
+      return body.elementsEqual(current.utf8) ? nil : .set(body: body)
     }
   }
 

@@ -25,7 +25,7 @@ extension SupervisorAPI {
           guard all.all(of: Schedule.kind).count(where: { !$0.isRemoved }) < Self.maximumSchedules else {
             throw .wrongState("There are \(Self.maximumSchedules) schedules, which is the maximum", data: [:])
           }
-          return .state(body: try schedule.checkedBody())
+          return .set(body: try schedule.checkedBody())
         }
         return .schedule(schedule, last: nil)
       },
@@ -130,7 +130,7 @@ extension SupervisorAPI {
         throw .notFound("schedule", name.rawValue)
       }
       let body = try change(present).checkedBody()
-      return known.body == body ? nil : .state(body: body)
+      return known.body == body ? nil : .set(body: body)
     }
   }
 }

@@ -5,7 +5,7 @@
 /// decides.
 enum SafeCalls {
   /// Whether the method may be retried when the outcome of the first attempt is unknown.
-  static func contains(_ method: String) -> Bool { methods[method]?.isSafe ?? false }
+  static func isIdempotent(_ method: String) -> Bool { methods[method]?.isSafe ?? false }
 
   /// Whether the table lists the method, as it must for every method of `openrpc.json`.
   static func knows(_ method: String) -> Bool { methods[method] != nil }

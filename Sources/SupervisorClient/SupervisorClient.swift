@@ -162,7 +162,7 @@ public actor SupervisorClient {
   }
 
   private func request(_ body: JSON, _ methods: [String], _ timeout: Duration?) -> NodeTransport.Request {
-    let isSafe = methods.allSatisfy(SafeCalls.contains)
+    let isSafe = methods.allSatisfy(SafeCalls.isIdempotent)
     // A timeout leaves the outcome of a non-idempotent call unknown, so allow it more time.
     let idleTimeout =
       methods.contains(where: SafeCalls.waits) ? nil : isSafe ? limits.idleTimeout : limits.idleTimeout * 2

@@ -42,7 +42,7 @@ struct RecordTests {
   }
 
   private func set(_ name: String, _ body: [UInt8], at keeper: RecordKeeper) async throws {
-    _ = try await keeper.change(Self.subject(name)) { (_, _) throws(Refused) in .state(body: body) }.get()
+    _ = try await keeper.change(Self.subject(name)) { (_, _) throws(Refused) in .set(body: body) }.get()
   }
 
   @Test func `what was changed is on the disk when the change returns`() async throws {
@@ -102,7 +102,7 @@ struct RecordTests {
         try await set("r", [1], at: keeper)
         let refused = try await keeper.change(Self.subject("r")) { (known, _) throws(Refused) in
           if known != nil { throw Refused() }
-          return .state(body: [])
+          return .set(body: [])
         }
         #expect(refused == .failure(Refused()))
         let none = try await keeper.change(Self.subject("s")) { (_, _) throws(Refused) in nil }

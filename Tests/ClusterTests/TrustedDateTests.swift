@@ -39,7 +39,7 @@ struct TrustedDateTests {
       logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, date: { date },
       onForget: { record in forgotten.withLock { $0.append(record.name.rawValue) } }, onChange: { _ in })
     let subject = Record.Subject(kind: Self.kind, name: ExactText(name))
-    _ = try await keeper.change(subject) { (_, _) throws(Never) in .state(body: [20]) }
+    _ = try await keeper.change(subject) { (_, _) throws(Never) in .set(body: [20]) }
     await keeper.close()
     let names = await keeper.records.map(\.name.rawValue)
     await loop.stop()

@@ -23,7 +23,7 @@ struct ConfigurationLayerTests {
     #expect("\(configuration.cluster.listen)" == "0.0.0.0:7946")
     #expect(!configuration.cluster.isConfigured)
     #expect(configuration.auth.openMethods == .automatic && !configuration.auth.hasKeys)
-    #expect(configuration.jobs.options.killGrace == .seconds(5) && configuration.jobs.drainTimeout == .seconds(30))
+    #expect(configuration.jobs.options.killGrace == .seconds(5) && configuration.jobs.shutdownGrace == .seconds(30))
     #expect(configuration.log.level == .info && configuration.log.format == .text)
     guard case .sqlite("/data/jobs.db") = configuration.store else {
       Issue.record("\(configuration.store)")

@@ -63,7 +63,8 @@ struct ExportBytesTests {
       #"{"runner":{"name":"r","queue":"q","stopped":true,"epoch":258,"new_owner":"n"}}"#)
     try isWritten(
       .checkpoint(
-        ExportCheckpoint(runners: 1, jobs: 2, position: ExportPosition(.inLine, place: [3, 4]), checksum: "ab")),
+        ExportCheckpoint(
+          runners: 1, jobs: 2, position: ExportPosition(.queuedOrRunning, place: [3, 4]), checksum: "ab")),
       #"{"checkpoint":{"runners":1,"jobs":2,"position":"in-line:3:4","sha256":"ab"}}"#)
     try isWritten(
       .end(ExportCheckpoint(runners: 1, jobs: 2, checksum: "ab")), #"{"end":{"runners":1,"jobs":2,"sha256":"ab"}}"#)

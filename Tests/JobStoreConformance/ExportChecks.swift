@@ -88,7 +88,7 @@ extension StoreCheck {
       await expect(.invalidCursor("created:1:2:3")) {
         _ = try await under.store.export(from: position, limit: 1, maximumBytes: 1)
       }
-      #expect(ExportPosition("in-line:-5") == ExportPosition(.inLine, place: [-5]))
+      #expect(ExportPosition("in-line:-5") == ExportPosition(.queuedOrRunning, place: [-5]))
       for text in ["", "nowhere", "created:", "created:x", "ended:1:"] { #expect(ExportPosition(text) == nil) }
     },
     StoreCheck("a job is created with its former times, attempts and state") { under in

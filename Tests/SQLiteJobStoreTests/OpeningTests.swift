@@ -122,7 +122,7 @@ struct OpeningTests {
         }
       }
       #expect(await eventually { await store.uses == 2 })
-      let inLine = Task {
+      let queuedOrRunning = Task {
         await attempt { () async throws(JobStoreError) in
           try await store.waiting(of: RunnerName(trusted: "runner"), limit: 9).count
         }
@@ -155,7 +155,7 @@ struct OpeningTests {
       for _ in busy { gate.signal() }
       await closing.value
       for (number, read) in busy.enumerated() { #expect(await read.value == .success(number)) }
-      #expect(await inLine.value == .success(1))
+      #expect(await queuedOrRunning.value == .success(1))
       #expect(await unknown.value == .failure(.notFound(JobID(trusted: "unknown"))))
       #expect(await step.value == .failure(.closed))
     }

@@ -189,8 +189,8 @@ struct FailoverTests {
       "job.run", "job.result", "job.stop", "stop_runner", "stop_all", "remove_runner", "node.drain", "runner.move",
       "a.method.of.tomorrow",
     ]
-    for method in twice { #expect(SafeCalls.contains(method), "\(method)") }
-    for method in once { #expect(!SafeCalls.contains(method), "\(method)") }
+    for method in twice { #expect(SafeCalls.isIdempotent(method), "\(method)") }
+    for method in once { #expect(!SafeCalls.isIdempotent(method), "\(method)") }
     for method in twice + once { #expect(SafeCalls.waits(method) == waiting.contains(method), "\(method)") }
   }
 
@@ -204,7 +204,7 @@ struct FailoverTests {
       let name = try #require(method["name"]?.stringValue)
       #expect(SafeCalls.knows(name), "\(name)")
     }
-    #expect(!SafeCalls.contains("a.method.of.tomorrow"))
+    #expect(!SafeCalls.isIdempotent("a.method.of.tomorrow"))
   }
 
   @Test("only what reads, and what names the thing it makes, is called twice")
@@ -219,7 +219,7 @@ struct FailoverTests {
       "job.run", "job.stop", "job.delete", "remove_runner", "start_runner", "stop_runner", "start_all", "stop_all",
       "node.drain", "runner.move", "cluster.forget", "key.create", "key.revoke",
     ]
-    for method in safe { #expect(SafeCalls.contains(method), "\(method)") }
-    for method in once { #expect(!SafeCalls.contains(method), "\(method)") }
+    for method in safe { #expect(SafeCalls.isIdempotent(method), "\(method)") }
+    for method in once { #expect(!SafeCalls.isIdempotent(method), "\(method)") }
   }
 }

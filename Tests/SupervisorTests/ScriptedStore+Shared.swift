@@ -49,7 +49,7 @@ extension ScriptedStore: SharedJobStore {
   func adoptLeased(_ jobs: [RunningJob]) -> [JobRecord] { [] }
   func abandonWrites() {}
   func sharedStatus() -> SharedStoreStatus {
-    SharedStoreStatus(leaseRemaining: nil, reconnections: 0, schema: 1, knownSchema: 1)
+    SharedStoreStatus(leaseRemaining: nil, connectionsMade: 0, schema: 1, knownSchema: 1)
   }
 }
 

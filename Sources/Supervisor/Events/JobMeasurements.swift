@@ -20,7 +20,7 @@ public final class JobMeasurements: Sendable {
   /// `lastExhausted` in milliseconds since 1970; 0 for none.
   private let lastExhaustion = Atomic<Int64>(0)
   private let adopted = Atomic<UInt64>(0)
-  private let history = Mutex(JobHistory())
+  private let history = Mutex(HourlyJobStatistics())
 
   /// Runners that this node took over from nodes that were gone.
   public var adoptions: UInt64 { adopted.load(ordering: .relaxed) }

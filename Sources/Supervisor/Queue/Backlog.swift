@@ -121,7 +121,7 @@ struct Backlog: Sendable {
   /// Sets whether a runner takes jobs.
   mutating func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
     slots[runner]?.isOpen = isOpen
-    ready.resetStarvation()
+    ready.resetNeedsPage()
   }
 
   /// Applies a runner's changed settings.
@@ -136,7 +136,7 @@ struct Backlog: Sendable {
     slots[runner]?.concurrency = concurrency
     slots[runner]?.executors = executors
     slots[runner]?.isPaused = isPaused
-    ready.resetStarvation()
+    ready.resetNeedsPage()
   }
 
   /// Marks a runner's backlog as loaded.
@@ -180,7 +180,7 @@ struct Backlog: Sendable {
     capacity = (min(capacity.ready, doubled(ready.count)), min(capacity.delayed, doubled(deferred.delayed.count)))
     guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed else { return }
     let isEvictable = { [slots] (ticket: Ticket) in !ticket.isResident && slots[ticket.runner] != nil }
-    if ready.count > capacity.ready, !ready.isStarved {
+    if ready.count > capacity.ready, !ready.needsPage {
       window.evict(ready.evict(keeping: window.size, where: isEvictable))
       capacity.ready = doubled(ready.count)
     }
@@ -276,7 +276,7 @@ struct Backlog: Sendable {
 
   /// Dequeues the first job that a runner with a free slot may execute; that runner holds it from now on.
   mutating func next(at now: ContinuousClock.Instant) -> Start? {
-    if ready.isEmpty { ready.resetStarvation() }
+    if ready.isEmpty { ready.resetNeedsPage() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
     let limit = transferLimit
@@ -385,7 +385,7 @@ struct Backlog: Sendable {
   // MARK: Paging
 
   /// Whether to read another page: the store has jobs that are due, and those in memory do not suffice.
-  var wantsMore: Bool { !window.hasAllDueJobs && !window.isReading && (window.isBlocked || isLow || ready.isStarved) }
+  var wantsMore: Bool { !window.hasAllDueJobs && !window.isReading && (window.isBlocked || isLow || ready.needsPage) }
 
   private var isLow: Bool { ready.count < window.size / 2 }
 
@@ -415,8 +415,8 @@ struct Backlog: Sendable {
   /// Completes a page read and inserts its jobs.
   mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) {
     let lackedFirst = ready.lacksFirst && !window.isBlocked
-    // `takeFirst` sets `isStarved` again if the job that it needs is still only in the store.
-    ready.resetStarvation()
+    // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
+    ready.resetNeedsPage()
     insert(window.endReading(pages, at: now))
     // Jobs that had to be read to find one that can start would be read again at once if they were evicted.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }

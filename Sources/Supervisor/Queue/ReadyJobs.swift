@@ -24,7 +24,7 @@ struct ReadyJobs: Sendable {
   var count: Int { waiting.count }
   var isEmpty: Bool { waiting.isEmpty }
   /// Whether the last `takeFirst` needed jobs that are only in the store, so that another page must be read.
-  var isStarved: Bool { lacksFirst || lacksOldest }
+  var needsPage: Bool { lacksFirst || lacksOldest }
   /// When a key's rate limit next allows a start; `nil` if none holds a job back.
   var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
   /// The waiting job with the lowest position.
@@ -93,8 +93,8 @@ struct ReadyJobs: Sendable {
     return evicted
   }
 
-  /// Clears `isStarved` until the next `takeFirst`.
-  mutating func resetStarvation() { (lacksFirst, lacksOldest) = (false, false) }
+  /// Clears `needsPage` until the next `takeFirst`.
+  mutating func resetNeedsPage() { (lacksFirst, lacksOldest) = (false, false) }
 
   // MARK: Starts
 

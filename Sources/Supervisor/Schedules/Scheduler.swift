@@ -211,7 +211,7 @@ public actor Scheduler {
     let subject = Record.Subject(kind: Schedule.firingKind, name: ExactText(name.rawValue))
     _ = try await records.change(subject) { (known, _) throws(Never) in
       let present = known?.isRemoved == false ? known.flatMap { Firing(body: $0.body) } : nil
-      return decide(present, known?.author).map { .state(body: $0.body) }
+      return decide(present, known?.author).map { .set(body: $0.body) }
     }
   }
 }

@@ -11,7 +11,7 @@ public enum ExportPart: String, CaseIterable, Sendable {
   /// Created and never queued, oldest first.
   case created
   /// Queued or running, in the order of the queues.
-  case inLine = "in-line"
+  case queuedOrRunning = "in-line"
   /// Ended, oldest first.
   case ended
 
@@ -19,7 +19,7 @@ public enum ExportPart: String, CaseIterable, Sendable {
   public var statuses: [JobStatus] {
     switch self {
     case .created: [.created]
-    case .inLine: [.queued, .running]
+    case .queuedOrRunning: [.queued, .running]
     case .ended: [.completed, .failed, .timeout]
     }
   }
@@ -27,8 +27,8 @@ public enum ExportPart: String, CaseIterable, Sendable {
   /// The following phase; `nil` after the last.
   public var next: ExportPart? {
     switch self {
-    case .created: .inLine
-    case .inLine: .ended
+    case .created: .queuedOrRunning
+    case .queuedOrRunning: .ended
     case .ended: nil
     }
   }

@@ -249,16 +249,16 @@ public struct SharedStoreStatus: Sendable {
   /// The time until this node must stop its jobs unless it renews its lease; `nil` without a lease.
   public let leaseRemaining: Duration?
   /// How many connections to the database this process has established, including the initial ones.
-  public let reconnections: Int
+  public let connectionsMade: Int
   /// The database's schema version.
   public let schema: Int
   /// The newest schema version that this node knows.
   public let knownSchema: Int
 
   /// Creates the result of `SharedJobStore.sharedStatus`.
-  public init(leaseRemaining: Duration?, reconnections: Int, schema: Int, knownSchema: Int) {
+  public init(leaseRemaining: Duration?, connectionsMade: Int, schema: Int, knownSchema: Int) {
     self.leaseRemaining = leaseRemaining
-    self.reconnections = reconnections
+    self.connectionsMade = connectionsMade
     self.schema = schema
     self.knownSchema = knownSchema
   }

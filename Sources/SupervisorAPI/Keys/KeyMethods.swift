@@ -78,7 +78,7 @@ extension SupervisorAPI {
           data: ["limit": .int(Int64(Self.maximumKeyRecords))])
       }
       // `state` is a verb here: it sets the record's body.
-      return .state(body: key.body)
+      return .set(body: key.body)
     }
   }
 

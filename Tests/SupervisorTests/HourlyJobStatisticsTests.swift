@@ -3,12 +3,12 @@ import Testing
 @testable import Supervisor
 
 @Suite("The last hour of a node's jobs")
-struct JobHistoryTests {
+struct HourlyJobStatisticsTests {
   private func time(minute: Int) -> Timestamp { Timestamp(milliseconds: Int64(minute) * 60_000 + 59_999) }
 
   @Test("counts ends and starts in their minutes, and adds up how long jobs waited and ran")
   func counts() {
-    var history = JobHistory()
+    var history = HourlyJobStatistics()
     history.started(at: time(minute: 1000), waited: 30)
     history.started(at: time(minute: 1000), waited: 70)
     history.ended(at: time(minute: 1001), isCompleted: true, ran: 500)
@@ -24,7 +24,7 @@ struct JobHistoryTests {
 
   @Test("forgets what is an hour old, and tells nothing that is yet to come")
   func forgets() {
-    var history = JobHistory()
+    var history = HourlyJobStatistics()
     for minute in 1000..<1100 { history.ended(at: time(minute: minute), isCompleted: true, ran: 1) }
     #expect(history.lastHour(time(minute: 1099)).map(\.minute) == Array(1040..<1100))
     #expect(history.lastHour(time(minute: 1099)).allSatisfy { $0.completed == 1 })
@@ -36,7 +36,7 @@ struct JobHistoryTests {
 
   @Test("comes over the wire as it was")
   func wire() throws {
-    var history = JobHistory()
+    var history = HourlyJobStatistics()
     history.started(at: time(minute: 5), waited: 7)
     history.ended(at: time(minute: 5), isCompleted: false, ran: 8)
     let minutes = history.lastHour(time(minute: 5))

@@ -33,7 +33,7 @@ public struct JobMinute: Hashable, Sendable {
 
 /// A node's job statistics for the last hour, in constant memory. They are lost on restart.
 /// Unrelated to the history of a single job, which is a list of `JobEvent`.
-struct JobHistory: Sendable {
+struct HourlyJobStatistics: Sendable {
   /// The number of minutes kept, including the current one.
   static let minutes = 60
 
@@ -109,8 +109,8 @@ extension RunnerRegistry {
     } else {
       answers = await router.askAll([node] + view.ownership.peers) { try await $0.history() }
     }
-    let last = JobHistory.minute(of: now)
-    var minutes = (last - JobHistory.minutes + 1...last).map { JobMinute($0) }
+    let last = HourlyJobStatistics.minute(of: now)
+    var minutes = (last - HourlyJobStatistics.minutes + 1...last).map { JobMinute($0) }
     for minute in answers.values.joined() {
       // The clock of another node may be a minute ahead.
       let index = min(minute.minute, last) - minutes[0].minute
