@@ -27,6 +27,7 @@ from selenium.webdriver.common.keys import Keys
 
 url, pid, key, *rest = sys.argv[1:]
 PATIENCE_SECONDS = 60
+NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 
 
 class Element:
@@ -64,6 +65,19 @@ class Page:
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
 
+    def load(self):
+        """Loads the page again as long as Chromium cancels requests because another test has made or removed a network."""
+
+        def is_whole():
+            self.browser.get(url)
+            messages = self.complaints()
+            if any(NETWORK_CHANGED in message for message in messages):
+                return False
+            assert not messages, messages
+            return True
+
+        self.until("a page that loads", is_whole)
+
     def go(self, route):
         self.browser.execute_script("location.hash = arguments[0]", route)
 
@@ -76,7 +90,7 @@ class Page:
             except (NoSuchElementException, StaleElementReferenceException):
                 pass
             if time.monotonic() > deadline:
-                raise AssertionError(f"{what} does not come; the page shows:\n{self.text()}")
+                raise AssertionError(f"{what} does not come; the page shows:\n{self.text()}\n{self.complaints()}")
             time.sleep(0.05)
 
     def text(self):
@@ -118,9 +132,13 @@ class Page:
             control.clear()
             control.send_keys(text)
 
+    def complaints(self):
+        """The console's errors and warnings since the last call."""
+        return [entry["message"] for entry in self.browser.get_log("browser") if entry["level"] in ("SEVERE", "WARNING")]
+
     def has_no_errors(self):
         """Neither scripts nor the policy complain."""
-        messages = [entry for entry in self.browser.get_log("browser") if entry["level"] in ("SEVERE", "WARNING")]
+        messages = [message for message in self.complaints() if NETWORK_CHANGED not in message]
         assert not messages, messages
 
 
@@ -138,7 +156,7 @@ def echo(name):
 
 
 def logs_in(page):
-    page.browser.get(url)
+    page.load()
     page.sees("Log in")
     page.find("//input[@name='key']").send_keys("wrong" + Keys.ENTER)
     page.sees("Unauthorized")
