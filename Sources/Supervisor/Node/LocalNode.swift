@@ -171,10 +171,11 @@ actor LocalNode {
     acquisitionEnds.resumeAll()
   }
 
-  /// Waits until a runner is not being acquired; with `nil`, until none is.
-  func waitForAcquisition(of name: RunnerName? = nil) async {
-    await acquisitionEnds.waitUnlessCancelled(while: { name.map(acquiring.contains) ?? !acquiring.isEmpty })
-  }
+  /// Waits until a runner is not being acquired, even if the task is cancelled.
+  func waitForAcquisition(of name: RunnerName) async { await acquisitionEnds.wait(while: { acquiring.contains(name) }) }
+
+  /// Waits until no runner is being acquired, or the task is cancelled.
+  func waitForAcquisitions() async { await acquisitionEnds.waitUnlessCancelled(while: { !acquiring.isEmpty }) }
 
   /// Keeps placement from hosting a runner again until `endRemoval`.
   /// - Returns: `false` if another call is already removing it.

@@ -211,7 +211,7 @@ actor RunnerHosting: NodeActor {
 
   /// Gives every queue of this node to another.
   func moveAll() async throws(SupervisorError) {
-    await local.waitForAcquisition()
+    await local.waitForAcquisitions()
     let queues = Set(view.ownership.claims.values.filter { $0.owner == node.member }.map(\.queueName))
     try await withEach(Array(queues)) { (queue) async throws(SupervisorError) in
       guard let target = self.view.ownership.place(queue, besides: self.node) else {
