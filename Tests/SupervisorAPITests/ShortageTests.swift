@@ -163,9 +163,11 @@ struct ShortageTests {
       // Its directory takes no block of this disk, its payload does.
       try await node.start(job("j", "echo ran"))
       try await node.expect("j", becomes: "queued")
-      #expect(try await eventually { try await node.call("job.status", ["j"])["on_hold"] != nil })
-      let status = try await node.call("job.status", ["j"])
-      #expect(status["on_hold"]?.stringValue?.contains("ENOSPC") == true, "\(status.text)")
+      // While the runner tries the job again, the job is not on hold.
+      let isOnHold = try await eventually {
+        try await node.call("job.status", ["j"])["on_hold"]?.stringValue?.contains("ENOSPC") == true
+      }
+      #expect(isOnHold)
       #expect(try await node.exchange("GET", "/ready").text == "ready; queues on hold: 1 (ENOSPC)\n")
       let metrics = try await node.exchange("GET", "/metrics").text
       #expect(metrics.contains("hero_queues_on_hold{reason=\"ENOSPC\"} 1\n"))
