@@ -6,7 +6,7 @@ struct TimeSpan: ExpressibleByArgument, Sendable {
   /// Describes the accepted syntax in error messages.
   static let expectation = "a number of seconds, or numbers with d, h, m, s or ms, such as 5m or 1h30m"
 
-  /// Beyond any date, and small enough for milliseconds in an integer.
+  /// The largest accepted duration, about 31,700 years. Its milliseconds still fit in an `Int64`.
   private static let maximumSeconds = 1e12
 
   let seconds: Double

@@ -18,6 +18,6 @@ public struct Retention: Sendable {
     self.interval = interval
   }
 
-  /// Deletes nothing. The interval is far longer than any export or import.
+  /// A policy that deletes nothing, for stores that are opened only to export or import jobs.
   public static let keepingAll = Retention(days: 0, maximumJobs: .max, events: .max, interval: .seconds(365 * 86400))
 }

@@ -5,7 +5,8 @@ import Logging
 ///
 /// Writes can stall on another session's lock (VACUUM FULL, a manual migration), a lost standby, a frozen server or a
 /// full disk. The store keeps the blocked session: an abandoned one would go on waiting on the server, and replacements
-/// would pile up. Callers get an error within seconds, while essential steps keep waiting.
+/// would pile up. Callers get an error within seconds. Steps that must not be lost (`PendingStep.isEssential`) keep
+/// waiting.
 final class StallDetector {
   /// Called when pending steps have had no response for `ConnectionPool.timeout`.
   var onTimeout: () -> Void = {}
@@ -95,7 +96,7 @@ final class StallDetector {
       // Pending steps may need more space than the probe, so let their commit end the stall.
       case .success: break
       case .failure(let error) where error.isLockTimeout || error.isOutage || error.isShortage: break
-      // The database does not support such locks.
+      // Any other error is an answer, and is not a reason for a stall that the probe can detect.
       case .failure: return answered()
       }
       try? await context.loop.sleep(for: .milliseconds(500))

@@ -18,7 +18,7 @@ actor EventWatches {
 
   /// One long poll and its waiters.
   private struct Watch {
-    /// The encoded request, as in `joinable`.
+    /// The encoded request: this watch's key in `joinable`.
     let key: [UInt8]
     /// No matching event lies before these positions.
     var positions: ClusterCursor
@@ -33,7 +33,8 @@ actor EventWatches {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var watches: [UInt64: Watch] = [:]
   private var lastWatchID: UInt64 = 0
-  /// The watches that callers may join, keyed by the encoded request so that caller IDs compare by bytes.
+  /// The ID of the latest watch for each request. The key is the encoded request, because `String` would treat two
+  /// different Unicode spellings of a `caller_id` filter as equal.
   private var joinable: [[UInt8]: UInt64] = [:]
 
   init(on loop: EventLoop) { self.loop = loop }

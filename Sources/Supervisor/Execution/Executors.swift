@@ -35,7 +35,7 @@ public struct ProcessExecutor: Sendable {
     self.configuration = configuration
     wrapper = try Self.resolveProgram(configuration.wrapper, in: searchPath, for: configuration.name)
     let isRoot = geteuid() == 0
-    // Without capabilities root would still own the system's files.
+    // A sandbox drops root's capabilities, but uid 0 could still write the files it owns, so default to `nobody`.
     let user = configuration.user ?? (isRoot && configuration.sandbox != nil ? "nobody" : nil)
     account = if let user { try Self.account(of: user, for: configuration.name) } else { nil }
     guard let settings = configuration.sandbox else {
@@ -113,7 +113,7 @@ public struct ProcessExecutor: Sendable {
   /// - Parameters:
   ///   - environment: the job's variables, as `NAME=value`.
   ///   - wrapperEnvironment: the wrapper's variables, which must contain nothing that the job chose.
-  ///   - groupBoundsProcesses: whether its control group has a bound for its processes.
+  ///   - groupBoundsProcesses: whether the job's control group limits its number of processes.
   func order(
     for job: Job, payloadFile: String?, environment: [String], wrapperEnvironment: () -> [String],
     by launcher: Launcher,
@@ -123,7 +123,8 @@ public struct ProcessExecutor: Sendable {
     if let account, runsAsOtherUser { order.identity = (account.uid, account.gid) }
     order.forbidsNewPrivileges = isSandboxed || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
     order.limits = configuration.limits
-    // For the node's own user, `RLIMIT_NPROC` would count the node and all the user's other processes; root is exempt.
+    // Without a cgroup limit, fall back to `RLIMIT_NPROC`. It counts all processes of a user, so skip it for a job that
+    // runs unsandboxed as the node's user: the node and that user's other programs would use up the job's limit.
     if !groupBoundsProcesses, runsAsOtherUser || isSandboxed {
       order.limits.processes = order.limits.processes ?? ResourceLimits.defaultProcesses
     }

@@ -1,11 +1,11 @@
 import EventLoop
 import Glibc
 
-/// The program that stands between a node and each of its jobs (`Sources/CLauncher`): it gives up the node's rights,
-/// sets limits, starts the job's command with the job's environment, and ends when nothing of the job is left.
+/// The helper program through which a node starts each job (`Sources/CLauncher`). It drops privileges, sets resource
+/// limits, runs the job's command with the job's environment, and exits once all of the job's processes have exited.
 ///
-/// It is opened once, and executed by its descriptor, so that a node goes on with its own launcher when another version
-/// is installed in its place.
+/// The file is opened once and executed by its descriptor, so a running node keeps its matching launcher when an
+/// upgrade replaces the file.
 public final class Launcher: Sendable {
   /// The name of the executable, which is installed beside the node's binary.
   public static let fileName = "hero-launcher"
@@ -39,7 +39,7 @@ public final class Launcher: Sendable {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { throw refusal("\(UVError(errno: errno, operation: "make a pipe"))") }
     defer { for end in ends { close(end) } }
-    // High numbers: see `ChildProcess.Options.inherited`.
+    // Use high descriptor numbers, so that the child's descriptors 3, 4, … do not overwrite them during the spawn.
     program = Self.duplicate(file)
     livenessPipe = (Self.duplicate(ends[0]), Self.duplicate(ends[1]))
     guard program >= 0 && livenessPipe.read >= 0 && livenessPipe.write >= 0 else {
@@ -64,10 +64,10 @@ public final class Launcher: Sendable {
 
   /// Returns the options that spawn the launcher for a job.
   /// - Parameters:
-  ///   - order: a memory file with a `LaunchOrder`, which `LaunchReport` is read from after the end.
-  ///   - id: shown in the list of processes.
-  ///   - directory: where the job starts.
-  ///   - group: the control group that it starts in.
+  ///   - order: a memory file that holds the `LaunchOrder`. The launcher writes its `LaunchReport` to the same file.
+  ///   - id: the job's ID, which ps(1) shows in the launcher's command line.
+  ///   - directory: the job's working directory.
+  ///   - group: the job's control group.
   ///   - execPipe: the pipe that closes when the job's command starts or fails to start.
   func options(
     order: MemoryFile, id: JobID, directory: String, stdin: ChildProcess.Stream, group: ControlGroups.Group?,

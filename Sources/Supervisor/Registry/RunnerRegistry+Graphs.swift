@@ -5,7 +5,7 @@ extension RunnerRegistry {
   private static var maximumLookups: Int { 1000 }
   private static var lookupTimeout: Duration { .seconds(2) }
 
-  /// Refuses a job that would wait for ever.
+  /// Refuses a job that is in a dependency cycle or depends on one.
   func refuseCycle(_ job: Job) async throws(SupervisorError) {
     if await !blockedByCycle([job]).isEmpty { throw Self.cycleError }
   }
@@ -14,7 +14,8 @@ extension RunnerRegistry {
     .invalidJob(field: "after", reason: "the job would wait for itself through a dependency cycle")
   }
 
-  /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one.
+  /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one. The search stops
+  /// at `maximumLookups` or `lookupTimeout`, so it can miss a cycle through existing jobs.
   func blockedByCycle(_ jobs: [Job]) async -> Set<JobID> {
     var after: [JobID: [JobID]] = [:]
     for job in jobs { if let ids = job.options?.after, !ids.isEmpty { after[job.id] = ids } }

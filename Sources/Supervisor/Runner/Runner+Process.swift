@@ -6,7 +6,8 @@ import Logging
 // One process job on one runner: recorded as running, started, watched, and recorded as ended.
 
 extension Runner {
-  /// A child that lives longer than this is recorded with its pid; before that, its environment is enough to find it.
+  /// How long a child must live before its PID is stored, which saves short jobs a write. After a crash of the node, a
+  /// child without a stored PID is found by its environment variables.
   private static var timeUntilRecorded: Duration { .milliseconds(50) }
 
   func execute(_ ticket: Backlog.Ticket, by executor: ProcessExecutor) async throws(NotExecuted) {
@@ -191,7 +192,7 @@ extension Runner {
       let record = try await putBack(id)
       // The runner was removed while the job was outside the backlog, so the removal missed it.
       if let removalReason { return await finish(id, .failed, removalReason) }
-      // Stopped meanwhile; a node that stops leaves it queued.
+      // A stop request arrived during the failed start. If it came from the node's shutdown, the job stays queued.
       if let reason = running[id]?.stopReason, !requeuesOnStop { return await end(record, .stopped(reason), of: nil) }
       throw .waits(cause, reason: "\(error)")
     }

@@ -52,6 +52,7 @@ public actor Runner: QueueConsumer {
   private var writes = 0
   /// For each unique key with creations in flight, a promise that resolves when the last one has finished.
   private var lastCreationByKey: [ExactText: Promise<Void>] = [:]
+  /// Called when `activity` may have changed; see `observe`.
   private var observer: (@Sendable () -> Void)?
   /// Counts the jobs that have ended since this node began to host the runner.
   private var ended = EndedJobs()
@@ -144,12 +145,13 @@ public actor Runner: QueueConsumer {
   func process(of id: JobID) -> JobProcess? { running[id]?.process }
 
   /// Tells a running job to end.
-  /// - Returns: `false` if the job is not running here or has already ended by itself.
+  /// - Returns: `false` if the job is not running here, has already ended, or its remote worker's lease is over.
   @discardableResult
   func end(_ id: JobID, reason: String) async -> Bool {
     guard let job = running[id], !job.isEnding else { return false }
     if let lease = job.lease {
-      // The lease has already ended and a retry may follow, so the caller has to fail the job in the store.
+      // A remote worker has the job. If its lease is over, there is nothing to stop here; the job may be retried, so
+      // the caller has to fail it in the store.
       if await lease.hasEnded { return false }
       running[id]?.stoppedBy = job.stoppedBy ?? ClusterSystem.origin
       if requeuesOnStop { await lease.detach() } else { await lease.stop(reason) }
@@ -182,8 +184,8 @@ public actor Runner: QueueConsumer {
     state = .stopped
   }
 
-  /// The node is stopping: waits for the running jobs until the deadline, then kills the rest and queues them again as
-  /// `onNodeLoss` says.
+  /// Waits up to `time` for the running jobs during the node's shutdown, then kills the rest. The runner's
+  /// `onNodeLoss` setting decides whether they are queued again or fail.
   func drain(for time: Duration) async {
     let deadline = Task(executorPreference: context.loop) { [loop = context.loop] in
       try? await loop.sleep(for: time)
@@ -303,6 +305,7 @@ public actor Runner: QueueConsumer {
         await context.gate.failed(queue, id, cause, reason, pause: pause)
       case .runsElsewhere: await queue.occupy(id, of: ticket.runner)
       }
+      // The job did not start, so if it was the trial of a queue on hold, that trial ends without a result.
       await context.gate.idle(queue, id)
     }
     if running.isEmpty { changes.resumeAll() }
@@ -331,7 +334,7 @@ public actor Runner: QueueConsumer {
     do {
       let record = try await context.store.transition(ticket.id, .start(at: .now, lease: lease))
       context.measurements.started(record)
-      // The jobs behind this one can be transferred now.
+      // A transfer of this runner's backlog may be waiting for this start to be stored.
       observer?()
       return record
     } catch .unavailable(let reason, let milliseconds) {
