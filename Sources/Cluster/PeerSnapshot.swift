@@ -36,6 +36,6 @@ struct PeerSnapshot: Hashable, Sendable {
   /// Replaces the file atomically. Blocking.
   func write(to path: String) throws(UVError) {
     let text = "incarnation \(incarnation.rawValue)\n" + peers.map { "peer \($0)\n" }.joined()
-    try DurableFile.replace(path, with: Array(text.utf8))
+    try DurableFile.write(Array(text.utf8), to: path)
   }
 }

@@ -36,7 +36,7 @@ struct RecordFile: Sendable {
   /// Replaces the file atomically and durably. Blocking.
   func write(_ records: [Record]) throws(UVError) {
     let bytes = Self.head + Record.encoded(records)
-    try DurableFile.replace(path, with: bytes + SHA256.digest(bytes))
+    try DurableFile.write(bytes + SHA256.digest(bytes), to: path)
   }
 
   private func contents() throws(RecordsUnreadable) -> [UInt8]? {

@@ -1,4 +1,5 @@
 import Configuration
+import EventLoop
 import Glibc
 import TLS
 import Terminal
@@ -104,8 +105,8 @@ struct AuthorityDirectory {
   }
 
   private func write(_ bytes: [UInt8], to path: String, mode: mode_t, replaces: Bool) throws(CommandFailure) {
-    do throws(FileBytes.Failure) { try AtomicFile.write(bytes, to: path, mode: mode, replaces: replaces) } catch {
-      throw .failed("cannot write \(path): \(error.reason)")
+    do throws(UVError) { try DurableFile.write(bytes, to: path, mode: mode, replaces: replaces) } catch {
+      throw .failed("cannot write \(path): \(errorText(-error.code))")
     }
   }
 

@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import Glibc
 
@@ -28,7 +29,7 @@ package enum AdminSecretFile {
 
 /// A file of random bits in hexadecimal, readable by its owner only.
 package enum SecretFile {
-  /// Returns the file's secret, creating the file atomically (fsync, then rename) if it is missing.
+  /// Returns the file's secret, creating the file durably if it is missing.
   /// - Parameter bytes: the number of random bytes in a new secret.
   /// - Throws: on an I/O error, or if the file is empty or writable by other users.
   package static func loadOrCreate(_ path: String, bytes: Int) throws(FileBytes.Failure) -> Secret {
@@ -46,18 +47,8 @@ package enum SecretFile {
     }
 
     let secret = [UInt8].random(count: bytes).hexadecimal
-    let temporaryPath = "\(path).new"
-    unlink(temporaryPath)
-    let descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw FileBytes.Failure(path: temporaryPath, code: errno) }
-    let line = Array("\(secret)\n".utf8)
-    let isWritten = write(descriptor, line, line.count) == line.count && fsync(descriptor) == 0
-    let code = errno
-    close(descriptor)
-    guard isWritten, rename(temporaryPath, path) == 0 else {
-      let reason = isWritten ? errno : code
-      unlink(temporaryPath)
-      throw FileBytes.Failure(path: path, code: reason)
+    do throws(UVError) { try DurableFile.write(Array("\(secret)\n".utf8), to: path) } catch {
+      throw FileBytes.Failure(path: path, code: -error.code)
     }
     return Secret(secret)
   }
