@@ -48,9 +48,9 @@ struct JobTally: Equatable {
   var changed = 0
   var refused = 0
 
-  /// Returns the summary line, or `nil` for a single job, whose own line is enough.
+  /// Returns the summary line, or `nil` for a single job that has a line of its own.
   func summary(_ action: JobAction) -> String? {
-    guard total != 1 else { return nil }
+    guard total != 1 else { return changed == 1 ? "the matching job had changed meanwhile, and stays as it is" : nil }
     guard total > 0 else { return "no job matches" }
     let count = done == total ? counted(total, "job") : "\(done) of \(counted(total, "job"))"
     let rest = changed > 0 ? "; \(changed) had changed meanwhile, and stay as they are" : ""

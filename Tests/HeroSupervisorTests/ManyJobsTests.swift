@@ -46,6 +46,15 @@ struct ManyJobsTests {
     await node.stop()
   }
 
+  @Test("say so if the only matching job has changed meanwhile")
+  func onlyJobChanged() async throws {
+    let node = try await node(["queued": 1], refusing: ["queued-1": .notFound("job", "queued-1")])
+    let stop = try await CommandLineTool.run("job", "stop", "--status", "queued", "--all", "--endpoint", node.endpoint)
+    #expect(stop.status == 0 && stop.output == "")
+    #expect(stop.error == "the matching job had changed meanwhile, and stays as it is\n")
+    await node.stop()
+  }
+
   @Test("show what would be done, and do nothing")
   func dryRun() async throws {
     let node = try await node(["failed": 1, "timeout": 1])
