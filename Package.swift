@@ -243,7 +243,8 @@ let package = Package(
       swiftSettings: swift),
     .testTarget(name: "TerminalTests", dependencies: ["JSONRPC", "Terminal"], swiftSettings: swift),
     .testTarget(
-      name: "ConfigurationTests", dependencies: ["Configuration", "TLSFixtures", "TestKit"], swiftSettings: swift),
+      name: "ConfigurationTests", dependencies: ["Configuration", "EventLoop", "TLSFixtures", "TestKit"],
+      swiftSettings: swift),
     .testTarget(
       name: "HeroSupervisorTests",
       dependencies: [

@@ -95,7 +95,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
         throw Failure(reason: "cannot read \(path): \(error.reason)")
       }
       guard let text = String(validating: file.bytes, as: UTF8.self) else {
-        throw Failure(reason: "\(path) is not UTF-8 text")
+        throw Failure(reason: "\(path) is not UTF-8 text", isMissing: false)
       }
       // A byte order mark is invisible in an editor but would become part of the first secret.
       guard !file.bytes.beginsWithByteOrderMark else {

@@ -1,3 +1,4 @@
+import EventLoop
 import Glibc
 import JSONRPC
 import TestKit
@@ -60,6 +61,18 @@ struct SecretTests {
     }
     loader.missingSecrets = .areWarnings
     #expect(try loader.load().warnings.map { "\($0.path): \($0.message)" } == expected)
+  }
+
+  @Test("in a file that is not UTF-8 is an error even where a missing file is only a warning")
+  func binaryFile() throws {
+    let directory = TemporaryDirectory()
+    try DurableFile.write([0xFF] + Self.word.utf8, to: "\(directory.path)/key")
+    let file = directory.write(#"{"auth": {"admin_secrets": ["file:key"]}}"#, to: "c.json")
+    var loader = ConfigurationLoader(file: file, environment: [:])
+    loader.missingSecrets = .areWarnings
+    #expect { try loader.load() } throws: { error in
+      (error as? ConfigurationError)?.problems.map(\.message) == ["\(directory.path)/key is not UTF-8 text"]
+    }
   }
 
   @Test("in a file that begins with a byte order mark is refused, with the reason")
