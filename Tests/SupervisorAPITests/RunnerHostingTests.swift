@@ -112,19 +112,50 @@ struct RunnerHostingTests {
       let (registry, name) = (node.registry, RunnerName(trusted: "s"))
       await registry.placement.open(at: nil)
       await registry.placement.stop()
-      // Both begin in the same iteration of the loop, the one with the lower epoch second.
-      await Task(executorPreference: node.loop) {
-        let hosts = [UInt64(3), 2].map { epoch in
-          Task(executorPreference: node.loop) {
-            try? await registry.hosting.host([
-              RegisteredRunner(name: name, queue: QueueName(trusted: "s"), epoch: epoch)
-            ])
-          }
-        }
-        for host in hosts { await host.value }
-      }.value
+      let host: @Sendable (UInt64) async -> Void = { epoch in
+        try? await registry.hosting.host([RegisteredRunner(name: name, queue: QueueName(trusted: "s"), epoch: epoch)])
+      }
+      try await inOneIteration(of: node.loop, { await host(3) }, { await host(2) })
       #expect(registry.view.claim(of: name)?.epoch == 3)
       #expect(try await node.store.registeredRunners().first { $0.name == name }?.epoch == 3)
     }
+  }
+
+  @Test func `a removal outranks a claim that arrives while it is being stored`() async throws {
+    try await TestNode.run { node async throws in
+      let (registry, name, queue) = (node.registry, RunnerName(trusted: "s"), QueueName(trusted: "s"))
+      try await registry.register(name, queue: queue)
+      await registry.placement.stop()
+      let adoption = RunnerClaim(RegisteredRunner(name: name, queue: queue, epoch: 5), owner: NodeName(trusted: "n2"))
+      try await inOneIteration(
+        of: node.loop, { try await registry.hosting.remove(name) }, { registry.view.learn(adoption) })
+      #expect(registry.view.claim(of: name) == nil && registry.view.ownership.nextEpoch(name) == 7)
+    }
+  }
+
+  @Test func `a drain does not overlook a runner that is arriving`() async throws {
+    var options = TestNode.Options()
+    options.runners = []
+    try await TestNode.run(options) { node async throws in
+      let hosting = node.registry.hosting
+      let entry = RegisteredRunner(name: RunnerName(trusted: "s"), queue: QueueName(trusted: "s"), epoch: 1)
+      // The node is alone, so the drain fails if it sees the runner.
+      await #expect(throws: SupervisorError.nodeUnavailable(nil, "there is no other node that could take the queue s"))
+      {
+        try await inOneIteration(of: node.loop, { try await hosting.host([entry]) }, { try await hosting.moveAll() })
+      }
+    }
+  }
+
+  /// Begins `second` on the loop as soon as `first` has suspended, and waits for both.
+  private func inOneIteration(
+    of loop: EventLoop, _ first: @escaping @Sendable () async throws -> Void,
+    _ second: @escaping @Sendable () async throws -> Void
+  ) async throws {
+    try await Task(executorPreference: loop) {
+      for task in [first, second].map({ body in Task(executorPreference: loop) { try await body() } }) {
+        try await task.value
+      }
+    }.value
   }
 }
