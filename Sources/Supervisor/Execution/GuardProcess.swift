@@ -13,6 +13,7 @@ public enum GuardProcess {
   /// Input lines: `+PID` (a job's launcher started), `-PID` (it ended), `=MILLISECONDS` (sets or replaces a deadline,
   /// by `nowMilliseconds`, at which all jobs are killed even if the node is suspended by SIGSTOP), and `=` (clears it).
   public static func run(instance: String) {
+    let node = getppid()
     setsid()
     // Raise the priority so that jobs die promptly on an overloaded machine. This fails harmlessly unless root.
     setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
@@ -28,7 +29,8 @@ public enum GuardProcess {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
-          Orphans.kill(instance: instance, launchers: launchers)
+          // The node may have stalled between spawning a launcher and reporting it.
+          Orphans.kill(instance: instance, launchers: launchers.union(ProcessTable.children(of: node)))
           killDeadline = nil
           continue
         }

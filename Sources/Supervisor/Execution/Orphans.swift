@@ -24,7 +24,7 @@ public enum Orphans {
     return kill(instance: instance, launchers: Set(living.map(\.pid)), hadJobs: hadJobs)
   }
 
-  /// - Parameter launchers: the last known launcher PIDs of this instance.
+  /// - Parameter launchers: the PIDs that may be launchers of this instance; other processes among them are ignored.
   @discardableResult
   static func kill(instance: String, launchers: Set<Int32>, hadJobs: Bool = true) -> Int {
     var living = launchers.filter { ProcessTable.name(of: $0) == Launcher.fileName }.compactMap(ProcessTable.entry)

@@ -36,10 +36,11 @@ public enum ProcessTable {
     return bytes.split(separator: 0).contains { $0.elementsEqual(assignment.utf8) }
   }
 
-  /// The children of this process, including zombies.
-  static func children() -> [Int32] {
-    KernelFiles.directories(in: "/proc/self/task").flatMap { task in
-      (KernelFiles.read("/proc/self/task/\(task)/children", limit: 1 << 20) ?? []).split(separator: 0x20)
+  /// The children of a process, including zombies; of this process if `pid` is `nil`.
+  static func children(of pid: Int32? = nil) -> [Int32] {
+    let tasks = "/proc/\(pid.map(String.init) ?? "self")/task"
+    return KernelFiles.directories(in: tasks).flatMap { task in
+      (KernelFiles.read("\(tasks)/\(task)/children", limit: 1 << 20) ?? []).split(separator: 0x20)
         .compactMap { Int32(String(decoding: $0, as: UTF8.self)) }
     }
   }
