@@ -319,7 +319,9 @@ struct SharedStoreTests {
       let found = try beats(scene)
       let successor = try #require(found.keys.first { $0 != "n2" })
       #expect(result == ["success": .string("\(successor)\n")])
-      #expect(found["n2"]!.last <= found[successor]!.first, "\(found)")
+      // The peers' logs tell a lease that was ended early from a guard that was late.
+      let logs = await [scene.log("n1"), scene.log("n3")].joined()
+      #expect(found["n2"]!.last <= found[successor]!.first, "\(found)\n\(logs)")
       let page = try await scene.call("n1", "jobs.query", ["params": ["runner": "r"]])
       #expect(page["jobs"]?[0]?["attempt"] == 2)
       try await scene.agree(names)
