@@ -190,7 +190,6 @@ struct RetentionSweeperTests {
       try await fixture.crashed { path in
         clocks.jump(hours: 240, boot: true)
         let again = try await fixture.open(options(days: 1), path: path)
-        #expect(await eventually { await !again.isRetaining })
         #expect(try await ids(again) == Array(0..<10))
         clocks.pass(hours: 25)
         await again.requestSweep()
@@ -226,7 +225,6 @@ struct RetentionSweeperTests {
       var options = options(days: 1)
       options.retention.interval = .milliseconds(5)
       let store = try await fixture.open(options)
-      #expect(await eventually { await !store.isRetaining })
       try await store.make(.sample("0"), .completed)
       try await store.make(.sample("1"), .queued)
       clocks.pass(hours: 25)

@@ -2,6 +2,8 @@ import EventLoop
 import Foundation
 import Logging
 import Supervisor
+import TestKit
+import Testing
 
 @testable import SQLiteJobStore
 
@@ -37,11 +39,13 @@ final class StoreFixture: Sendable {
     return try result.get()
   }
 
+  /// Returns after the first retention pass, whose reads and checkpoint would otherwise race with the test.
   func open(_ options: SQLiteJobStore.Options = .keepingAll, path: String? = nil) async throws -> SQLiteJobStore {
     let store = try await SQLiteJobStore.open(
       path: path ?? self.path, loop: loop, options: options,
       logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     await stores.add(store)
+    #expect(await eventually { await !store.isRetaining })
     return store
   }
 
