@@ -20,7 +20,7 @@ struct StepStatements {
   private var spawns: [(step: PendingStep, process: ProcessIdentity, at: Timestamp)] = []
   // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
   private var requeues: [(step: PendingStep, at: Timestamp, undone: Int64, notBefore: Timestamp?)] = []
-  private var hurries: [(step: PendingStep, at: Timestamp)] = []
+  private var delayEnds: [(step: PendingStep, at: Timestamp)] = []
   private var finishes: [(step: PendingStep, status: JobStatus, result: JobResult, output: JobOutput?, at: Timestamp)] =
     []
   private var deletions: [PendingStep] = []
@@ -38,7 +38,7 @@ struct StepStatements {
       case .transition(.requeue(let at, _)): requeues.append((step, at, 0, nil))
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
       case .transition(.retryAfterBackoff(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
-      case .transition(.hurry(let at)): hurries.append((step, at))
+      case .transition(.endDelay(let at)): delayEnds.append((step, at))
       case .transition(.finish(let status, let result, let output, let at)):
         finishes.append((step, status, result, output, at))
       case .delete: deletions.append(step)
@@ -60,7 +60,7 @@ struct StepStatements {
     if !finishes.isEmpty { all.append(finish) }
     if finishes.contains(where: { $0.output?.replacesPieces == true }) { all.append(deletePieces) }
     if !requeues.isEmpty { all.append(requeue) }
-    if !hurries.isEmpty { all.append(hurry) }
+    if !delayEnds.isEmpty { all.append(endDelay) }
     if !starts.isEmpty { all.append(start) }
     if !spawns.isEmpty { all.append(spawned) }
     if !deletions.isEmpty { all.append(deletion) }
@@ -264,17 +264,17 @@ struct StepStatements {
   }
 
   /// Cancels the delay of queued jobs.
-  private var hurry: Statement {
+  private var endDelay: Statement {
     Statement(
-      name: "hurry",
+      name: "endDelay",
       sql: """
         UPDATE hero_jobs AS j SET not_before = NULL, updated_at = \(at), step = x.step
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[]) AS x(id, step, at)
         WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
-        .int(writer.session), Self.ids(hurries.map(\.step)), Self.tokens(hurries.map(\.step)),
-        Self.times(hurries.map(\.at)),
+        .int(writer.session), Self.ids(delayEnds.map(\.step)), Self.tokens(delayEnds.map(\.step)),
+        Self.times(delayEnds.map(\.at)),
       ])
   }
 
@@ -360,7 +360,7 @@ struct StepStatements {
   private var logged: [PendingStep] {
     steps.filter { step in
       switch step.kind {
-      case .transition(.spawned), .transition(.hurry), .delete: false
+      case .transition(.spawned), .transition(.endDelay), .delete: false
       default: true
       }
     }

@@ -11,7 +11,7 @@ extension StoreCheck {
     ("requeue", .requeue(at: .at(10)), [.running]),
     ("put back", .putBack(at: .at(10)), [.running]),
     ("again", .retryAfterBackoff("exit status 1", notBefore: .at(50), at: .at(10)), [.running]),
-    ("hurry", .hurry(at: .at(10)), [.queued]),
+    ("endDelay", .endDelay(at: .at(10)), [.queued]),
     ("complete", .completed(at: .at(10)), [.created, .queued, .running]),
     ("fail", .failed(at: .at(10)), [.created, .queued, .running]),
     (
@@ -59,7 +59,7 @@ extension StoreCheck {
       var store = try await under.reopen()
       #expect(try await store.record(job.id).unplaced == record)
       #expect(try await store.unfinished().first?.timing == JobTiming(options, notBefore: .at(70)))
-      _ = try await store.transition(job.id, .hurry(at: .at(1)))
+      _ = try await store.transition(job.id, .endDelay(at: .at(1)))
       #expect(try await store.record(job.id).notBefore == nil)
       _ = try await store.transition(job.id, .start(at: .at(2)))
       _ = try await store.transition(job.id, .retryAfterBackoff("exit status 3", notBefore: .at(80), at: .at(3)))

@@ -90,7 +90,7 @@ struct BacklogTests {
     let transitions: [JobTransition] = [
       .enqueue(at: .at(1)), .start(at: .at(1)), .requeue(at: .at(1)), .putBack(at: .at(1)), .retry(at: .at(1)),
       .retryAfterBackoff("it failed", notBefore: .at(2), at: .at(1)),
-      .completed(), .hurry(at: .at(1)),
+      .completed(), .endDelay(at: .at(1)),
     ]
     switch Int.random(in: 0..<14, using: &random) {
     case 0, 1: _ = try? await store.create(.queued(job))

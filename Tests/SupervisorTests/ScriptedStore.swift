@@ -69,7 +69,7 @@ actor ScriptedStore: JobStore {
       case .spawned: "spawned"
       case .requeue: "requeue"
       case .retryAfterBackoff: "again"
-      case .hurry: "hurry"
+      case .endDelay: "endDelay"
       case .retry: "retry"
       case .putBack: "put back"
       case .finish: "finish"

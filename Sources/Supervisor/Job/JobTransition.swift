@@ -13,7 +13,7 @@ public enum JobTransition: Hashable, Sendable {
   /// `running → queued`: the attempt ended with this reason, and another one follows, not before an instant.
   case retryAfterBackoff(String, notBefore: Timestamp, at: Timestamp)
   /// Still `queued`, with its delay cancelled.
-  case hurry(at: Timestamp)
+  case endDelay(at: Timestamp)
   /// A final state `→ queued`, at the end of the queue as by `enqueue`: a client requested another attempt.
   case retry(at: Timestamp, generation: UInt64 = 0)
   /// Any unfinished state `→ completed | failed | timeout`. `status` is a final one.
@@ -53,7 +53,7 @@ public enum JobTransition: Hashable, Sendable {
       next.startedAt = nil
       next.process = nil
       next.updatedAt = at
-    case .hurry(let at) where record.status == .queued:
+    case .endDelay(let at) where record.status == .queued:
       next.notBefore = nil
       next.updatedAt = at
     case .retry(let at, _) where record.status.isFinal:

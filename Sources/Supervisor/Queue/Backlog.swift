@@ -16,7 +16,7 @@ struct Backlog: Sendable {
     let runner: RunnerName
     var hasSlot = true
     /// Whether `endDelay` was called while the job was held, so that its next attempt skips the backoff.
-    var isHurried = false
+    var skipsDelay = false
   }
 
   private var ready: ReadyJobs
@@ -264,7 +264,7 @@ struct Backlog: Sendable {
   mutating func endDelay(_ ticket: Ticket) {
     // A page in flight may still have the job as delayed.
     window.noteRemoved(ticket.id)
-    held[ticket.id]?.isHurried = true
+    held[ticket.id]?.skipsDelay = true
     if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
   }
 
@@ -332,9 +332,9 @@ struct Backlog: Sendable {
   /// Forgets a held job whose result is committed or that did not start.
   mutating func drop(_ id: JobID) {
     release(id)
-    let isHurried = held.removeValue(forKey: id)?.isHurried ?? false
+    let skipsDelay = held.removeValue(forKey: id)?.skipsDelay ?? false
     ready.releaseLimits(of: id)
-    if let ticket = returning.removeValue(forKey: id) { insert(isHurried ? ticket.withoutDelay : ticket) }
+    if let ticket = returning.removeValue(forKey: id) { insert(skipsDelay ? ticket.withoutDelay : ticket) }
   }
 
   /// Returns a job that could not start, or was requeued, to its original position.

@@ -42,7 +42,7 @@ extension Runner {
     defer { endWrite() }
     try await start(id)
     do {
-      let record = try await context.store.transition(id, .hurry(at: .now))
+      let record = try await context.store.transition(id, .endDelay(at: .now))
       if let ticket = Backlog.Ticket(record) { await queue.endDelay(ticket) }
     } catch .wrongState {
       // It runs, or has ended.
