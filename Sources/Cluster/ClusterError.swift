@@ -11,7 +11,7 @@ public enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The node has too many calls under way.
   case overloaded(MemberName)
   /// The response was invalid, the node could not execute the call, or a message was too large.
-  case invalidAnswer(MemberName, reason: String)
+  case callFailed(MemberName, reason: String)
   /// The calling task was cancelled.
   case cancelled
 
@@ -22,7 +22,7 @@ public enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
       "the connection to \(node) was lost while the call was in flight; it may have been executed"
     case .timedOut(let node): "\(node) did not answer in time; the call may still be executed"
     case .overloaded(let node): "\(node) has too many calls in flight"
-    case .invalidAnswer(let node, let reason): "invalid response from \(node): \(reason)"
+    case .callFailed(let node, let reason): "the call to \(node) failed: \(reason)"
     case .cancelled: "the call was cancelled"
     }
   }

@@ -67,7 +67,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
 
   /// Creates the actor system of one node.
   /// - Parameters:
-  ///   - errors: the only error type that keeps its type across a link; others become `ClusterError.invalidAnswer`.
+  ///   - errors: the only error type that keeps its type across a link; others become `ClusterError.callFailed`.
   ///   - functions: fast paths for the local functions that peers call most often.
   ///   - sender: sends an invocation to a node and returns the response.
   public init<Failure: WireError>(
@@ -88,7 +88,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   where Act: DistributedActor, Act.ID == ActorID {
     guard id.node == node else { return nil }
     guard let actor = actors.withLock({ $0[id]?.actor }) as? Act else {
-      throw ClusterError.invalidAnswer(node, reason: "there is no \(id.kind) here")
+      throw ClusterError.callFailed(node, reason: "there is no \(id.kind) here")
     }
     return actor
   }
@@ -136,7 +136,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
     switch answer.first {
     case Outcome.value.rawValue: return answer
     case Outcome.error.rawValue: throw try decodeError(answer, id.node)
-    default: throw ClusterError.invalidAnswer(id.node, reason: String(decoding: answer.dropFirst(), as: UTF8.self))
+    default: throw ClusterError.callFailed(id.node, reason: String(decoding: answer.dropFirst(), as: UTF8.self))
     }
   }
 
@@ -148,7 +148,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
       try reader.finish()
       return value
     } catch {
-      throw ClusterError.invalidAnswer(node, reason: error.reason)
+      throw ClusterError.callFailed(node, reason: error.reason)
     }
   }
 

@@ -96,7 +96,7 @@ actor PeerLink {
   ) async throws(ClusterError) -> [UInt8] {
     guard isUsable else { throw .unreachable(name, reason: "the link is closed") }
     guard body.count < Frame.maximumMessageBytes else {
-      throw .invalidAnswer(name, reason: "a call of \(body.count) bytes is too big for a link")
+      throw .callFailed(name, reason: "a call of \(body.count) bytes is too big for a link")
     }
     if Task.isCancelled { throw .cancelled }
     let call = nextCallNumber()
@@ -203,8 +203,8 @@ actor PeerLink {
     if writer.remove(.request(call)) != nil { sendControl(.cancel, call: call) }
     switch refusal {
     case .overloaded: finish(call, .failure(.overloaded(name)))
-    case .tooBig: finish(call, .failure(.invalidAnswer(name, reason: "its answer is too big for a link")))
-    case .failed, nil: finish(call, .failure(.invalidAnswer(name, reason: "it could not carry out the call")))
+    case .tooBig: finish(call, .failure(.callFailed(name, reason: "its answer is too big for a link")))
+    case .failed, nil: finish(call, .failure(.callFailed(name, reason: "it could not carry out the call")))
     }
   }
 
