@@ -26,7 +26,7 @@ struct JobSelection: ParsableArguments {
     guard isConfirmed || Question.canBeAsked else {
       throw CommandFailure.usage(
         "filters may match many jobs, and there is no terminal to confirm on",
-        hints: ["--dry-run shows them; --all \(action.verb)s them without confirmation"])
+        hints: ["--dry-run shows them; use --all to \(action.verb) them without confirmation"])
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     guard ids.isEmpty else {

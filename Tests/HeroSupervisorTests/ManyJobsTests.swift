@@ -98,7 +98,7 @@ struct ManyJobsTests {
     let refused = try CommandLineTool(words)
     try refused.start()
     let outcome = await refused.outcome()
-    #expect(outcome.status == 2 && outcome.error.contains("--all stops them without confirmation"), "\(outcome)")
+    #expect(outcome.status == 2 && outcome.error.contains("use --all to stop them without confirmation"), "\(outcome)")
     #expect(node.calls.isEmpty)
     for (answer, status) in [("n\n", Int32(1)), ("y\n", 0)] {
       let terminal = try PseudoTerminal()
