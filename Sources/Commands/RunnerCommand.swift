@@ -83,7 +83,8 @@ struct RunnerStatusCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "status", abstract: "Show runners with their node and their numbers of jobs.",
     discussion: """
-      A narrow terminal shows fewer columns.
+      WAITS is the age of the job at the head of the queue. A narrow terminal
+      shows fewer columns.
 
       EXAMPLES
         hero-supervisor runner status
@@ -103,7 +104,7 @@ struct RunnerStatusCommand: AsyncParsableCommand {
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
     if lists.print(statuses, client) { return }
-    // WAITS is a duration, the time since `waiting_since`. Every other column shows the field of the same name.
+    // WAITS shows the time since `waiting_since`. Every other column shows the field of the same name.
     let numbers = ["EPOCH", "CONCURRENCY", "QUEUED", "WAITS", "RUNNING", "COMPLETED", "FAILED", "TIMEOUT"]
     let header = ["NAME", "QUEUE", "NODE", "STATE"] + numbers
     let rows = statuses.elements.map { status in

@@ -14,9 +14,9 @@ struct Lease: Sendable {
   private(set) var state = State.none
   /// How long other processes treat a renewal as valid.
   let length: Duration
-  /// When this process last told a peer that the lease is over. Renewals sent before then do not count: they may
-  /// already be in the database, and the peer must be able to end the lease with the `LeaseWatch.Row.beat` that it read
-  /// before asking.
+  /// When this process last confirmed to a peer that the lease is lost. The peer then ends the lease if the row still
+  /// has the `LeaseWatch.Row.beat` that it read earlier. A renewal sent before this instant may have written that very
+  /// beat, so its response must not restore the lease.
   private var declaredOver: ContinuousClock.Instant?
 
   init(length: Duration) { self.length = length }

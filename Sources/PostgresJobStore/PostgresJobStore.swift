@@ -25,7 +25,7 @@ public actor PostgresJobStore: SharedJobStore {
     public var freshURL: (@Sendable () throws -> String)?
     /// How many connections to the database there are: 3 or more.
     public var connections = 4
-    /// For how long this node may work without reaching the database.
+    /// The length of the lease. The node stops its jobs once 80 % of it has passed without a renewal.
     public var lease = Duration.seconds(15)
     /// When finished jobs and logged events are deleted.
     public var retention = Retention()
@@ -180,8 +180,8 @@ public actor PostgresJobStore: SharedJobStore {
     switch step.kind {
     case .create, .transition(.enqueue), .transition(.retry):
       if step.isForOwner {
-        // This process may have become the owner so recently that its node does not know yet.
         notifier.announce(queued: runner)
+        // This node may have claimed the runner since the caller looked up its owner, so check for the job here too.
         arrivals.checkSoon([runner])
       } else if let position = record.position {
         arrivals.assigned(position, of: runner)

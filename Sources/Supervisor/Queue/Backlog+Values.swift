@@ -16,6 +16,7 @@ extension Backlog {
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
+    /// Whether the ticket stays in memory however long the backlog is: the job has a start deadline or dependencies.
     var isResident: Bool { timing.value?.isResident ?? false }
 
     /// The ticket once its start time has come.

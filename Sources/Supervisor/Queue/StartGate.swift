@@ -92,7 +92,8 @@ public actor StartGate {
     return (held, failedStartsByCause)
   }
 
-  /// The number of queues on hold and the causes; `nil` if there are none. Omits paths, because anyone may read it.
+  /// The number of queues on hold and the causes; `nil` if there are none. It appears in the unauthenticated `/ready`
+  /// response, so it leaves out the error texts, which may contain file paths.
   public var summary: String? {
     guard !holds.isEmpty else { return nil }
     let names = Set(holds.holds.values.map(\.cause.name)).sorted().joined(separator: ", ")

@@ -192,7 +192,8 @@ public struct Firing: Hashable, Sendable {
   /// The time of the last firing with a job, if this one has none (skipped, missed, refused or only announced).
   private var formerJobTime: Int64?
 
-  /// The time of the schedule's latest job, in seconds since 1970; that of this firing if it never had one.
+  /// The scheduled time of the latest firing that created a job, in seconds since 1970. If no firing has created one
+  /// yet, this firing's time.
   public var jobTime: Int64 { formerJobTime ?? time }
 
   /// A firing that was announced, but whose job may not exist.
