@@ -34,7 +34,7 @@ public enum ForgetRefusal: Error, Hashable, Sendable {
   case unknown
   /// The member is alive or only suspected.
   case present
-  /// The record could not be written to disk, for the given reason.
+  /// The replicated record that tells all members to forget it could not be written to disk, for the given reason.
   case unwritable(String)
 }
 

@@ -10,7 +10,7 @@ extension ClusterNode {
     await pushPull?.push(MembershipState(records: records))
   }
 
-  /// How many updates, claims and records were rejected for an implausibly high counter.
+  /// How many gossiped items were rejected for an implausibly high incarnation, epoch, revision or version.
   public var refusedCounterJumps: Int {
     get async { await gossip?.membership.rejectedCounters ?? 0 }
   }
@@ -50,7 +50,10 @@ extension ClusterNode {
     get async { await gossip?.membership.isolated ?? [] }
   }
 
-  /// Publishes changes of this node's isolation, that is, of whether any peer can call it.
+  /// Tells the cluster, by a replicated record, when this node becomes isolated and when that ends.
+  ///
+  /// A node is isolated once it has had live peers but no link to any of them for `PathFaults.linkTimeout`. No peer can
+  /// call it then, but the record can still spread by gossip over UDP.
   func publishIsolation() async {
     let isIsolated = isolation.map { $0 >= PathFaults.linkTimeout } ?? false
     guard await isolatedMembers.contains(name) != isIsolated else { return }

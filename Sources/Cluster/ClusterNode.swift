@@ -12,7 +12,7 @@ public actor ClusterNode {
     case member(Member)
     /// The winning claim for a runner changed.
     case claim(RunnerClaim)
-    /// The current connectivity faults with present peers; repeated periodically while they last.
+    /// The current connectivity faults with alive or suspected peers; repeated periodically while they last.
     case faults([PathFault])
     /// This node must shut down, for the given reason.
     case mustStop(String)
@@ -30,6 +30,7 @@ public actor ClusterNode {
 
   let records: RecordKeeper?
   private let tasks: ClusterTasks
+  /// The peer snapshot as the previous run of this node left it on disk.
   private let previousRun: PeerSnapshot
   private var keyring: Keyring
   private var refusalLogThrottle = LogThrottle()
@@ -47,8 +48,8 @@ public actor ClusterNode {
   /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
   ///   - records: persists the records; if `nil`, they are kept in memory only.
-  ///   - server: executes a peer's distributed call (`ClusterSystem.carryOut`), which starts at the message's second
-  ///     byte.
+  ///   - server: executes a peer's distributed call (`ClusterSystem.carryOut`). The message's first byte is its
+  ///     `LinkChannel`; the encoded call follows.
   ///   - onEvent: called on the loop for each event.
   /// - Throws: `Keyring.InvalidKey`.
   public init(
@@ -86,7 +87,8 @@ public actor ClusterNode {
       hello, keyring, configuration.certificates, on: loop, limits: configuration.links,
       server: { [weak self] channel, message in await self?.serve(channel, message) ?? [] },
       onEvent: eventHandler { $0.handle($1) })
-    // Accepting a connection takes a loop iteration, so the hello has its real address before any peer sees it.
+    // `bind` starts listening while the hello still has the placeholder address. No peer sees that: a connection is
+    // accepted only in a later loop iteration, and by then the lines below have set the real address.
     let (bound, socket) = try bind(await links.connector)
     let address = MemberAddress(advertised(bound).description)
     hello.profile.address = address
@@ -103,7 +105,7 @@ public actor ClusterNode {
     let context = ClusterContext(
       configuration: configuration, loop: loop, logger: logger, tasks: tasks, gossip: gossip, links: links)
     makeParts(context, hello, snapshot)
-    // Catch up on records that changed since the restore above.
+    // `records` may have changed while this function was suspended after `swim.restore`, so pass them to gossip again.
     for record in await records?.records ?? [] { await gossip.perform { $0.record(record, at: $1) } }
     await gossip.start(socket)
     tasks.start(on: self) { await $0.watchLinks() }
@@ -263,7 +265,8 @@ public actor ClusterNode {
         perform { $0.linkLost(peer, at: $1) }
         monitor?.assumeIsolated { $0.connect(peer) }
       } else {
-        // Wait before redialling: the peer may have closed the link in favour of another node with this name.
+        // The link was closed deliberately. Wait before redialling: the peer may have closed it because it is linked to
+        // another node that has the same name as this one.
         monitor?.assumeIsolated { $0.connect(peer, after: .milliseconds(500)) }
       }
     case .refused(let refusal, let address): linkRefused(refusal, at: address)

@@ -44,7 +44,7 @@ public final class ClusterSystem: DistributedActorSystem, Sendable {
   public static let defaultLimit = Duration.seconds(10)
   /// The timeout of the current task's remote calls; `nil` waits as long as the link stays open.
   @TaskLocal public static var limit: Duration? = ClusterSystem.defaultLimit
-  /// The name of the caller on whose behalf the current task acts. Remote calls propagate it.
+  /// The name of the API key on whose behalf the current task acts, for job events. Remote calls propagate it.
   @TaskLocal public static var origin: String?
 
   /// This node.

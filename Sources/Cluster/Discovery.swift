@@ -61,8 +61,10 @@ actor Discovery {
     return others > 0
   }
 
-  /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it. Otherwise
-  /// resolves the seeds periodically for gossip: a seed that is not a member may belong to another partition.
+  /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it.
+  ///
+  /// While the node has peers, this only refreshes the seed addresses. Gossip keeps contacting any seed that is not a
+  /// live member, because that seed may be on the other side of a network partition.
   private func searchInBackground() async {
     for round in 1... {
       if await !node.peers().isEmpty { failures = JoinFailures() }
@@ -99,17 +101,21 @@ actor Discovery {
     var hasFound = false
     /// Whether the round timed out or was cancelled before all results were in.
     var isCutShort = false
-    /// `loopbackOfSeed` is the seed's index if the failed address is a loopback address of a seed.
+    /// The failed lookups and push-pulls. `loopbackOfSeed` is the index of the seed that resolved to the failed
+    /// address, if that is a loopback address; otherwise `nil`.
     var failures: [(reason: String, loopbackOfSeed: Int?)] = []
     /// The indices of seeds that resolve to this node itself.
     var ownSeeds: Set<Int> = []
 
-    /// The failure messages, except for loopback addresses of a seed that also resolves to this node: `localhost` has
-    /// two addresses, and a node listens on only one.
+    /// The failure messages, except those for the other loopback addresses of a seed that is this node itself.
+    ///
+    /// `localhost` resolves to 127.0.0.1 and ::1, and a node listens on only one of them. The failure at the other one
+    /// does not mean that a peer is unreachable.
     var reasons: [String] {
       failures.filter { failure in !(failure.loopbackOfSeed.map(ownSeeds.contains) ?? false) }.map(\.reason)
     }
-    /// Whether there was no other seed or former peer to contact.
+    /// Whether the round ended in time and without a failure. Unless `hasFound` is set, this means that there was no
+    /// seed or former peer to contact besides this node itself.
     var isAlone: Bool { !isCutShort && reasons.isEmpty }
   }
 

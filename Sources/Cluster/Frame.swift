@@ -8,7 +8,7 @@ struct Frame: Sendable {
   enum Kind: UInt8, Sendable {
     /// A whole request. The first byte is its channel.
     case request = 1
-    /// The length of a request that comes in pieces, and the first of them.
+    /// The first frame of a split request: the request's total length, then its first piece.
     case requestStart = 2
     case requestPiece = 3
     /// A whole answer.

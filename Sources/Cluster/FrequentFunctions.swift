@@ -13,7 +13,8 @@ public final class FrequentFunctions: Sendable {
   private let byName: [ExactText: Function]
   /// A cache of lookups by call target identifier, including misses.
   private let byTarget = Mutex<[ExactText: Function?]>([:])
-  /// The cache's capacity, above the number of distributed functions. A peer can send arbitrary identifiers.
+  /// The cache's capacity, which exceeds the number of distributed functions. The cache needs a bound because it also
+  /// stores misses, and a peer can send arbitrary identifiers.
   private static let cacheCapacity = 256
 
   /// Creates a table with a fixed set of functions.

@@ -1,5 +1,7 @@
-/// Assembles a peer's requests and admits them within `LinkLimits`. Requests over the limits are refused, and ignoring
-/// the refusals is a `LinkFault`.
+/// Assembles a peer's requests and admits them within `LinkLimits`.
+///
+/// Requests over the limits are refused. A peer that keeps starting split requests without completing or cancelling the
+/// refused ones causes a `LinkFault`, which ends the link.
 struct InboundRequests {
   /// What the link must do after a request frame.
   enum Action: Equatable {
@@ -41,7 +43,8 @@ struct InboundRequests {
   /// Admits or refuses a split request on its first frame.
   mutating func arrived(_ call: UInt64, start: [UInt8], backlog: Int) throws(LinkFault) -> Action {
     try checkIsNew(call)
-    // Refused requests stay in `arriving` until the peer cancels them, so allow more than can be served.
+    // A refused request stays in `arriving` until the peer completes or cancels it, so a well-behaved peer can exceed
+    // `limits.serving` here. Only twice that number counts as a protocol violation.
     guard arriving.count < 2 * limits.serving else { throw LinkFault(reason: "too many incomplete requests") }
     var message = try Assembly(start)
     let length = message.bytes.count + message.missing

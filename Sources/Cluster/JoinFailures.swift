@@ -2,7 +2,7 @@
 struct JoinFailures: Sendable {
   /// How often the reason is logged.
   private static let logInterval = Duration.seconds(60)
-  /// The errors from those addresses; `nil` if there are none to contact or one responded.
+  /// The errors from contacting the seeds and former peers; `nil` if there are none to contact or one responded.
   private(set) var reason: String?
   private var nextLogAt: Duration?
 

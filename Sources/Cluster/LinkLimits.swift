@@ -31,7 +31,8 @@ struct LinkLimits: Sendable {
   var stallTimeout = Duration.seconds(10)
   /// A timer that fires later than this means that this process was paused, which must not count against the peer.
   var pauseTolerance = Duration.seconds(1)
-  /// How long a member has to answer a ping before another process may take over its name.
+  /// How long a member has to answer a ping before another process may take over its name. A joining node also waits
+  /// this long for a link to a member that has its name.
   var nameConflictTimeout = Duration.seconds(2)
   /// How long to wait for the last bytes to be delivered when a node stops.
   var closeTimeout = Duration.milliseconds(200)

@@ -2,7 +2,7 @@ import EventLoop
 import Gossip
 import Logging
 
-/// Redials present peers that have no link, and tracks the connectivity faults that remain.
+/// Redials alive or suspected peers that have no link, and tracks the connectivity faults that remain.
 actor LinkMonitor {
   nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
   private let node: ClusterContext
@@ -34,7 +34,8 @@ actor LinkMonitor {
       if case .failure(let refusal) = await node.links.dial(address) { dialFailed(peer, "\(address): \(refusal)") }
       pause = min(max(pause * 2, .milliseconds(100)), .seconds(5))
     }
-    // Nothing suspends between the check and this removal, so a link that is lost later starts a new dial loop.
+    // Nothing suspends between the `guard` that found a link and this removal. If that link is lost later, `connect`
+    // therefore does not find the peer in `connecting`, and starts a new dial loop.
     connecting.remove(peer)
   }
 

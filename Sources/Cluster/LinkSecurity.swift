@@ -70,8 +70,8 @@ struct LinkSecurity: Sendable {
     switch error {
     case .transport(let error): return .connection(error.message)
     case .closed: return .closed
-    // The peer probably timed out, perhaps while this node was paused; that implies nothing about keys. Alert 0 is
-    // close_notify.
+    // The peer closed the connection in mid-handshake (alert 0 is close_notify). It probably timed out, perhaps while
+    // this process was paused, so do not report a wrong key or certificate.
     case .truncated, .refused(alert: 0): return .connection("the peer closed it during the handshake")
     case .untrusted where authorities != nil, .noCertificate where authorities != nil,
       _ where error.isRefusedCertificate && authorities != nil:

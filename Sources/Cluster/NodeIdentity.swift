@@ -25,7 +25,8 @@ actor NodeIdentity {
       """
   }
 
-  /// Promotes this node's standing to `alone` or `member`; never demotes it.
+  /// Advances this node's `Hello.Standing` (joining, then alone, then member) for later handshakes; never moves it
+  /// back.
   func promote(to standing: Hello.Standing) async {
     guard standing < hello.standing, !hasToStop else { return }
     hello.standing = standing

@@ -66,7 +66,7 @@ struct Outbox: Sendable {
     while let key = popNextKey() {
       guard let message = messages[key] else { continue }
       let isFirst = message.sentBytes == 0
-      // Its length and its channel take a few bytes of the first piece.
+      // The first frame of a split message also carries the total length and, for a request, the channel byte.
       let capacity = isFirst && !message.isShort ? Frame.pieceBytes - Frame.lengthBytes - 1 : Frame.pieceBytes
       let end = min(message.sentBytes + capacity, message.body.count)
       let piece = Piece(
@@ -83,6 +83,8 @@ struct Outbox: Sendable {
     return nil
   }
 
+  /// Picks the message to send from next: short ones first, but a long one after every `Frame.pieceBytes` of short
+  /// ones.
   private mutating func popNextKey() -> Key? {
     if shortBytesSinceLong < Frame.pieceBytes || long.isEmpty, let key = short.popFirst() { return key }
     return long.popFirst() ?? short.popFirst()

@@ -67,7 +67,7 @@ extension PathFault: WireValue {
 
 /// Derives connectivity faults from periodic observations of the peers, and decides when to report them.
 public struct PathFaults: Sendable {
-  /// One observation of a present peer.
+  /// One observation of an alive or suspected peer.
   struct View: Sendable {
     var peer: MemberName
     var hasLink: Bool
@@ -90,7 +90,8 @@ public struct PathFaults: Sendable {
   public static let linkTimeout = Duration.seconds(10)
   /// How often lasting faults are reported again.
   static let interval = Duration.seconds(60)
-  /// How long a report stays valid for its receivers. Lasting faults are reported again within this time.
+  /// How long other nodes keep showing the faults that a node has reported to them. Lasting faults are reported again
+  /// within this time.
   public static let validity = interval * 2.5
 
   private(set) var current: [PathFault] = []
@@ -119,7 +120,7 @@ public struct PathFaults: Sendable {
         faults.append(PathFault(peer: view.peer, kind: loss == .incoming ? .noUDPFrom : .noUDPTo))
       }
     }
-    // The reason may change from one attempt to the next.
+    // Compare faults without `reason`, which may change from one dial attempt to the next.
     func isSame(_ a: PathFault, _ b: PathFault) -> Bool { a.peer == b.peer && a.kind == b.kind }
     let ended = current.filter { old in !faults.contains { isSame($0, old) } }
     let begun = faults.filter { new in !current.contains { isSame($0, new) } }

@@ -113,7 +113,7 @@ actor PeerLink {
   /// Fails a call locally and tells the peer to cancel it.
   private func abandon(_ call: UInt64, _ error: ClusterError) {
     guard calls[call] != nil else { return }
-    // No cancel frame is needed if none of the request was sent.
+    // No cancel frame is needed if none of the request was sent: `remove` returns 0 then, and `nil` if all of it was.
     if writer.remove(.request(call)) != 0 { sendControl(.cancel, call: call) }
     finish(call, .failure(error))
   }
@@ -228,7 +228,7 @@ actor PeerLink {
       progressRetirement()
       // Yield to the loop so that input is handled even if writes never have to wait.
       try? await loop.sleep(for: .zero)
-      // An error ends the link by itself.
+      // A stream error needs no handling here: the read handler gets it too, and ends the link.
       if !hasEnded { do { try await stream.drained() } catch { break } }
     }
     isEmptyingOutbox = false
@@ -412,8 +412,8 @@ actor PeerLink {
     closingTimer?.schedule(after: time) { self.assumeIsolated { $0.endClosing() } }
   }
 
-  /// Finishes closing once the stream is closed and all cancelled requests have returned. `closingTimer` bounds
-  /// both waits.
+  /// Finishes closing an ended link once the stream is closed and the tasks that served the peer's requests have
+  /// returned. If that takes too long, `closingTimer` finishes closing instead.
   private func progressClosing() {
     if closingTimer != nil && stream.isClosed && !isEmptyingOutbox && inbound.running == 0 { endClosing() }
   }

@@ -128,7 +128,8 @@ actor PeerLinks {
   private func register(_ link: PeerLink, _ rest: [UInt8]) {
     let (name, others) = (link.name, links[link.name] ?? [])
     if let member = self.link(to: name), member.peer.instance != link.peer.instance {
-      // Insert it at the front, so that it gets no calls until the existing member is known to be gone.
+      // Another process claims the name of a linked member. `link(to:)` picks the last usable link, so insert the new
+      // one at the front, where it gets no calls until the existing member is known to be gone.
       links[name] = [link] + others
       tasks.start { await self.arbitrate(link, against: member) }
     } else {
@@ -167,7 +168,10 @@ actor PeerLinks {
     }
   }
 
-  /// Ends the links to another process of the peer. The node with the smaller name also retires duplicate links.
+  /// Makes `link` supersede `others`, the older links to the peer of that name.
+  ///
+  /// Links to an earlier process of the peer end at once. Duplicate links to the same process are retired, but only by
+  /// the node with the smaller name, so that the two ends do not each retire a different link.
   private func replace(_ others: [PeerLink], by link: PeerLink) {
     for other in others {
       if other.peer.instance != link.peer.instance {
@@ -194,7 +198,9 @@ actor PeerLinks {
 
   // MARK: Closing
 
-  /// Ends the links to a failed peer, failing their calls at once. Keeps a link to a restarted process of that peer.
+  /// Ends the links to a failed peer, failing their calls at once.
+  ///
+  /// `startedAt` identifies the process that failed, so a link to a restarted process of that peer is kept.
   func drop(_ name: MemberName, startedAt: UInt64) {
     for link in links[name] ?? [] where link.peer.profile.startedAt == startedAt {
       link.assumeIsolated { $0.end(.lost("the node has failed")) }

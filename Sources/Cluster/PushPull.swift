@@ -46,7 +46,8 @@ actor PushPull {
       return .failed("\(address): \(refusal)")
     case .success(let link):
       if await identity.hello.standing != .member, let refusal = await checkName(link) { return refusal }
-      // Repeat once if the merge made this node refute something, so that the peer receives the refutation.
+      // If the peer's state makes this node raise its incarnation, for example because it lists this node as failed,
+      // run a second push-pull so that the peer receives the refutation.
       for _ in 0..<2 {
         let incarnationBefore = await node.gossip.membership.me.incarnation
         let message = [Mode.pushPull] + (await node.gossip.membership.state.encoded())
@@ -76,7 +77,7 @@ actor PushPull {
     return await resolveNameConflicts(known.updates)
   }
 
-  /// Dials every present member in `updates` that has this node's name but another address.
+  /// Dials every alive or suspected member in `updates` that has this node's name but another address.
   /// - Returns: why this node must not join, if so.
   private func resolveNameConflicts(_ updates: [MemberUpdate]) async -> PushPullResult? {
     for update in updates where update.name == node.name && [.alive, .suspect].contains(update.state) {

@@ -5,7 +5,8 @@ import TLS
 
 /// The file `records` in the data directory: a header line, the records in wire format, and a SHA-256 of both.
 ///
-/// A damaged file is an error and never treated as empty: a node that lost its keys would be open to everyone.
+/// A damaged file is an error and never treated as empty: the records include the API keys, and a node that lost those
+/// could serve its API to everyone.
 struct RecordFile: Sendable {
   private static let head = Array("hero-supervisor records 1\n".utf8)
 
@@ -58,7 +59,7 @@ struct RecordFile: Sendable {
   }
 }
 
-/// The records of a node cannot be read, so it cannot know its keys.
+/// The records of a node cannot be read, so the node does not know which API keys exist.
 public struct RecordsUnreadable: Error, Hashable, Sendable {
   /// The path of the records file.
   public let path: String
@@ -68,6 +69,6 @@ public struct RecordsUnreadable: Error, Hashable, Sendable {
 
 /// A change to the records could not be persisted.
 public struct RecordsUnwritable: Error, Hashable, Sendable {
-  /// The I/O error, the exceeded limit or the lost conflict, for the operator.
+  /// What went wrong, for the operator: an I/O error, too many records, or an existing record that takes precedence.
   public let reason: String
 }

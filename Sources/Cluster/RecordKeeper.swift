@@ -96,6 +96,7 @@ public actor RecordKeeper {
     case .remove(let body): record = nextVersion(subject, body, isRemoved: true)
     }
     do throws(RecordsUnwritable) { try await commit(record) } catch {
+      // A removal is not rolled back when the write fails. It stays in effect, so the peers must learn of it too.
       if map[subject] == record { await cluster?.announce([record]) }
       throw error
     }
@@ -123,7 +124,10 @@ public actor RecordKeeper {
     }
   }
 
-  /// Restores the former record with its own version: a newer one would override what peers have changed meanwhile.
+  /// Undoes `record`, whose write failed, by restoring the winner among its `fallbacks`, or a tombstone if there is
+  /// none.
+  ///
+  /// The restored record keeps its old version. With a new one it would override what peers have changed meanwhile.
   private func rollBack(_ record: Record) {
     var former = fallbacks[record.subject] ?? []
     if former.isEmpty { former = [nextVersion(record.subject, record.body, isRemoved: true)] }
@@ -187,7 +191,7 @@ public actor RecordKeeper {
     }
   }
 
-  /// Drops the records that have expired by the trusted date.
+  /// Drops the records that have expired by the `TrustedDate`, so that a clock that is ahead deletes nothing early.
   private func dropExpired() {
     let date = trusted.advance(to: date(), at: MonotonicClock.now)
     for record in map.reap(date: date, keepingNewest: true) { onForget(record) }

@@ -42,7 +42,7 @@ actor SnapshotWriter {
       snapshot.incarnation = await node.gossip.membership.me.incarnation
       let members = await node.gossip.membership.members
       let peers = members.filter { $0.name != node.name && $0.state != .left }.map(\.profile.address)
-      // Keep the previous peers, so that a network outage does not erase them.
+      // If no peer is known now, as at startup or after a long network outage, keep the saved addresses for rejoining.
       if !peers.isEmpty { snapshot.peers = peers }
       let path = node.configuration.snapshotPath
       do { try await node.loop.blocking { [snapshot] in try snapshot.write(to: path) } } catch {

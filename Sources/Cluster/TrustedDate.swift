@@ -10,7 +10,7 @@ struct TrustedDate: Sendable {
   private static let trial: Int64 = 86_400_000
 
   private var trusted: UInt64
-  /// What both clocks showed when the trial began.
+  /// The wall-clock and monotonic readings from which the current `trial` period is measured.
   private var start: (date: UInt64, time: Duration)
 
   /// - Parameters:

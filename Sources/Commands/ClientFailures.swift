@@ -28,7 +28,7 @@ extension CommandFailure {
     }
   }
 
-  /// Describes a node's JSON-RPC error, listing the members of `data` as hints.
+  /// Describes a node's JSON-RPC error, listing the fields of its `data` object as hints.
   init(refused method: String, code: Int, message: String, data: JSON?, hasKey: Bool) {
     var hints: [String] = []
     if case .object(let members)? = data {

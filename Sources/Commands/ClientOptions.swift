@@ -58,10 +58,12 @@ struct ClientOptions: ParsableArguments {
     return [isLocal ? "unix:\(socket)" : Self.defaultEndpoint]
   }
 
-  /// The key to send, if there is one.
-  /// - Parameter isNodeVerified: whether every endpoint is a Unix socket in a directory of the user who owns the local
-  ///   node's key. That key goes only to those. No key goes to the implicit default address, where any local user could
-  ///   listen.
+  /// Returns the API key to send, if any: the one that the user gave, or else the local node's `admin.secret`.
+  ///
+  /// Throws rather than send the user's key to the default address when the user named no endpoint, because any local
+  /// user could listen there.
+  /// - Parameter isNodeVerified: whether every endpoint is a Unix socket whose directory has the same owner as
+  ///   `admin.secret`. Only then is `admin.secret` used.
   func secret(_ environment: [String: String], isNodeVerified: Bool) throws(CommandFailure) -> Secret? {
     guard let secret = try givenSecret(environment) else {
       return isNodeVerified ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil

@@ -106,7 +106,7 @@ struct ForegroundJob {
     StandardStreams.out(json: ["job_id": .string(id), "status": .string(status), key: .string(value)])
   }
 
-  /// Redraws the line ten times a second and asks for the job's status once a second.
+  /// Redraws the progress line ten times a second and asks for the job's status once a second.
   private static func showProgress(of id: String, _ node: NodeConnection) async {
     var line = ProgressLine()
     let clock = ContinuousClock()

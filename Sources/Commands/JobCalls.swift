@@ -6,7 +6,7 @@ import Terminal
 struct JobCalls {
   let node: NodeConnection
   let printsJSON: Bool
-  /// Sent with each call, beside the id of its job.
+  /// Extra parameters that `apply` and `lookUp` send with each call, in addition to `job_id`.
   var fields: JSONObject = [:]
 
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
@@ -23,7 +23,7 @@ struct JobCalls {
       query["status"] = .string(state.rawValue)
       try await found.fetch(query, from: node)
     }
-    // A job that starts meanwhile may be found in both states.
+    // A job that changes state between two queries, for example from queued to running, may be found twice.
     var seen: Set<String> = []
     return (found.jobs.filter { seen.insert($0[cell: "id"]).inserted }, found.missing)
   }

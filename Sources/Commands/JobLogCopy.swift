@@ -106,7 +106,7 @@ struct JobLogStream {
   let name: String
   private var offset: Int64 = 0
   private(set) var isAtEnd = false
-  /// Which attempt of the job wrote it; 0 before the first.
+  /// The attempt whose output is being read; 0 until the node has reported one.
   private(set) var attempt: Int64 = 0
   /// The number of bytes that the node dropped just before the latest chunk.
   private(set) var gap: Int64 = 0
@@ -141,6 +141,7 @@ struct JobLogStream {
     let isEncoded = answer["encoding"] == .string("base64")
     guard let bytes = isEncoded ? Base64.decode(data) : Array(data.utf8) else { throw .unexpected("job.logs", answer) }
     let end = answer["offset"]?.intValue ?? offset + Int64(bytes.count)
+    // A chunk that starts after the requested offset means that the node dropped output, unless `tail` skipped it.
     gap = tail == nil ? max(0, end - Int64(bytes.count) - offset) : 0
     missing += gap
     (offset, tail) = (end, nil)

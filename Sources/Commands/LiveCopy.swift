@@ -4,7 +4,8 @@ import Terminal
 /// caller prints the result instead.
 struct LiveCopy {
   private let node: NodeConnection
-  /// Returns the position after the last chunk that it printed; `nil` if it printed none.
+  /// The task that streams. Its result is the log stream, positioned after the last printed chunk; `nil` if it printed
+  /// nothing.
   private let task: Task<JobLogStream?, Never>
 
   init(_ job: String, from node: NodeConnection) {

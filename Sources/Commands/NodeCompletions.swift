@@ -35,7 +35,7 @@ extension CompletionKind {
   }
 }
 
-/// Asks the node that the command line will call.
+/// Fetches completions from the node that the command being typed would call, using the options typed so far.
 enum NodeCompletions {
   private static let timeout = Duration.seconds(1)
 

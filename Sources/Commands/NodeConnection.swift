@@ -42,15 +42,16 @@ struct NodeConnection: Sendable {
       loop: loop, client: client, quietClient: quietClient, endpoints: endpoints, hasKey: secret != nil)
   }
 
-  /// Whether the socket's directory and the local key have the same owner: root's key must not reach another user's
-  /// node.
+  /// Whether the socket's directory has the same owner as `admin.secret` in `dataDirectory`.
+  ///
+  /// Root can read any `admin.secret`, and must not send one to a socket on which a different user may be listening.
   private static func sharesOwnerWithKey(_ socket: String, in dataDirectory: String) -> Bool {
     var key = stat()
     return stat(AdminSecretFile.path(in: dataDirectory), &key) == 0
       && key.st_uid == SocketOwner.owner(ofDirectoryOf: socket)
   }
 
-  /// The same nodes, without warnings.
+  /// A connection to the same endpoints that does not print the client's warnings, for auxiliary calls such as polling.
   var silent: NodeConnection {
     NodeConnection(loop: loop, client: quietClient, quietClient: quietClient, endpoints: endpoints, hasKey: hasKey)
   }

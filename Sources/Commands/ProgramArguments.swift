@@ -7,7 +7,8 @@ import Terminal
 /// Validates arguments and environment variables as raw bytes. Conversion to `String` would silently replace invalid
 /// UTF-8, so that two different names could become equal.
 package enum ProgramArguments {
-  /// Refuses arguments, and variables that every command may read, which are not UTF-8.
+  /// Checks that the arguments, and the variables that any command may read (`HERO_…`, `HOME`, `PATH`), are valid
+  /// UTF-8.
   /// - Throws: a usage failure that identifies the first invalid one.
   package static func check() throws(CommandFailure) {
     for index in 1..<max(1, Int(CommandLine.argc)) {

@@ -14,7 +14,8 @@ struct RunnerLogs {
   /// If set, jobs created within this time are printed too, even if they have ended.
   let since: Duration?
 
-  /// The maximum number of jobs followed at once, each with two long polls. The others' output is printed later.
+  /// The maximum number of jobs followed at once; the others' output is printed later. Each followed job keeps up to
+  /// two long polls open, for stdout and stderr.
   private static let maxConcurrent = 32
 
   /// Prints the last lines of the jobs that were created last.
@@ -60,7 +61,7 @@ struct RunnerLogs {
             }
           }
         } catch {
-          // The cursor has expired.
+          // `wrongState` means that the event cursor has expired. Start over with a new cursor and a new list of jobs.
           guard error.code == ErrorCode.wrongState else { throw error }
           copy.notice("hero-supervisor: jobs may be missing: their events are not kept any more\n")
         }
@@ -121,7 +122,8 @@ final class FollowedJobs: Sendable {
     var waiting: [String] = []
     /// The id of the job that uses each line prefix.
     var labels: [String: String] = [:]
-    /// Attempts that were printed before their event came.
+    /// By job id, the last attempt whose output was printed before its `job.started` event arrived. That event must not
+    /// make the output print again.
     var printed: [String: Int64] = [:]
   }
 

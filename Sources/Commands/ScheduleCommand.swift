@@ -79,7 +79,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
       // Resending the job could overwrite a concurrent change to it.
       return try await options.send("schedule.update", name: name, job: nil, client)
     }
-    // The method replaces the job as a whole.
+    // `schedule.update` replaces the job as a whole, so fetch the current job and change only the given fields.
     let current = try await client.call("schedule.get", ["name": .string(name)])
     var job = current["job"]?.objectValue ?? [:]
     if let payload { job["payload"] = .string(payload) }

@@ -8,7 +8,7 @@ enum ShortTime {
     let tenths = max(0, milliseconds) / 100
     if tenths < 100 { return "\(tenths / 10).\(tenths % 10)s" }
     let seconds = tenths / 10
-    // A larger unit takes over at two of it: 2 minutes, 2 hours, 2 days.
+    // Switch to the next larger unit only from 2 minutes, 2 hours and 2 days on.
     switch seconds {
     case ..<120: return "\(seconds)s"
     case ..<7200: return "\(seconds / 60)m"

@@ -6,7 +6,8 @@ import Node
 import StoreTransfer
 import Terminal
 
-/// `hero-supervisor store …`: exports and imports a store directly, and confirms its clock through a node.
+/// `hero-supervisor store …`: the commands for a job store. `export` and `import` open the store directly, while
+/// `confirm-clock` calls a running node.
 struct StoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "store", abstract: "Back a store up, or move its jobs to another one.",

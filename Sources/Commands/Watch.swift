@@ -56,8 +56,11 @@ struct Watch {
     }
   }
 
-  /// Waits up to two seconds for events. Returns none on failure (a key without access, an unreachable node), after the
-  /// same delay if there was a cursor.
+  /// Returns the events after `cursor`, waiting up to two seconds for one, and advances the cursor.
+  ///
+  /// Without a cursor it returns the most recent events at once. If the call fails (a key without access, an
+  /// unreachable node), it clears the cursor and returns no events. If there was a cursor, it first sleeps for two
+  /// seconds, in place of the wait.
   private func events(_ node: NodeConnection, after cursor: inout JSON?) async -> [JSON] {
     var params: JSONObject = ["limit": 1000]
     if let cursor { (params["after"], params["wait_seconds"]) = (cursor, 2) }

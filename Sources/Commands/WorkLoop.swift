@@ -8,7 +8,8 @@ import Terminal
 
 /// Fetches a runner's jobs, renews their leases while they run, and reports their outcomes.
 ///
-/// A lease is timed on a monotonic clock from before the request was sent. Its job is killed once 90% has elapsed.
+/// A lease is timed on a monotonic clock from the moment its fetch or renewal request was sent, so it ends here no
+/// later than on the node. If 90% of the lease elapses without a successful renewal, the worker kills the job.
 actor WorkLoop {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -39,7 +40,8 @@ actor WorkLoop {
     var guardDeadline: ContinuousClock.Instant { requestedAt + length * 0.97 }
   }
 
-  /// The long-poll timeout of `work.fetch`, in seconds. A stopping worker awaits the response, which may contain jobs.
+  /// The long-poll timeout of `work.fetch`, in seconds. It is short because a stopping worker still waits for the
+  /// response, which may contain jobs whose leases it must release.
   private static let pollSeconds = 5
   /// The delay before retrying a failed request.
   private static var retryDelay: Duration { .seconds(1) }
@@ -157,6 +159,7 @@ actor WorkLoop {
         leases[lease]!.isLost = true
         return logger.warning("a job was killed because this worker stalled", metadata: ["job": "\(job.id)"])
       }
+      // The second stop request killed the job, so release it to run again instead of reporting a failure.
       if case .error = outcome.result, stopRequests > 1 { return await report("work.release", lease, [:]) }
       await report("work.finish", lease, outcome.members)
       logger.info("job ended", metadata: ["job": "\(job.id)", "outcome": outcome.isSuccess ? "completed" : "failed"])
@@ -167,7 +170,7 @@ actor WorkLoop {
     }
   }
 
-  /// Renews a lease at a third of its time, until it is lost or its job has ended.
+  /// Renews a lease each time a third of its length has elapsed, until the lease is lost or its job has ended.
   private func keepRenewing(_ lease: WorkLease) async {
     while !Task.isCancelled, let held = leases[lease], !held.isLost {
       let rest = ContinuousClock.now.duration(to: held.requestedAt + held.length / 3)
@@ -179,6 +182,8 @@ actor WorkLoop {
     }
   }
 
+  /// Makes one attempt to renew a lease, and kills the job if the lease is lost. If the request fails while the lease
+  /// still has time left, it pauses and returns, so that the caller can try again.
   private func renew(_ lease: WorkLease) async {
     let sentAt = ContinuousClock.now
     let rest = max(sentAt.duration(to: leases[lease]!.end), .milliseconds(100))

@@ -50,7 +50,8 @@ struct WorkerCommand: AsyncParsableCommand {
   func run() async throws {
     let runner: RunnerName = try Self.parsed("--runner", self.runner)
     let worker: WorkerName = try Self.parsed("--name", name ?? "\(hostName() ?? "worker"):\(getpid())")
-    // Use a private directory: a node on this machine removes unknown workspaces from its own.
+    // Use a temporary directory, not the data directory: a node on this machine removes the workspaces that it does not
+    // know from its data directory.
     let directory = try Self.makeDirectory()
     // Workspaces that could not be removed have been logged, and are left in place.
     defer {

@@ -1,4 +1,5 @@
-/// The keys of `cluster.keys`, in order and without duplicates: the first encrypts, all decrypt.
+/// The keys of `cluster.keys`, in order and without duplicates. A node encrypts with the first key and accepts traffic
+/// that was encrypted with any of them.
 ///
 /// They protect the traffic between members. A running node can reload them, so keys rotate without downtime.
 package struct ClusterKeys: Hashable, Sendable {

@@ -70,8 +70,9 @@ package struct ClusterTLSFiles: Hashable, Sendable {
       files.reject(.revocations, reason)
       revocations = nil
     }
-    // Pick the newest consistent combination. New revocations take priority, then authorities, then the identity.
-    // Each bit of `keptMask` selects the previous contents of one part: 1 identity, 2 authorities, 4 revocations.
+    // Try the combinations of new and previous contents, all new first, and take the first that peers would accept.
+    // Each bit of `keptMask` keeps the previous contents of one part: 1 identity, 2 authorities, 4 revocations.
+    // Counting upwards thus gives up the new identity first, and the new revocations last.
     var mismatch: String?
     for keptMask in 0..<8 {
       var parts = previous.parts

@@ -65,7 +65,8 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Requires buffer space for a request or response of the maximum size, which would otherwise always be rejected.
+  /// Requires `api.max_buffered_bytes` to be at least twice the maximum size of a request and of a response. With too
+  /// little buffer space, a message of the maximum size would always be rejected.
   private static func checkBuffers(_ api: APIConfiguration, _ findings: ConfigurationFindings) {
     let server = api.server
     for (name, bytes) in [("max_request_bytes", server.maxRequestBytes), ("max_response_bytes", api.maxResponseBytes)]
@@ -75,13 +76,15 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Without a key anyone who reaches the cluster's port could be a member.
+  /// Requires a cluster key if other machines or isolated jobs can reach the cluster's port. Without a key, anyone who
+  /// reaches that port could become a member.
   private static func checkClusterKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     let listen = reading.cluster.listen
     guard reading.cluster.isConfigured, reading.clusterKeys.isEmpty else { return }
     guard !findings.problems.contains(where: { $0.path.hasPrefix("cluster") }) else { return }
     if listen.isLoopback {
-      // Jobs can reach the loopback port and join, and a member can make other nodes run anything.
+      // A job that runs as another user, or in a sandbox with network access, can reach the loopback port. It could
+      // join the cluster and escape its isolation, because a member can make other nodes run anything.
       let isolated = reading.executors.map(\.configuration).first { $0.user != nil || $0.sandbox?.hasNetwork == true }
       guard let isolated else { return }
       findings.problem(

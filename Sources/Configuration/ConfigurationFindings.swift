@@ -37,7 +37,8 @@ struct KnownSetting: Sendable {
   var expected: String
 
   /// The environment variable that sets it, by one rule: `HERO_`, then the path in capitals with `_` between its
-  /// parts. Members of lists have none; the list has one, which takes JSON.
+  /// parts. A setting inside a list or under a user-chosen name has none; the variable of the enclosing list or object
+  /// takes the whole value as JSON.
   var environmentName: String? {
     guard !pattern.contains("*"), !pattern.contains("[") else { return nil }
     return "HERO_" + pattern.uppercased().map { $0 == "." ? "_" : String($0) }.joined()

@@ -23,7 +23,8 @@ package struct FlagSetting: Sendable {
 
 /// Builds a `NodeConfiguration` from its layers: default < file < environment < flag.
 package struct ConfigurationLoader {
-  /// How to report `env:` and `file:` secrets that are missing.
+  /// How to report what is unavailable on this machine but may exist on the node's: `env:` and `file:` secrets, TLS
+  /// files, and the PostgreSQL client library.
   package enum MissingSecrets { case areProblems, areWarnings }
 
   /// The file, `nil` for none.

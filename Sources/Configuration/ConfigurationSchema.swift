@@ -12,10 +12,10 @@ import SupervisorAPI
 ///
 /// A key added here appears in `cluster.example.json` and in docs/configuration.md too; a test compares the three.
 struct ConfigurationSchema {
-  /// A runner and where it was written.
+  /// An entry of `runners` as parsed, with its path in the configuration for error messages.
   struct RunnerReading {
     var settings: RunnerSettings
-    /// The node that is to own it.
+    /// The node that the configuration prefers as the runner's owner, if any.
     var node: NodeName?
     var path: SettingPath
   }
@@ -54,7 +54,7 @@ struct ConfigurationSchema {
 
   private static let secondsPerYear = 31_536_000
 
-  /// The settings that exist.
+  /// All settings of the schema, collected by reading an empty configuration and recording each key that is asked for.
   static var known: [KnownSetting] {
     let findings = ConfigurationFindings(describesSchema: true)
     // Only the keys that get read matter here, so the node and the directory are placeholders.
@@ -129,7 +129,7 @@ struct ConfigurationSchema {
     return auth
   }
 
-  /// Reads the paths of `cluster.tls`, unresolved. If any is set, all but the revocation list are required.
+  /// Reads the paths of `cluster.tls` as written, possibly relative. If any is set, all but `crl` are required.
   private static func readClusterTLS(_ section: inout SettingReader) -> ClusterTLSFiles? {
     let certificate = section.optional("certificate", .path)
     let key = section.optional("private_key", .path)
@@ -145,7 +145,7 @@ struct ConfigurationSchema {
     return nil
   }
 
-  /// Reads the paths of `api.tls`, unresolved.
+  /// Reads the paths of `api.tls` as written; `ReferenceResolver` makes them absolute later.
   private static func readTLS(_ section: inout SettingReader) -> TLSFiles? {
     let certificate = section.optional("certificate", .path)
     let key = section.optional("key", .path)
@@ -206,7 +206,7 @@ struct ConfigurationSchema {
   }
 
   private static func readJobs(_ section: inout SettingReader, node: NodeName) -> JobsConfiguration {
-    // The node or worker fills in `instance` when it starts.
+    // `instance` marks the jobs' processes so that orphans can be found. The node or worker sets it when it starts.
     var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
     section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)

@@ -4,7 +4,7 @@ import Terminal
 
 /// One entry of the section `executors` as parsed, before its `pass_env` variables are looked up.
 struct ExecutorReading {
-  /// Names that the node itself provides; a configured executor of such a name replaces it.
+  /// The names of the built-in executors. A configured executor with one of these names replaces the built-in one.
   static let builtIn = ["shell", "python", "echo"]
 
   var configuration: ExecutorConfiguration

@@ -12,8 +12,9 @@ import Webhooks
 /// One node's configuration, valid by construction: only `ConfigurationLoader` creates it, from the file, the
 /// environment and the flags. docs/configuration.md explains every key.
 ///
-/// A section holds the options of the part that it configures. Secrets stay outside those options until the part
-/// starts, so that printing a configuration never shows them.
+/// Each section holds the options struct of the component that it configures, such as the cluster layer or the store.
+/// Those structs take secrets as plain values, so the node copies the secrets into them only when it starts the
+/// component. Printing a configuration therefore never shows a secret.
 package struct NodeConfiguration: Sendable {
   /// This node's name: `--name`, `HERO_NODE_NAME`, or the host's name.
   package var nodeName: NodeName
@@ -70,11 +71,12 @@ package struct ClusterConfiguration: Sendable {
   package var advertise: HostPort?
   /// The labels that runners can require or prefer.
   package var labels: [String] = []
-  /// The first encrypts, all decrypt. Without any the node listens for its cluster on loopback only.
+  /// The keys that protect the traffic between members. They may be empty only if `listen` is a loopback address, or if
+  /// the node runs standalone.
   package var keys = ClusterKeys.empty
   /// If set, peer links authenticate with certificates.
   package var tls: ClusterTLSFiles?
-  /// Whether any key of this section is set; otherwise the node runs standalone.
+  /// Whether any setting of the section `cluster` is given; otherwise the node runs standalone.
   package var isConfigured: Bool
 
   init(node: NodeName, dataDirectory: String, isConfigured: Bool) {
@@ -171,7 +173,8 @@ package struct WebhookConfiguration: Sendable {
 
 extension NodeConfiguration {
   /// The settings that suggest that other people can reach the API, for deciding `auth.open_methods: "auto"`.
-  /// The listen address and the jobs' users are only known at startup.
+  ///
+  /// The result is incomplete: at startup the node adds its listen address and the executors that isolate their jobs.
   package var openings: OpenMethods.Openings {
     var openings = OpenMethods.Openings()
     openings.keySettings = [

@@ -43,7 +43,8 @@ struct ReferenceResolver {
     }
   }
 
-  /// Resolves the store's path or connection string. The latter is empty if missing, and never appears in a message.
+  /// Resolves the SQLite path or the PostgreSQL connection string. If the secret that holds the connection string is
+  /// missing, the string is empty. It never appears in a message, because it may contain a password.
   func store(_ reading: StoreReading, dataDirectory: String) -> StoreConfiguration {
     switch reading.choice {
     case .sqlite(let path): return .sqlite(path: absolutePath(path, relativeTo: dataDirectory))

@@ -5,6 +5,7 @@ extension SettingKind<SandboxSettings?> {
   static let sandbox = SettingKind<SandboxSettings?>(
     expected: expectation,
     read: { node, path, findings in
+      // The value is itself optional: `.some(nil)` means no sandbox, while a plain `nil` means an invalid setting.
       if let isOn = node.asBool { return .some(isOn ? SandboxSettings() : nil) }
       let parsed = node.asString.flatMap { SettingNode.parsedText($0, source: node.source) } ?? node
       guard case .object(let members) = parsed.value else {

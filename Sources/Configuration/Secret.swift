@@ -12,7 +12,7 @@ package struct Secret: Hashable, Sendable, CustomStringConvertible, CustomDebugS
 
   var isTooShortForKey: Bool { value.utf8.count < Self.minimumKeyBytes }
 
-  /// The secret itself, for the one place that compares or sends it.
+  /// Returns the secret in plain text. Call it only where the value is needed, and never log the result.
   package func reveal() -> String { value }
 
   package var description: String { "***" }
@@ -55,7 +55,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
 
   /// The error thrown when a reference cannot be resolved.
   package struct Failure: Error, Equatable {
-    /// The message; it completes "<path>: …".
+    /// The message for the operator, which is printed after the path of the setting.
     package let reason: String
     /// Whether the secret is merely unavailable here, and may exist on the machine that will use it.
     var isMissing = true

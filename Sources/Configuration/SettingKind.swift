@@ -2,7 +2,8 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// The type of a setting: how to describe, parse and display its values. Single values are validated only here.
+/// The type of a setting: how to describe, parse and display its values. A kind validates one value in isolation;
+/// `ConfigurationChecks` validates combinations of settings.
 struct SettingKind<Value: Sendable>: Sendable {
   /// Completes "expected …".
   let expected: String

@@ -111,8 +111,10 @@ struct SettingReader {
     return node[key].flatMap { kind.read($0, "\(path + key)", findings) }
   }
 
-  /// Returns a user-defined list or object, empty if absent. Text-only sources supply it as JSON.
-  /// - Parameter schema: wraps one sample element, for a pass that only collects the schema.
+  /// Returns the list or object at `key`, or an empty one if it is absent. An environment variable or a flag supplies
+  /// it as JSON text, which is parsed here.
+  /// - Parameter schema: builds the list or object around one empty element. A pass that only collects the schema reads
+  ///   that instead of the real value, so that it also visits the keys of an element.
   private mutating func structure(
     _ key: String, expected: String, empty: SettingNode.Value, schema: (SettingNode) -> SettingNode.Value
   ) -> SettingNode {

@@ -1,5 +1,6 @@
-/// A deadline that its owner moves or clears as its state changes. Unlike a `Timer`, it holds a handle of the loop only
-/// while it is set. Use it on the loop.
+/// Calls a handler at a deadline, which its owner moves or clears as its state changes.
+///
+/// Unlike a `Timer`, it holds a libuv handle only while it is set, so it needs no closing. Use it on the loop.
 public final class Alarm<Deadline: Equatable> {
   private let loop: EventLoop
   private var pending: (deadline: Deadline, timer: Timer)?

@@ -8,7 +8,8 @@ public final class ChangeSignal: Sendable {
   /// Creates a signal with a count of zero.
   public init(on loop: EventLoop) { waiters = Waiters(on: loop) }
 
-  /// The number of signals so far. Read it before the state that it covers, so that no change is missed.
+  /// The number of signals so far. Read it before inspecting the watched state, and pass it to `wait(after:)`, which
+  /// then returns at once if the state changed in between.
   public var count: UInt64 { changes.load(ordering: .relaxed) }
 
   /// Increments `count` and wakes all waiters.

@@ -52,9 +52,11 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     public var stderr: Stream
     /// Whether the child leads a new session and process group, both identified by its pid (setsid(2)).
     public var newSession: Bool
-    /// Descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null. They are duplicated in
-    /// order, so none may have the number of an earlier slot: use 16 or higher (fcntl(2), F_DUPFD_CLOEXEC) for all but
-    /// the first.
+    /// Descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null.
+    ///
+    /// The child copies them into their slots in order with dup2(2), which would overwrite a later descriptor whose
+    /// number is that of an earlier slot. So use numbers of 16 or higher (fcntl(2), F_DUPFD_CLOEXEC) for all but the
+    /// first.
     public var inherited: [Int32]
 
     /// Creates options that default to an empty environment and /dev/null for all standard streams.
@@ -195,7 +197,8 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   override func closeHandle() {
     guard status != nil else { return }
     super.closeHandle()
-    // Close after uv_close, which removes this descriptor number from epoll even if it has been reused.
+    // Close the pidfd only after uv_close, which removes the descriptor from epoll by number. In the other order, the
+    // number could already belong to another descriptor.
     Glibc.close(descriptor)
   }
 }

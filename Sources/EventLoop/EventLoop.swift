@@ -8,8 +8,8 @@ import Synchronization
 /// A job here is a piece of a Swift task (`ExecutorJob`), not a job of the supervisor. A turn is one iteration of
 /// libuv's loop, in which it polls for I/O once.
 ///
-/// It wraps one `uv_loop_t` as an executor. An actor that returns it from `unownedExecutor` runs on the same thread as
-/// the sockets, so a call between two actors of a node never switches threads.
+/// This class wraps one `uv_loop_t` as an executor. An actor that returns it from `unownedExecutor` runs on the same
+/// thread as the sockets, so a call between two actors of a node never switches threads.
 ///
 /// Work enqueued on the loop's thread runs right after the current libuv callback. Work from other threads goes through
 /// a locked queue and wakes the loop once per batch. Both queues are FIFO.
@@ -40,6 +40,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private let name: String
   /// The handle through which other threads wake the loop.
   private let wake: UnsafeMutablePointer<uv_async_t>
+  /// The handle that keeps libuv from blocking while `ready` or `deferred` holds work; see `setIdling`.
   private let idle: UnsafeMutablePointer<uv_idle_t>
 
   private let remote = Mutex(Remote())
@@ -48,6 +49,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// The thread in `run`, or 0.
   private let thread = Atomic<UInt>(0)
 
+  /// Work that runs after the current libuv callback.
   private var ready = Deque<Work>()
   /// Work that becomes ready in libuv's next turn.
   private var deferred: [Work] = []
@@ -227,8 +229,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   @inline(__always)
   func runOrExecute(_ body: @escaping @Sendable () -> Void) { if isCurrent { body() } else { execute(body) } }
 
-  /// Runs `body` after all callbacks of libuv's current phase, and before it next polls for I/O. Work that `body` defers
-  /// in turn runs after that poll, so repeated calls do not starve I/O. Call it on the loop.
+  /// Runs `body` after all callbacks of libuv's current phase, and before it next polls for I/O. Work that `body`
+  /// itself defers runs after that poll, so repeated calls do not starve I/O. Call it on the loop.
   public func executeInNextTurn(_ body: @escaping @Sendable () -> Void) {
     preconditionCurrent()
     deferred.append(.body(body))
@@ -301,9 +303,11 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   ///     runSynchronously(isolatedTo:…)                  0         2
   ///     runSynchronously(on:)                           2         0
   ///
-  /// A task re-enqueues itself while running only because of this mismatch, not because it suspended, so it continues
-  /// immediately with the other variant. That costs one switch per resumption instead of two per call. It also ensures
-  /// that no other job runs between two calls, or between a check and the suspension that follows it.
+  /// A job starts with the variant that suits a task with a preference. A task re-enqueues itself while running only
+  /// because of this mismatch, not because it suspended. In that case `enqueue` does not queue the job but sets
+  /// `hasReenqueuedItself`, and the job continues immediately with the other variant. That costs one switch per
+  /// resumption instead of two per call. It also ensures that no other job runs between two calls, or between a check
+  /// and the suspension that follows it.
   private func run(_ job: UnownedJob) {
     runningJobAddress = Self.address(job)
     var hasPreference = true

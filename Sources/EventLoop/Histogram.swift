@@ -38,7 +38,7 @@ public final class Histogram: Sendable {
 
   /// Records a sample. A negative duration, which a clock adjustment can cause, counts as zero.
   public func add(_ time: Duration) {
-    // Convert in halves: converting the 128-bit integer directly takes a microsecond.
+    // Convert the two 64-bit halves separately: converting the 128-bit integer to `Double` takes a microsecond.
     let whole = time.attoseconds
     let (high, low) = (Int64(truncatingIfNeeded: whole >> 64), UInt64(truncatingIfNeeded: whole))
     let seconds = max(0, (Double(high) * 0x1p64 + Double(low)) / 1e18)

@@ -4,8 +4,9 @@ import Synchronization
 
 /// Runs uninterruptible calls on dedicated, detached threads.
 ///
-/// Such calls can block for minutes, as getaddrinfo(3) does when a name server is down. They stay off libuv's pool,
-/// which jobs and the store need, so a hung call delays only its caller and never the exit of the process.
+/// Such calls can block for minutes, as getaddrinfo(3) does when a name server is down. They do not run on libuv's
+/// thread pool, where they would occupy threads that jobs and the store need. A hung call thus delays only its caller,
+/// and never the exit of the process.
 enum OwnThread {
   private final class Body: Sendable {
     let run: @Sendable () -> Void

@@ -1,7 +1,7 @@
 /// A value that is set once and that any number of tasks can await, before or after it is set.
 ///
-/// Register the promise with its producer before waiting, so that neither the value nor a cancellation can be missed.
-/// Make all calls on the loop.
+/// Before sending a request, store the promise where the code that receives the answer will find it, so that an early
+/// answer is not missed. Make all calls on the loop.
 ///
 ///     let answer = Promise<Answer>(on: loop)
 ///     calls[number] = answer

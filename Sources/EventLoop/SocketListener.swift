@@ -3,8 +3,9 @@ import Glibc
 
 /// The base class of TCP and unix socket listeners. It owns the listening socket and the accept loop.
 ///
-/// It polls the socket instead of using `uv_listen`: libuv 1.44 can neither pause nor leave clients in the backlog when
-/// descriptors run out (it closes them, and spins if it has lost its spare descriptor).
+/// It polls the socket instead of using `uv_listen`, because libuv 1.44 cannot pause accepting, nor leave clients in
+/// the listen backlog when descriptors run out. In that case libuv frees a descriptor that it keeps in reserve to
+/// accept and close the waiting connections, and it spins if it has lost that reserve.
 public class SocketListener: LoopHandle, @unchecked Sendable {
   // @unchecked: as LoopHandle.
 

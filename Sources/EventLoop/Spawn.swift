@@ -60,7 +60,7 @@ enum Spawn {
     let path = environment.last { $0.hasPrefix("PATH=") }?.dropFirst("PATH=".count) ?? "/usr/bin:/bin"
     for directory in path.split(separator: ":", omittingEmptySubsequences: false) {
       let candidate = directory.isEmpty ? executable : "\(directory)/\(executable)"
-      // A searchable directory passes the `X_OK` check too.
+      // `X_OK` also succeeds for a directory with search permission, so check that the candidate is a regular file.
       var status = stat()
       if access(candidate, X_OK) == 0, stat(candidate, &status) == 0, status.st_mode & S_IFMT == S_IFREG {
         return candidate

@@ -12,8 +12,10 @@ public final class Waiters: @unchecked Sendable {
 
   private struct Wait {
     let number: UInt64
-    /// Resumed exactly once, because the call that resumes a wait also removes it from `waits` or leaves a tombstone,
-    /// in which this is `nil`. A checked continuation would cost an allocation per wait.
+    /// The waiting task, or `nil` in a tombstone: an entry whose wait has ended but that is still in `waits`.
+    ///
+    /// It is resumed exactly once, because the call that resumes it also removes the entry or makes it a tombstone. A
+    /// checked continuation would cost an allocation per wait.
     let continuation: UnsafeContinuation<Void, Never>?
     /// Closed with the resumption, so that a wait that has ended leaves no handle open.
     let timer: Timer?
@@ -66,7 +68,7 @@ public final class Waiters: @unchecked Sendable {
     while condition: () -> Bool, atMost time: Duration? = nil, isolation: isolated (any Actor)? = #isolation
   ) async -> Bool {
     loop.preconditionCurrent()
-    // The clock that timers of the loop follow.
+    // Use `SuspendingClock`, because the loop's timers also stand still while the machine is suspended.
     let deadline = time.map { SuspendingClock.now + $0 }
     while condition() {
       if Task.isCancelled { return false }
@@ -86,7 +88,7 @@ public final class Waiters: @unchecked Sendable {
             timer.schedule(after: rest) { self.resume(number) }
             return timer
           }
-          // Another wait may have begun since the number was taken.
+          // Insert in order instead of appending: a wait with a higher number may have begun since `number` was taken.
           waits.insert(Wait(number: number, continuation: continuation, timer: timer), at: position(of: number))
         }
       } onCancel: {

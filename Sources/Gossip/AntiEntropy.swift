@@ -8,8 +8,9 @@ struct AntiEntropy: Sendable {
   var seeds: [MemberAddress] = []
   /// When a peer's digest last matched this member's.
   private var agreedAt: Duration?
-  /// The earliest time at which a digest mismatch may start another push-pull, and the backoff after that.
+  /// The earliest time at which a digest mismatch may start another push-pull.
   private var nextPushPull: Duration
+  /// The minimum time between the next such push-pull and the one after it. It doubles until digests match again.
   private var delay: Duration
 
   init(at now: Duration, settings: GossipSettings) { (nextPushPull, delay) = (now, settings.probeInterval) }

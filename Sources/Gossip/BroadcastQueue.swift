@@ -49,7 +49,7 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
     var packet = 0
     var taken: [Rank] = []
     var tooLarge: [Rank] = []
-    // Try only a few items for the space left in the last packet; the queue may hold thousands.
+    // Give up after four items that do not fit into the last packet, instead of searching a queue of thousands.
     while packet < capacities.count, tooLarge.count < 4, let rank = order.popMin() {
       guard let entry = entries[rank.subject], entry.sequence == rank.sequence,
         entry.transmissions == rank.transmissions

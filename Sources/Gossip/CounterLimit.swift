@@ -1,11 +1,14 @@
-// Wall-clock time bounds all gossiped counters: a member's incarnation, a claim's epoch and revision, and a record's
-// version. They grow by one at a time, and each step takes a packet, a disk write or an operator's action: far fewer
-// than one per millisecond. Revisions and versions start at the date in milliseconds, the others at 1. So no legitimate
-// counter exceeds the milliseconds since 1970.
-// Because the bound keeps growing, any value accepted from a hostile member can be overridden a millisecond later.
+// Gossiped counters are bounded by the wall clock. Otherwise a hostile member could send the largest possible value,
+// which nobody could override. The counters are a member's incarnation, a claim's epoch and revision, and a record's
+// version.
 //
-// A bound relative to the known value would be tighter, but members know different values and would disagree on what to
-// accept.
+// They grow by one at a time, and each step takes a packet, a disk write or an operator's action: far fewer than one
+// per millisecond. Revisions and versions start at the date in milliseconds, the others at 1. So no legitimate counter
+// exceeds the milliseconds since 1970. Because the bound keeps growing, any value accepted from a hostile member can be
+// overridden a millisecond later.
+//
+// A bound relative to the counter's last known value would be tighter, but members know different values and would
+// disagree on what to accept.
 
 extension SWIM {
   /// The tolerated clock error, in milliseconds. Even a node whose clock starts at 1970 must accept valid counters, and

@@ -9,7 +9,7 @@ struct CrashProbes: Sendable {
     let incarnation: Incarnation
     /// The time between two pings.
     let interval: Duration
-    /// When the target is pinged again.
+    /// The times of the direct pings that are still to be sent, earliest first.
     var pingTimes: [Duration]
     /// Proxies that have not yet reported the target unreachable.
     var silentProxies: Set<MemberAddress>
@@ -75,7 +75,8 @@ struct CrashProbes: Sendable {
     return nil
   }
 
-  /// - Returns: whether the number belongs to a crash probe, in which case its target is alive.
+  /// Handles an acknowledgement, which ends the crash probe with that number because its target is alive.
+  /// - Returns: whether the number belongs to a crash probe.
   mutating func acknowledge(_ number: ProbeNumber) -> Bool { inFlight.removeValue(forKey: number) != nil }
 
   /// Records a negative acknowledgement: the proxy could not reach the target.

@@ -2,11 +2,13 @@
 /// result as an ordinary `MemberUpdate`, which `SWIM` applies.
 struct FailureDetector: Sendable {
   private var probes = Probes()
+  /// The probes that this member makes as a proxy for others.
   private var relays = Relays()
   /// Fast probes of members whose peer link broke.
   private var crashProbes = CrashProbes()
   private var suspicions = Suspicions()
 
+  /// Whether a regular probe is in flight; crash probes and probes as a proxy do not count.
   var isProbing: Bool { !probes.isEmpty }
 
   /// The time at which `advance` must next be called.
@@ -52,7 +54,7 @@ struct FailureDetector: Sendable {
   /// Probes a target on behalf of another member.
   /// - Parameters:
   ///   - isSuspected: whether the requester suspects the target.
-  ///   - isUrgent: whether its link to the target broke.
+  ///   - isUrgent: whether the requester's peer link to the target broke, so that this is part of a crash probe.
   mutating func relay(
     _ number: ProbeNumber, _ target: MemberName, _ address: MemberAddress, for requester: MemberAddress,
     isSuspected: Bool = false, isUrgent: Bool = false, _ context: inout ProtocolContext

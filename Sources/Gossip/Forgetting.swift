@@ -10,7 +10,8 @@ extension RecordKind {
 }
 
 extension RecordRule {
-  /// Expires a record about a member after 96 hours: `reapAfter` (72 hours) plus a margin.
+  /// Expires a record about a member 96 hours after it was written: `reapAfter` (72 hours) plus a margin. A record's
+  /// version serves as its date, in milliseconds since 1970.
   static let aboutMember = RecordRule(droppedAt: { $0.version + 96 * 3_600_000 })
 }
 

@@ -47,7 +47,8 @@ public actor GossipNode {
   private var replays = ReplayFilter()
   private var socket: UDPSocket?
   private let timer: Timer
-  /// Members by advertised address. A packet from any other address may be an attacker's replay.
+  /// Members by advertised address. A packet from any other address may be a genuine one that an attacker captured and
+  /// sent again with a forged source address, so `receive` limits the response to it.
   private var namesByAddress: [MemberAddress: MemberName] = [:]
   /// When a packet last arrived from each member's advertised address.
   private var lastReceived: [MemberName: Duration] = [:]

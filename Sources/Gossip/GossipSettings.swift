@@ -10,20 +10,20 @@ public struct GossipSettings: Hashable, Sendable {
   public var probeInterval: Duration
   /// How many probes each member starts per `probeInterval`, and so how often each is probed on average.
   public var parallelProbes: Int
-  /// The timeout of a direct probe, after which proxies are asked. It is well above a round trip plus a garbage
-  /// collection pause of another program on the same machine.
+  /// The timeout of a direct probe, after which proxies are asked. It is well above a round trip, so that a target that
+  /// stalls briefly on a busy machine still responds in time.
   public var probeTimeout: Duration
   /// The number of proxies per indirect probe (SWIM, §3.1: k = 3 makes false alarms rare even at 10 % loss).
   public var indirectProbes: Int
-  /// The interval between the three pings that follow a broken link; the member must respond before a fourth would be
-  /// due. It spans many round trips within a site, yet detects a crash in a fraction of a second.
+  /// The interval between the three pings that a member is sent when its peer link breaks, to find out whether it
+  /// crashed. It has three such intervals to respond: many round trips within a site, yet a fraction of a second.
   public var crashPingInterval: Duration
   /// The interval between gossip rounds. Updates are also piggybacked on probes.
   public var gossipInterval: Duration
   /// The number of peers that receive each gossip round.
   public var gossipFanout: Int
-  /// The maximum number of packets per peer and gossip round: enough for a thousand claims a second, while limiting
-  /// their traffic to half a megabyte a second.
+  /// The maximum number of packets per peer and gossip round. With the `lan` values, a member's rounds carry about a
+  /// thousand claims a second to each peer, and send about 170 kB a second at most.
   public var gossipPackets: Int
   /// How long a failed member still receives gossip: it may be alive and unaware that it was declared failed.
   public var gossipToTheDead: Duration
@@ -33,7 +33,7 @@ public struct GossipSettings: Hashable, Sendable {
   public var suspicionMaximumMultiplier: Double
   /// The number of independent confirmations that reduce a suspicion timeout to its minimum.
   public var suspicionConfirmations: Int
-  /// Scales how often each member transmits an update, which is this × max(2, ⌈log₁₀(members + 1)⌉).
+  /// Scales how many times each member transmits an update, which is this × max(2, ⌈log₁₀(members + 1)⌉).
   public var retransmitMultiplier: Double
   /// The cap on the local health score. Probe intervals and timeouts scale by score + 1 (Lifeguard, §III-A).
   public var maximumHealthScore: Int
@@ -85,8 +85,9 @@ public struct GossipSettings: Hashable, Sendable {
 }
 
 extension GossipSettings {
-  /// How often a suspect is pinged just before its suspicion expires. Once is enough in a large cluster, where
-  /// refutations are retransmitted more often and rarely miss anyone, and where every member would send these pings.
+  /// How many times a suspect is pinged just before its suspicion expires, in case its refutation was lost. Once is
+  /// enough in a large cluster: refutations are retransmitted more often there and rarely miss anyone, and the suspect
+  /// would otherwise get four pings from every member.
   func finalPings(members: Int) -> Int { members <= 100 ? 4 : 1 }
 
   /// The time for an update to reach thousands of members: log₄(members) rounds plus a margin.
@@ -98,7 +99,7 @@ extension GossipSettings {
     pushPullInterval * max(1, (log2(Double(members) / 32)).rounded(.up) + 1)
   }
 
-  /// How often each member transmits an update in a cluster of the given size.
+  /// How many times each member transmits an update in a cluster of the given size.
   func retransmissions(members: Int) -> Int {
     Int(retransmitMultiplier * max(2, logarithm(members + 1).rounded(.up)))
   }

@@ -54,7 +54,8 @@ public struct Keyring: Sendable {
 
   /// Encrypts and authenticates a packet with the first key.
   public func seal(_ packet: [UInt8]) -> [UInt8] {
-    // With random 96-bit nonces a key is safe for 2³² packets (SP 800-38D, §8.3): over a year at 100 a second.
+    // With random 96-bit nonces a key may seal 2³² packets (SP 800-38D, §8.3). All members share the key, so the limit
+    // applies to their sum: over a year if the whole cluster sends 100 packets a second.
     var nonce = [UInt8](repeating: 0, count: Self.nonceBytes)
     precondition(RAND_bytes(&nonce, Int32(Self.nonceBytes)) == 1, "no random numbers")
     var sealed = [UInt8](repeating: 0, count: packet.count)

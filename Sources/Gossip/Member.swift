@@ -28,7 +28,7 @@ public struct Incarnation: Hashable, Comparable, Sendable {
   /// Wraps a counter value without checking its range.
   public init(_ rawValue: UInt64) { self.rawValue = rawValue }
   public static func < (a: Incarnation, b: Incarnation) -> Bool { a.rawValue < b.rawValue }
-  /// Returns the next incarnation, saturating at the wire maximum, which only a hostile member can force.
+  /// Returns the next incarnation. It stops growing at `MemberUpdate.maximumCounter`, the largest that peers decode.
   func next() -> Incarnation { Incarnation(min(rawValue + 1, MemberUpdate.maximumCounter)) }
 }
 

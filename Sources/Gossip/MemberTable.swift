@@ -50,11 +50,11 @@ struct MemberTable: Sendable {
     var member = before
     member.incarnation = update.incarnation
     member.state = update.state
-    // Any source is good for the profile of a new incarnation: it always originates from the member itself.
+    // Only the member itself creates a new incarnation, so the profile is its own, whichever peer passed it on.
     if update.incarnation > before.incarnation { member.profile = update.profile }
     if update.state != before.state {
-      // Ignore an age of days for a member that was present a moment ago. Otherwise it would be reaped at once and
-      // never receive the update that it needs to refute.
+      // The update's age backdates the change, unless it says that a member that was present until now has been gone
+      // for `reapAfter` or longer. That member would be reaped at once, and so never be sent the update to refute.
       let age = Duration.seconds(Int64(update.age))
       member.since = before.isPresent && age >= reapAfter ? now : now - age
     }

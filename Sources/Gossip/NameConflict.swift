@@ -1,7 +1,7 @@
 /// Detects another live process with this member's name. An update that shows this member at another address may be
 /// left over from an earlier run, so that address is pinged first.
 struct NameConflict: Sendable {
-  /// The ping in flight, the process that it tests for, and its deadline.
+  /// The ping in flight: its number, the possible other process with this member's name, and when another may be sent.
   private var probe: (number: ProbeNumber, other: Member, until: Duration)?
 
   /// Pings the address in an update that reports this member alive somewhere else.

@@ -13,6 +13,8 @@ struct ProbeOrder: Sendable {
 
   mutating func remove(_ name: MemberName) {
     guard var index = names.firstIndex(of: name) else { return }
+    // The names before `nextIndex` were probed in this round. Move the name out of that part first, so that the swap
+    // with the last name cannot put an unprobed one into it.
     if index < nextIndex {
       nextIndex -= 1
       names.swapAt(index, nextIndex)

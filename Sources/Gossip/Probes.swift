@@ -51,8 +51,8 @@ struct Probes: Sendable {
       let probe = inFlight.remove(at: index)
       let member = context.members[probe.target]
       unanswered.note(probe.target, member, isDirect: false, at: context.now)
-      // When the proxies answered, the target alone is silent, and this member is healthy. When they are silent too, or
-      // there was none to ask, the fault may be here.
+      // If the proxies sent negative acknowledgements, only the target is silent, and this member is healthy. If they
+      // are silent too, or there was none to ask, this member may be at fault, so its health score worsens.
       context.health.add(probe.proxies == 0 ? 1 : probe.silentProxies)
       if member?.isPresent == true { return probe.target }
     }

@@ -141,7 +141,7 @@ struct ProtocolContext: Sendable {
   mutating func send(_ packet: Packet, to address: MemberAddress) { emit(.send(packet, to: address)) }
 
   /// Sends a message and piggybacks as much gossip as fits.
-  /// - Parameter first: an update that the receiver must get with it.
+  /// - Parameter first: an update that goes into the packet ahead of the pending gossip, so that it is never left out.
   mutating func send(_ message: Message, to address: MemberAddress, first: MemberUpdate? = nil, digest: UInt64? = nil) {
     send(dissemination.packet(message, first: first, digest: digest, limit: retransmissions), to: address)
   }

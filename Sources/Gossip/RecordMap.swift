@@ -1,7 +1,7 @@
 /// The winning record for each subject, within the quota and the lifetime of its kind.
 public struct RecordMap: Sendable {
   /// The maximum number of records per kind, so that a flooding member cannot exhaust memory. It is well above the
-  /// kinds' own limits.
+  /// limits that the modules which define the kinds set for their records.
   public static let maximumOfKind = 32_768
   /// The maximum number of records of all unknown kinds together. They do not count against known kinds.
   public static let maximumOfUnknownKinds = 4096
@@ -41,8 +41,8 @@ public struct RecordMap: Sendable {
   }
 
   /// Drops the records that have expired by `date`, in milliseconds since 1970.
-  /// - Parameter keepingNewest: keeps the newest record of a kind that would become empty, as evidence that it was
-  ///   in use.
+  /// - Parameter keepingNewest: if all records of a kind have expired, keeps the newest of them, so that the map still
+  ///   shows that records of this kind once existed.
   /// - Returns: the dropped records.
   @discardableResult
   public mutating func reap(date: UInt64, keepingNewest: Bool = false) -> [Record] {

@@ -1,5 +1,8 @@
-/// Remembers recent packets in order to drop replays. Replaying an older packet causes at most one more response:
-/// updates carry incarnations, and old responses carry the number of a finished probe.
+/// Remembers recent packets in order to drop replays.
+///
+/// Replaying a packet that is too old to be remembered causes at most one more response. Its updates cannot override
+/// later ones, which have a higher incarnation or a worse state, and an old acknowledgement carries the number of a
+/// probe that has ended.
 struct ReplayFilter: Sendable {
   /// The random nonces of recent packets, in two generations so that the older can be dropped in one step.
   private var recent: Set<UInt64> = []

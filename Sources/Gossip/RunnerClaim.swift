@@ -51,7 +51,8 @@ public struct RunnerClaim: Hashable, Sendable {
   /// members could disagree forever.
   public func overrides(_ other: RunnerClaim) -> Bool {
     if epoch != other.epoch { return epoch > other.epoch }
-    // Check the queue too: with different queues, ordering by owner and revision alone could form a cycle.
+    // The weight depends on the queue, so compare weights also for one owner's claims with different queues. Ordering
+    // those by revision could form a cycle with a third claim whose weight lies between theirs.
     if owner != other.owner || !queue.isExactly(other.queue) {
       let (ownWeight, otherWeight) = (Rendezvous.weight(queue, owner), Rendezvous.weight(other.queue, other.owner))
       if ownWeight != otherWeight { return ownWeight > otherWeight }

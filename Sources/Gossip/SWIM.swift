@@ -37,7 +37,7 @@ public struct SWIM: Sendable {
   /// - Precondition: the name and the profile's strings are within their length limits.
   /// - Parameters:
   ///   - incarnation: higher than any that this member had before.
-  ///   - maximumPacketBytes: the largest packet: 1,400 less what encryption adds.
+  ///   - maximumPacketBytes: the largest packet before encryption; a real node subtracts `Keyring.overhead` from 1,400.
   ///   - records: the rules of the kinds of records.
   ///   - seed: seeds all of the protocol's random choices.
   ///   - now: the monotonic time, from any origin.
@@ -154,6 +154,7 @@ public struct SWIM: Sendable {
   /// Advances the clock at the start of every call. If the call is very late, the process was stopped, suspended or
   /// starved, so the failure detector's deadlines are extended.
   private mutating func proceed(to time: Duration) {
+    // A call is due at `nextGossip` at the latest, so any time beyond it is time in which this process did not run.
     let lateness = time - nextGossip
     context.proceed(to: time)
     guard lateness > settings.pauseTolerance else { return }
@@ -203,8 +204,9 @@ public struct SWIM: Sendable {
   private mutating func acknowledge(_ number: ProbeNumber, by sender: MemberAddress?) {
     guard let other = conflict.acknowledge(number) else { return detector.acknowledge(number, by: sender, &context) }
     context.emit(.nameConflict(other))
-    // Raise the incarnation so that the other process learns of this one and stops. Both were members of separate
-    // partitions and one must yield, so the address breaks the tie rather than a clock.
+    // Two live processes have this name, for example after a partition healed, and one must stop. The one with the
+    // smaller address raises its incarnation: its update then overrides the other's, and so reaches the other process
+    // and shows it the conflict. Addresses break the tie because, unlike clocks, both compare them alike.
     if me.profile.address < other.profile.address { raiseIncarnation(above: other.incarnation) }
   }
 
@@ -256,7 +258,8 @@ public struct SWIM: Sendable {
   /// Restores records from disk without gossiping them.
   public mutating func restore(_ records: [Record]) {
     for record in records {
-      // A record that forgets this member applies even if the file was copied from another node.
+      // If a record says that this member is to be forgotten, the member must raise its incarnation, or peers would
+      // ignore it. That holds even if the records file was copied from another node.
       if facts.restore(record, date: date), record.name.rawValue.isExactly(name.rawValue) { applyForgetRecord(record) }
     }
   }

@@ -13,7 +13,7 @@ struct Suspicion: Hashable, Sendable {
   private var accusers: Set<MemberName>
   /// How long before the deadline the final pings begin.
   private let lead: Duration
-  /// How often the suspect is pinged before the deadline.
+  /// How many times the suspect is pinged before the deadline.
   private let finalPings: Int
   private var pingsSent = 0
   /// The time added to the deadline for local pauses and for the final pings.
@@ -42,7 +42,8 @@ struct Suspicion: Hashable, Sendable {
     return start + max(minimum, maximum - (maximum - minimum) * confirmedFraction) + postponed
   }
 
-  /// When to ping the suspect next, or else to declare it failed.
+  /// When to ping the suspect next, or else to declare it failed. The final pings are evenly spaced, the first one
+  /// `lead` before the deadline.
   var nextEvent: Duration {
     hasPendingPing ? deadline - lead / (finalPings + 1) * (finalPings - pingsSent + 1) : deadline
   }

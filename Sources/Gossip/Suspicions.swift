@@ -3,7 +3,8 @@ import HeapModule
 /// The active suspicions, scheduled by their next event.
 struct Suspicions: Sendable {
   enum Event: Hashable {
-    /// Ping the suspect again. The number is the one registered with `expect`, if any.
+    /// Ping the suspect again with this probe number. If it is `nil`, the caller takes a new number and registers it
+    /// with `expect`.
     case ping(MemberName, ProbeNumber?)
     /// The suspicion timed out: the member has failed.
     case fail(MemberName)

@@ -1,4 +1,4 @@
-/// Decides from a head alone, before the body arrives, whether a request is served.
+/// Decides from a request's head (its request line and headers), before the body arrives, whether it is served.
 struct Admission: Sendable {
   private let hosts: HostPolicy
   /// Caches the last accepted `Host` value, since a client usually repeats it.

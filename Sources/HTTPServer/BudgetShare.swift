@@ -21,7 +21,8 @@ final class SharedBudget: Sendable {
 /// One holder's reservation in a byte budget. Whatever is still reserved is released on deallocation.
 public final class BudgetShare: Sendable {
   private let budget: SharedBudget
-  /// The same holder's share of another budget; `markAuthenticated` applies to both.
+  /// The same client's share of the request budget, if this is its share of the response budget. A handler sees only
+  /// the latter, so `markAuthenticated` applies to both.
   private let companion: BudgetShare?
   private let holding = Mutex(ByteBudget.Holding.none)
   /// Whether the share is empty and unauthenticated. This lets most requests skip the lock.

@@ -58,7 +58,8 @@ actor HTTPConnection: ServedConnection {
   func start(refusing refusal: Refusal? = nil) {
     if let refusal { reader.refuse(refusal) } else { armIdleTimeoutIfBetweenRequests() }
     startReading()
-    // Without the preference Swift 6.3 resumes every continuation on the global executor first, and only then here.
+    // Without the executor preference, Swift 6.3 resumes every continuation on the global executor first, and only then
+    // moves the task to the loop.
     task = Task(executorPreference: setup.loop) { [self] in await serve() }
   }
 
@@ -171,7 +172,8 @@ actor HTTPConnection: ServedConnection {
       writer.endPhase()
       reader.releaseFreedBytes()
       if peerEnded { transport.clearHalfCloseTimeout() }
-      // A streamed response keeps its handler's reservation.
+      // A complete response replaces what the handler reserved with its own size. A streamed response, whose size is
+      // unknown, keeps the handler's reservation, which `send` enlarges as needed.
       let fits =
         response.rest != nil || writer.reserve(framing.sendsBody(of: response) ? response.body.count : 0, for: request)
       return (fits ? response : budgetExhaustedResponse(), framing)
@@ -204,11 +206,11 @@ actor HTTPConnection: ServedConnection {
 
   /// Streams the rest of a response, producing each chunk once the previous one has drained. The largest chunk's size
   /// stays reserved until the end, so that other connections cannot take that budget mid-response.
-  /// - Parameter first: the size of the chunk already written, which the handler reserved.
+  /// - Parameter first: the size of the first chunk, which is already written.
   private func send(_ rest: HTTPResponse.Rest, after first: Int, _ framing: ResponseFraming) async {
     writer.beginStreaming()
     defer { writer.endPhase() }
-    // The handler may have reserved less than that, or nothing.
+    // Count the first chunk as reserved only as far as the handler did reserve it.
     var reservedBytes = min(first, writer.share.bytes)
     do {
       while true {

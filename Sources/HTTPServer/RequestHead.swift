@@ -55,7 +55,7 @@ final class RequestHead {
     if !isHTTP10, fields.host == nil { throw Refusal(400, "the Host field is missing") }
     host = fields.host.map { $0.lowerBound - fieldsStart..<$0.upperBound - fieldsStart }
     origin = fields.origin
-    // Truncate it: the client controls its suffix, and it appears in responses and logs.
+    // Truncate the name: a client can append anything to `X-Forwarded`, and the name appears in responses and logs.
     proxyField = fields.proxy.map { String(decoding: bytes[$0].prefix(32), as: UTF8.self) }
     expectation = isHTTP10 ? .none : fields.expectation
     self.method = method

@@ -45,11 +45,12 @@ final class RequestParser {
   /// The bytes received for the body, including chunk framing.
   private var wireBytesOfBody = 0
   private var chunks = 0
-  /// A cached, validated head, since clients tend to repeat the same one. `nil` after a head that affects how later
-  /// bytes are parsed.
+  /// A cached, validated head, since clients tend to repeat the same one. `nil` after a head that is large, or that
+  /// closes the connection, offers an upgrade, announces a chunked body or has an `Expect` header.
   private var cachedHead: RequestHead?
   private var cachedHeadBytes: [UInt8] = []
-  /// The body length of a fully received message that matched the cached head.
+  /// The length of the body that the next `parse` takes without llhttp. `matchesCache` sets it when a request repeats
+  /// the cached head and its whole body is in the same input.
   private var cachedLength: Int?
 
   init(limits: HTTPServerConfiguration, wantsOrigin: Bool) {
@@ -215,7 +216,8 @@ final class RequestParser {
     }
   }
 
-  /// Whether the ignored chunk extensions stay within bounds. 16 bytes per chunk covers ordinary framing.
+  /// Whether the bytes of a chunked body that are not data stay within bounds. Each chunk may have 16 for its size and
+  /// line ends; chunk extensions, which the server ignores, may add `maxHeaderBytes` in all.
   private var hasReasonableFraming: Bool {
     wireBytesOfBody - body.count <= limits.maxHeaderBytes + 16 * chunks
   }

@@ -16,7 +16,7 @@ struct RequestQueue: Sendable {
     let bytes: Int
   }
 
-  /// The limit on queued requests: enough to keep a handler busy, few enough to hold for every connection.
+  /// The limit on queued requests: enough to keep a handler busy, yet cheap even if every connection reaches it.
   private static let maxCount = 16
   /// The limit on queued bytes. The last request added may overshoot it.
   private static let maxBytes = 256 * 1024

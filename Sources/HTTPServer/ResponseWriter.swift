@@ -46,7 +46,8 @@ final class ResponseWriter {
   func reserve(_ bytes: Int, for request: HTTPRequest) -> Bool {
     let bytesToReserve = bytes > setup.configuration.uncountedBytes ? bytes : 0
     if share.hold(bytesToReserve) { return true }
-    // The request may carry a valid key even though its path requires none.
+    // The response may have failed only the lower limit for unauthenticated clients. A handler that needs no key does
+    // not check for one, so look for a key in the headers now, and try again as authenticated.
     guard setup.configuration.keyJudge?.hasValidKey(request.headers) == true else { return false }
     return share.hold(bytesToReserve, hasValidKey: true)
   }

@@ -14,8 +14,8 @@ struct TrustedProxies: Sendable {
   /// Returns the client of a request that a trusted proxy forwarded. Each proxy appends its peer's address to
   /// `X-Forwarded-For`, so the client is the rightmost untrusted entry; earlier entries may be forged.
   /// - Parameter proxy: the directly connected peer.
-  /// - Returns: the client's address, with port 0 if none is given, or the farthest trusted proxy if there is no
-  ///   client.
+  /// - Returns: the client's address, with port 0 if none is given. If the entries end, are malformed or are too many
+  ///   before an untrusted one is found, the address of the last trusted proxy that was reached.
   func client(of headers: HTTPHeaders, from proxy: SocketAddress) -> SocketAddress {
     var last = proxy
     var hops = 0
@@ -35,7 +35,7 @@ struct TrustedProxies: Sendable {
     var bytes = text.utf8[...]
     while let first = bytes.first, first.isBlank { bytes = bytes.dropFirst() }
     while let last = bytes.last, last.isBlank { bytes = bytes.dropLast() }
-    // The longest is a mapped address in brackets with a port.
+    // A loose bound: the longest valid text is an IPv4-mapped IPv6 address in brackets with a port.
     guard bytes.count <= 64 else { return nil }
     if bytes.first == UInt8(ascii: "["), bytes.last == UInt8(ascii: "]") { bytes = bytes.dropFirst().dropLast() }
     let word = String(Substring(bytes))

@@ -54,7 +54,8 @@ extension JSON {
         line: 1,
         column: 1)
     }
-    // A value has two bytes at least, its comma or bracket included.
+    // A value takes at least two bytes, including its comma or bracket. A shorter text therefore cannot exceed
+    // `maximumValues`, and its values need not be counted.
     if text.count / 2 >= maximumValues { try checkBytes(text, maximumValues) }
     guard var next = hero_json_read(start, text.count, maximumDepth) else { throw refusal(of: text) }
     defer { hero_json_end() }
@@ -71,8 +72,11 @@ extension JSON {
     return JSONParseError("this is not JSON", at: 0, of: text)
   }
 
-  /// Makes the checks that libjansson lacks: it recurses to 2,048 levels, skips a zero byte after a number, and does
-  /// not count values. Every value but the first follows a comma or an opening bracket.
+  /// Rejects a text with a zero byte, nesting beyond `maximumDepth`, or more than `maximumValues` values.
+  ///
+  /// libjansson would report none of these reliably: it skips a zero byte after a number, allows 2,048 levels, and does
+  /// not count values. They are counted here by commas and opening brackets, one of which precedes every value but the
+  /// first.
   private static func checkBytes(_ text: UnsafeRawBufferPointer, _ maximumValues: Int) throws(JSONParseError) {
     if let zero = memchr(text.baseAddress!, 0, text.count) {
       throw JSONParseError("byte 0x00", at: UnsafeRawPointer(zero) - text.baseAddress!, of: text)

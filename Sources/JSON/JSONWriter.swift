@@ -83,8 +83,8 @@ extension JSON {
     return index
   }
 
-  /// Sets the high bit of each of eight bytes that needs escaping: quote, backslash or control character. Only the
-  /// lowest mark is exact.
+  /// Marks, by its high bit, each of eight bytes that needs escaping: quote, backslash or control character. Only the
+  /// lowest mark is reliable, because the subtraction borrows from the bytes above a match and may mark them too.
   @inline(__always)
   static func escapedBytes(of word: UInt64) -> UInt64 {
     let quote = word ^ 0x2222_2222_2222_2222

@@ -2,8 +2,8 @@ import Synchronization
 
 /// Limits the total size of a batch's responses.
 ///
-/// Without it, a short request could produce a thousand times `max_response_bytes`. Errors are not counted: they are
-/// small, and every id must get a response.
+/// Without it, a short batch of a thousand calls could produce a thousand times `max_response_bytes`. Errors are not
+/// counted: they are small, and every id must get a response.
 final class BatchBudget: Sendable {
   /// The limit for all responses together.
   private let bytes: Int

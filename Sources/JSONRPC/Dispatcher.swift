@@ -41,7 +41,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// - Parameters:
   ///   - capacity: the memory budget. Response bytes stay reserved until the caller releases them; temporary
   ///     reservations are released here.
-  ///   - offload: parses a large body, which requests dispatched later may then overtake; `nil` parses in place.
+  ///   - offload: parses a large body on another thread, so requests that are dispatched later may run before it. With
+  ///     `nil`, every body is parsed in the caller's task.
   /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(
     _ body: [UInt8], context: Context, capacity: any AnswerCapacity = UnboundedCapacity(),
@@ -126,7 +127,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   }
 
   /// Validates a request and resolves its method and parameters.
-  /// - Parameter writtenID: the verbatim id, if the parsed value may not preserve it.
+  /// - Parameter writtenID: the id as the client wrote it, if parsing may have changed its spelling, as with `1e2`.
   private func validate(_ request: JSON, _ writtenID: RequestID?) -> ValidatedRequest {
     func refuse(_ id: RequestID, _ error: JSONRPCError) -> ValidatedRequest { .refused(Answer(error.answer(to: id))) }
     guard case .object(let object) = request else {
@@ -223,7 +224,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     _ batchBudget: BatchBudget?
   ) async throws(JSONRPCError) -> Answer {
     var bytes = envelopeStart
-    /// The bytes already reserved.
+    // How much of `bytes` is already reserved in `capacity`.
     var reservedBytes = 0
     do throws(JSONRPCError) {
       while batchBudget != nil || bytes.count <= Cost.streamingThreshold {

@@ -5,7 +5,7 @@ import Glibc
 struct JSONCursor {
   private let bytes: UnsafeRawBufferPointer
   var offset = 0
-  /// The byte range of the current call's id.
+  /// The byte range of the `id` value of the call being scanned. `SecretScan` sets it; the cursor only stores it.
   var id: Range<Int>?
   /// Whether the last `nextName` came to the brace that ends the object.
   private(set) var isAtEndOfObject = false

@@ -24,7 +24,8 @@ public struct Method<Context: Sendable>: Sendable {
 
   /// The names of its parameters, in order, as `openrpc.json` has them.
   public let parameters: [String]
-  /// Whether its one parameter is the object `params`.
+  /// Whether the method's only parameter is an object that is itself named `params`. A client may then pass that
+  /// object's fields directly, without the wrapper.
   private let wrapsObject: Bool
   /// All accepted names: `parameters` plus our optional extensions, which are by name only because the API contract
   /// (`openrpc.json`) fixes the positions.
@@ -76,8 +77,10 @@ public struct Method<Context: Sendable>: Sendable {
   /// Whether the result is streamed, and so has no size limit outside a batch.
   var isStreamed: Bool { if case .streams = body { true } else { false } }
 
-  /// Returns a copy with a separate handler for notifications. Use it for a method that waits, so that a notification
-  /// does not delay later responses.
+  /// Returns a copy with a separate handler for notifications (requests without an `id`, which get no response).
+  ///
+  /// Use it for a method that waits before it answers: nobody reads the result of a notification, and waiting for it
+  /// would only delay later responses.
   public func notified(by handler: @escaping Handler) -> Method {
     var method = self
     method.notification = handler

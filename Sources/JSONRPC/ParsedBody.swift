@@ -10,7 +10,7 @@ public struct ParsedBody: Sendable {
   public static let offloadThreshold = 256 << 10
 
   let value: JSON
-  /// The verbatim ids, if `value` may not preserve them.
+  /// The numeric request ids exactly as the client wrote them; `nil` if the ids in `value` can be echoed unchanged.
   let ids: WrittenIDs?
 
   static func parse(_ body: [UInt8], maximumValues: Int) -> Result<ParsedBody, JSONParseError> {

@@ -76,7 +76,7 @@ extension ExportPosition {
   /// Returns the columns by which this position's part of an export is sorted.
   /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
-    // `.queuedOrRunning` covers queued and running jobs; `place` is the sort key of the last exported job.
+    // `place` holds the last exported job's value for each of these columns, or nothing at the start of a part.
     let columns = part == .queuedOrRunning ? ["queue_order"] : ["created_at", "seq"]
     guard place.isEmpty || place.count == columns.count else { throw .invalidCursor("\(self)") }
     return columns

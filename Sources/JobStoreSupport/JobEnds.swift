@@ -63,7 +63,7 @@ extension JobStoreError {
 }
 
 extension JobRecord {
-  /// A placeholder for the record of a job that was deleted; nobody reads it.
+  /// Returns a placeholder as the result of a deletion, because every step returns a record. Only its id is meaningful.
   public static func deleted(_ id: JobID) -> JobRecord {
     JobRecord(
       job: Job(

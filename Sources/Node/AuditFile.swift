@@ -53,7 +53,7 @@ final class AuditFile: Sendable {
   }
 
   private static func open(_ path: String) throws(FileBytes.Failure) -> Descriptor {
-    // A pipe without a reader must not hold the node up.
+    // Without O_NONBLOCK, opening a named pipe that has no reader would block forever.
     let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY
     let number = Glibc.open(path, flags, 0o600)
     guard number >= 0 else { throw FileBytes.Failure(path: path, code: errno) }

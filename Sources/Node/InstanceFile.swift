@@ -3,8 +3,10 @@ import Glibc
 import Supervisor
 import Terminal
 
-/// The file `instance` in the data directory: the identity of a node in a store that it shares with others. Only one
-/// process can hold the directory, so any other session with this identity in the store is from an earlier run.
+/// The file `instance` in the data directory: the identity of a node in a store that it shares with others.
+///
+/// Only one process can lock the directory, so any other lease with this identity in the store belongs to an earlier
+/// run of this node.
 struct InstanceFile {
   let identity: String
   private let lock: FileLock

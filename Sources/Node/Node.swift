@@ -20,7 +20,7 @@ package actor Node {
   private var signals: [SignalSource] = []
   /// The number of SIGTERM and SIGINT signals received.
   private var stopRequests = 0
-  /// Suspends `runUntilStopped` until the node has to stop.
+  /// Suspends `serve` until the node has to stop.
   private let stopWaiters: Waiters
   private(set) var server: HTTPServer?
   /// Measures the event loop's lag while the API listens.
@@ -339,7 +339,7 @@ package actor Node {
       logger.warning("stopped at once, running jobs are killed")
       _exit(1)
     }
-    // Nothing waits for the stop yet while the node is starting.
+    // No waiter means that the node is still starting. It may be waiting for DNS or for seeds, so interrupt that.
     if stopWaiters.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
     stopWaiters.resumeAll()
   }
@@ -353,7 +353,8 @@ package actor Node {
   }
 
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
-    // A node that lost a name conflict must not announce a leave or transfer runners under that name.
+    // `failure` means that another node has the same name and keeps it. Close the cluster layer first, so that this
+    // node neither announces a leave nor transfers runners under that name.
     if failure != nil { await cluster?.node?.close() }
     let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])

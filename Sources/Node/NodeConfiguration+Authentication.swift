@@ -35,7 +35,7 @@ extension NodeConfiguration {
       callsPerSecond: auth.maxCallsPerSecond, callsPerSecondPerCaller: auth.maxCallsPerSecondPerCaller, logger: logger)
   }
 
-  /// Decides who may call the methods for which the API contract requires no key.
+  /// Decides who may call the open methods: those for which the API contract (`openrpc.json`) requires no key.
   private func openMethods(_ executors: Executors) throws -> OpenMethods {
     var openings = openings
     openings.listeners = [try api.listen.socketAddress]

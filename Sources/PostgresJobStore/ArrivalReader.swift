@@ -28,7 +28,10 @@ final class ArrivalReader {
   func assigned(_ position: Int64, of runner: RunnerName) { arrivals.assigned(position, of: runner) }
   func checkSoon(_ runners: [RunnerName]) { context.spawn { await self.check(runners) } }
 
-  /// Starts fetching the unread jobs that these runner rows reveal. Jobs behind them wait until they are fetched.
+  /// Takes the `last_arrival` just read from each runner's row, and starts fetching the jobs of those where it has
+  /// grown.
+  ///
+  /// The `arriving` event makes the owner hold back jobs at later positions until the fetched ones are delivered.
   func saw(_ rows: [(runner: RunnerName, last: Int64)]) {
     for (runner, last) in rows {
       if let floor = arrivals.saw(last, of: runner) { onEvent(.arriving(runner, after: floor)) }

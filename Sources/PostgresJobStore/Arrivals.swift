@@ -2,12 +2,12 @@ import Supervisor
 
 /// Tracks unread jobs that other nodes enqueued for this node's runners because they could not reach it.
 ///
-/// The enqueuing node locks the runner's row, which excludes concurrent steps of the owner, and records the job's
-/// position there. The owner reads that row in each of its transactions, so it learns of the job before it responds to
-/// any later request.
+/// The enqueuing node locks the runner's row, which excludes concurrent steps of the owner, and raises the row's
+/// `last_arrival` to at least the job's position. The owner reads that row in each transaction for the runner's jobs,
+/// so it learns of the job before it responds to any later request.
 struct Arrivals {
   private struct Known {
-    /// The position that the runner's row had when it was read last.
+    /// The highest `last_arrival` that was read from the runner's row.
     var last: Int64
     /// This node knows every job up to this position.
     var floor: Int64

@@ -3,10 +3,13 @@ import Supervisor
 /// Remembers where each runner's backlog began at the last scan (its floor), so that the next scan can start there.
 ///
 /// The index of unfinished jobs keeps a dead entry for every state that a job has left, for as long as any transaction
-/// on the server (a backup, a report) may still see it. A scan from the start walks over all of them. Positions only
-/// grow, and only the owner starts a runner's jobs. So only a requeued job can wait below the last known head, and a
-/// job can run elsewhere only if it already did when the runner was first read. Requeues are reported through `rewind`.
-/// Because such a notification can be lost, a full scan runs periodically.
+/// on the server (a backup, a report) may still see it. A scan from the start walks over all of them.
+///
+/// New jobs get ever higher positions, so only a requeued job, which keeps its position, can wait below the floor.
+/// Requeues are reported through `rewind`. Because such a notification can be lost, a full scan runs periodically.
+///
+/// The search for running jobs of dead nodes avoids the index too. Only a runner's owner starts its jobs, so other
+/// processes can run only those that they already ran when this process read the backlog. Their IDs are kept here.
 struct BacklogFloors {
   private struct Entry {
     /// No job waits below this position.
@@ -18,7 +21,8 @@ struct BacklogFloors {
   /// The highest position that this process has assigned.
   private var lastPosition: Int64 = 0
   private var scanCount = 0
-  /// Counts requeues. A scan that began at a lower count is stale.
+  /// Counts the calls of `rewind`. A scan that began at a lower count may have missed a requeued job, so it must not
+  /// raise a floor.
   private(set) var rewinds = 0
 
   private static let scansBetweenFullScans = 20
@@ -27,7 +31,7 @@ struct BacklogFloors {
   struct Scan {
     /// The position at which to start, by runner. A runner without an entry needs a full scan.
     let floors: [RunnerName: Int64]
-    /// Which jobs may run elsewhere.
+    /// The jobs that other processes were running when the backlogs were last read.
     let elsewhere: [JobID]
     /// The highest position that this process had assigned when the scan began.
     fileprivate let lastPosition: Int64
@@ -63,7 +67,9 @@ struct BacklogFloors {
     }
   }
 
-  /// Advances the floors to the first waiting jobs that a scan found, unless the scan is stale.
+  /// Advances the floors to the first waiting jobs that a scan found, unless `rewind` was called since the scan began.
+  ///
+  /// The floor of an empty backlog advances to the highest position that this process had assigned before the scan.
   mutating func found(_ first: [WaitingJob], by scan: Scan) {
     guard scan.rewinds == rewinds else { return }
     var heads: [RunnerName: Int64] = [:]

@@ -94,7 +94,9 @@ final class BacklogReader {
   static func checks(_ scan: BacklogFloors.Scan, _ session: Int64) -> [Statement] {
     let scannedRunners = Parameter.names(scan.floors.keys)
     return [
-      // For runners read before, look up the candidate jobs by ID. See `StepStatements.status` for `status * 1`.
+      // The first SELECT searches the runners whose backlog was not read yet. For the others, only the jobs in
+      // `scan.elsewhere` can be running on another node, so the second SELECT looks those up by ID. See
+      // `StepStatements.status` for `status * 1`.
       Statement(
         name: "lost",
         sql: """

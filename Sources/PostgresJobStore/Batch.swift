@@ -16,9 +16,9 @@ struct WriterIdentity: Sendable {
 
 /// One transaction for the steps of many jobs, with at most one step per job.
 ///
-/// It runs a fence, then one statement per kind of step, which `StepStatements` builds. Each statement returns
-/// the rows that it changed. A step without a returned row was rejected by a guard or applied earlier; `StepResolution`
-/// decides which.
+/// It runs a fence, then one statement per kind of step, which `StepStatements` builds. Each statement returns the rows
+/// that it changed. A step without a returned row either failed its statement's WHERE clause or was applied by an
+/// earlier attempt; `StepResolution` decides which.
 ///
 /// The fence checks that this process's row in `hero_nodes` has the number of the current connection, so a delayed
 /// request from an older connection cannot commit. It also rejects a process that is too old for the schema. No other
@@ -36,18 +36,21 @@ struct Batch {
   }
 
   /// The whole transaction.
-  var statements: [Statement] { guards + changes.all + [.commit] }
+  var statements: [Statement] { preamble + changes.all + [.commit] }
 
-  /// The statements that precede the steps. The sequence number is drawn after the locks are acquired, so that it
-  /// increases with each owner's commits.
-  private var guards: [Statement] {
+  /// The statements that precede the steps.
+  ///
+  /// The sequence number is drawn after the runners' rows are locked. So when the owner and another node both enqueue
+  /// jobs for a runner, the transaction that commits later has the higher positions.
+  private var preamble: [Statement] {
     [Statement.begin, fence, locks] + (changes.assignsPositions ? [drawSequenceNumber] : [])
       + (changes.areForOwners ? [markArrival] : [])
   }
 
-  /// Returns, for each runner in the transaction, the position of the last job that a non-owner enqueued.
+  /// Returns the `last_arrival` of each runner in the transaction: an upper bound for the positions of the jobs that
+  /// nodes other than the owner have enqueued (`Arrivals`).
   func arrivals(_ results: [QueryResult]) -> [(runner: RunnerName, last: Int64)] {
-    // `locks` is the third of the `guards`.
+    // `locks` is the third of the `preamble`.
     results[2].rows.map { ($0.name(0), $0.int(1)!) }
   }
 
@@ -56,7 +59,7 @@ struct Batch {
     var changed: [JobID: JobRecord] = [:]
     var created: [JobID: JobRecord] = [:]
     for (step, record, _, _) in changes.creations { created[step.id] = record }
-    for result in results.dropFirst(guards.count).dropLast() {
+    for result in results.dropFirst(preamble.count).dropLast() {
       for row in result.rows {
         let id = JobID(trusted: row.text(0)!)
         // Only transitions return whole records.
@@ -72,7 +75,7 @@ struct Batch {
     return changed
   }
 
-  // MARK: Guards
+  // MARK: Preamble
 
   /// Locks this process's row against a new writer connection and against deletion. The lock allows lease renewals,
   /// which must not block behind a transaction that waits for a lock or a standby.

@@ -87,7 +87,7 @@ final class Committer {
       case .success(let results): return Array(results.dropFirst().dropLast())
       case .failure(let error):
         if error.isInDoubt { onDoubt() }
-        // A retry would exceed the caller's timeout.
+        // After a timeout the caller has no time left for a retry, and a shortage does not end at once.
         if error.isLockTimeout || error.isUnanswered || error.isShortage { throw .database(error) }
         if error.isOutage { pool.replaceWriter(connection, because: error) }
         outage = error
@@ -151,8 +151,8 @@ final class Committer {
     progress.resumeAll()
   }
 
-  /// The number of steps in the next transaction: at most one per job, within the size limits. Steps keep their request
-  /// order, so a job's start never precedes the end that freed its slot.
+  /// The number of steps in the next transaction: at most one per job, within the size limits, and all with the same
+  /// `isForOwner`. Steps keep their request order, so a job's start never precedes the end that freed its slot.
   private var batchCount: Int {
     var jobs: Set<JobID> = []
     var bytes = 0
@@ -216,7 +216,8 @@ final class Committer {
     for row in results[1].rows { ownsRunner[row.name(0)] = row.bool(1)! }
     var again: [PendingStep] = []
     for step in steps {
-      // If enqueuing on behalf of an owner failed, the runner has no owner.
+      // Enqueuing on behalf of an owner requires only that the runner has a row. If the job's state allows the step and
+      // it still changed nothing, that row is missing, so the step is refused instead of retried.
       var isOurs = !step.isForOwner && ours[step.id] ?? true
       if case .create(let record, _) = step.kind {
         // `isMine` is `nil` if the runner has no row. Creating a job on an owner's behalf needs that row; otherwise no
@@ -267,7 +268,7 @@ final class Committer {
         return blocked(toResend + batch.steps[index...], error)
       case .failure(let error) where error.isShortage:
         return await backOff(toResend + batch.steps[index...], error)
-      // It may succeed the next time.
+      // The step collided with another transaction (deadlock or serialization failure), so a retry may succeed.
       case .failure(let error) where error.isConflict: toResend.append(step)
       case .failure(let error) where error.isInDoubt || error.isOutage || error.isFenced:
         // The connection is at fault, not the step. The remaining steps wait for the next connection.
@@ -289,7 +290,7 @@ final class Committer {
       try? await context.loop.sleep(for: .milliseconds(200))
       return step
     }
-    // A job that has ended must not stay marked as running.
+    // A job that has ended must not stay marked as running, so record it as failed, without the rejected output.
     // `.some` matches a step with output. Its replacement has none, so a step is replaced at most once.
     if case .transition(.finish(_, _, .some, let at)) = step.kind {
       let reason = JobResult.error("its result could not be stored: \(error)")

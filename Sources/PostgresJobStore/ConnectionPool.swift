@@ -5,9 +5,9 @@ import Supervisor
 
 /// A store's connections: one writes, the control connection renews the lease and listens, and the others read.
 ///
-/// The pool keeps all of them on the server that accepts the writes. PostgreSQL notifies a session when its server
-/// becomes read-only (`PostgresConnection.refusesWrites`); the pool detects that the writer has moved to another
-/// server.
+/// The pool keeps all of them on the server that accepts the writes. A connection ends itself when its server becomes
+/// read-only (`PostgresConnection.refusesWrites`). When the writer reconnects to another server, the pool reconnects
+/// the others too (`followWriter`).
 final class ConnectionPool {
   enum Event {
     /// Any connection was established. Precedes the event for its role.
@@ -47,8 +47,9 @@ final class ConnectionPool {
   private var reasonsLogged: Set<String> = []
   /// Resumed when an attempt to connect has succeeded or failed.
   private let attemptEnded: Waiters
-  /// Reader connectors wait here until the writer and control connectors have connected.
+  /// Resumed when the writer or the control connector has connected. `openReader` waits here to let those go first.
   private let connecting: Waiters
+  /// Wakes `watchSlowReads`, which sleeps while no read is in flight.
   private let readStarted: Waiters
 
   init(_ context: StoreContext, schema: Schema.State) {
@@ -217,7 +218,8 @@ final class ConnectionPool {
       throw .refused(state: SQLState.readOnlyTransaction, message: "\(server.name) is read-only")
     }
     guard let current = writer.connection, server.differs(from: current.server) else { return }
-    // One of the two servers is stale. Assume that it is the writer's if that no longer responds.
+    // Only one of the two servers can be the current primary. If the writer's no longer responds, reconnect the writer
+    // and keep this connection; otherwise reject this connection.
     if case .failure(let error) = await current.run([Statement(sql: "SELECT 1")], within: .seconds(1)) {
       replaceWriter(current, because: error)
     }

@@ -31,14 +31,16 @@ final class EndedJobCounter {
 
   init(pool: ConnectionPool) { self.pool = pool }
 
-  /// The timeout for counting. After it, a runner's status falls back to the jobs that ended at its owner.
+  /// The timeout for counting. If it expires, a runner's status shows the counts that its owner keeps in memory
+  /// instead.
   private static var timeout: Duration { .seconds(1) }
 
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let fresh = endedCounts.fresh(of: runners, at: .now)
     let uncached = runners.filter { fresh[$0] == nil }
     guard !uncached.isEmpty else { return fresh }
-    // The status is not a constant here, so only the index by runner can serve the query (`Schema`).
+    // The statuses are a parameter rather than literals, so the planner cannot choose the partial index of finished
+    // jobs and uses `hero_jobs_by_runner` (`Schema`).
     let query = Statement(
       name: "ended",
       sql: """

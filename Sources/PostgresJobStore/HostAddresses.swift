@@ -13,7 +13,7 @@ final class HostAddresses: Sendable {
   private let lookUp: LookUp
   private let known = Mutex<[ExactText: [String]]>([:])
 
-  /// The lookup timeout: long enough for a healthy name server, too short for a retransmission.
+  /// The lookup timeout. A healthy name server answers sooner; the resolver's retry of a lost query is not awaited.
   private static var timeout: Duration { .seconds(2) }
 
   init(

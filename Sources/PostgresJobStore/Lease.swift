@@ -24,8 +24,9 @@ struct Lease: Sendable {
   /// How long before the lease expires this process stops all its work.
   var margin: Duration { length - PeerLease.workingTime(of: length) }
 
-  /// The deadline by which jobs must be dead if this renewal is the last: shortly after the process starts stopping
-  /// them.
+  /// Returns the deadline by which jobs must be dead if the renewal sent at `sent` is the last one.
+  ///
+  /// It lies halfway between the moment when this process starts stopping its jobs and the expiry of the lease.
   func end(sent: ContinuousClock.Instant) -> ContinuousClock.Instant { sent + length - margin / 2 }
 
   /// Records a successful renewal.

@@ -4,11 +4,11 @@ import Supervisor
 
 /// Acquires, renews and releases the lease of this process.
 ///
-/// The lease is a row of `hero_nodes`. No other process takes what this one owns until the row is marked `is_over`;
-/// `PeerLease` defines who may mark it. This process measures the lease on its own clock from the moment of the
-/// request, and stops a fifth of the lease early, so its jobs are dead before another node may start them. A lost lease
-/// can be regained: the process keeps each row that nobody took meanwhile. docs/decisions/0016 explains why leases do
-/// not use the database's clock.
+/// The lease is a row of `hero_nodes`. No other process takes this one's runners or running jobs until the row is
+/// marked `is_over`; `PeerLease` defines who may mark it. This process measures the lease on its own clock from the
+/// moment it sends a renewal, and stops a fifth of the lease early, so its jobs are dead before another node may start
+/// them. A lost lease can be regained: the process then still owns each runner that no other node took meanwhile.
+/// docs/decisions/0016 explains why leases do not use the database's clock.
 final class LeaseKeeper {
   var onEvent: (SharedStoreEvent) -> Void = { _ in }
 

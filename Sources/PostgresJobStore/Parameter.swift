@@ -95,8 +95,11 @@ struct Statement: Sendable {
 
   static let begin = Statement(name: "begin", sql: "BEGIN")
   static let commit = Statement(name: "commit", sql: "COMMIT")
-  /// Commits without waiting for a standby. Lease writes lock rows that renewals update, so they must not block on a
-  /// lost standby. This is safe: dependent writes come later in the WAL and cannot reach a standby first.
+  /// Makes the transaction commit without waiting for a standby.
+  ///
+  /// It is for writes to `hero_nodes`. A commit that waits for a lost standby would keep a lease's row locked, and so
+  /// block the renewals of that lease. This is safe: writes that depend on this one come later in the WAL, so they
+  /// cannot reach a standby first.
   static let localCommit = Statement(name: "local", sql: "SET LOCAL synchronous_commit = local")
   /// The prefix of a fence's error message, which also appears in the database's log.
   static let fenceName = "hero-supervisor fence"

@@ -22,7 +22,8 @@ enum Pooler {
     let second = try await another()
     defer { second.close() }
     let readMark = Statement(sql: "SELECT coalesce(current_setting('hero.session', true), '')")
-    // The open transaction holds a session. A transaction-mode pooler reuses the one that `first` has marked.
+    // A transaction-mode pooler may give `second` the idle server session that `first` has just marked, and then
+    // `second` sees the mark. The transaction stays open, so that `second` keeps whichever session it got.
     switch await second.run([.begin, readMark], within: .seconds(5)) {
     case .success(let results): if results[1].first?.text(0) == token { throw inTransactionMode }
     case .failure(.unanswered):
@@ -31,7 +32,8 @@ enum Pooler {
           + " of all nodes (default_pool_size of PgBouncer)")
     case .failure(let error): throw error
     }
-    // Repeat, because a transaction-mode pooler may pick the marked session by chance.
+    // `first` must still see its mark. Ask repeatedly, because a transaction-mode pooler may pick the marked session by
+    // chance.
     for _ in 0..<3 {
       guard case .success(let results) = await first.run([readMark], within: .seconds(5)),
         results[0].first?.text(0) == token

@@ -41,7 +41,8 @@ final class PostgresConnection: @unchecked Sendable {
   private struct Flight {
     let call: Call
     let began: ContinuousClock.Instant
-    /// For each message that libpq will answer: the name that it prepares, or `nil` for a statement.
+    /// The messages that still await their results, in order: the statement's name for a request to prepare it, or
+    /// `nil` for a request to execute one.
     var messages: Deque<String?>
     var results: [QueryResult] = []
     var error: PostgresError?

@@ -8,7 +8,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   case lost(String)
   /// The request timed out. The connection stays open, and the server may still execute the request.
   case unanswered(String)
-  /// The server refused a statement, and nothing of its transaction was done.
+  /// The server refused a statement, and nothing of its transaction was done, unless `isInDoubt` is true.
   /// - Parameter state: SQLSTATE, five characters (PostgreSQL documentation, appendix A).
   case refused(state: String, message: String)
 

@@ -12,7 +12,7 @@ extension PostgresJobStore {
     let order = sortColumns.map { "j.\($0)" }.joined(separator: ", ")
     var parameters: [Parameter] = [.int(Int64(maximumBytes))]
     var filter = "j.status IN (\(part.statuses.map { "\($0.number)" }.joined(separator: ", ")))"
-    // Resume after `place`, the sort key of the last exported job. `.queuedOrRunning` covers queued and running jobs.
+    // Resume after `place`, the sort key of the last exported job.
     if !position.place.isEmpty {
       parameters +=
         part == .queuedOrRunning ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]

@@ -14,8 +14,8 @@ extension PostgresJobStore {
     }
   }
 
-  /// Notifies the owners of these runners that their backlogs have new jobs. A node that misses the notification finds
-  /// the jobs when it takes the runner over.
+  /// Notifies the owners of these runners that their backlogs have new jobs. An owner that misses the notification
+  /// finds the jobs later, through its periodic `check` or when it next loads the backlog.
   public func notifyOwners(of runners: Set<RunnerName>) async {
     await notifier.send(queued: runners)
   }

@@ -44,7 +44,8 @@ extension PostgresJobStore {
     // Set if retention may have deleted events after the requested position.
     var oldest: Int64?
     if case .after(let position) = place, position > 0, position < bounds.int(0)! { oldest = bounds.int(0)! - 1 }
-    // Unless the page is full, it has every match up to the bounds, and possibly events logged since.
+    // A full page resumes after its last row. Any other page has every match up to `end`, so it resumes there, or after
+    // its last row if that was logged between the two queries.
     let isFull = rows.count == limit
     let end = max(bounds.int(1)!, bounds.int(2)!)
     return LogPage(

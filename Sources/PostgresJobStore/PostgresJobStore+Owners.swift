@@ -168,6 +168,8 @@ extension PostgresJobStore {
     let ids = Parameter.texts(abandoned.map(\.id.rawValue))
     // The tokens of the steps that started the abandoned attempts.
     let starts = Parameter.ints(abandoned.map(\.start))
+    // A job of one of this process's runners that is marked as running, and not by a remote worker (`lease`). Either
+    // the process that started it has no lease any more, or this process started it and has abandoned that attempt.
     let isLost = """
       j.status = 2 AND j.lease IS NULL AND (
         j.session IS DISTINCT FROM $1

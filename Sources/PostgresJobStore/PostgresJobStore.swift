@@ -5,9 +5,9 @@ import Supervisor
 
 /// The job store that all nodes of a cluster share: PostgreSQL, or a database that speaks its protocol.
 ///
-/// It caches no jobs: the database validates each step through guards in the statements (`Batch`) and serves each read.
-/// Steps accumulate while a transaction is in flight, so callers share one round trip and one fsync (group commit).
-/// Reads are batched in the same way.
+/// It caches no jobs: the database validates each step through the WHERE clauses of the statements (`Batch`) and serves
+/// each read. Steps accumulate while a transaction is in flight, so callers share one round trip and one fsync (group
+/// commit). Reads are batched in the same way.
 ///
 /// The actor wires its parts, each of which owns its state. A part calls the parts that it was given, with
 /// `ConnectionPool` at the bottom, and reports upwards through handlers.
@@ -18,7 +18,7 @@ public actor PostgresJobStore: SharedJobStore {
     public var url: String
     /// The name under which this process holds its lease, owns runners and logs events.
     public var node: NodeName
-    /// The identity of the node's data directory. Another session with this identity is a previous run of this node.
+    /// The identity of the node's data directory. Another lease with this identity is from a previous run of this node.
     public var instance: String
     /// Returns the current connection string if it can change, as with a password file. Called for each new connection,
     /// on a thread that may block.

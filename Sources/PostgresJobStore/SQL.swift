@@ -18,8 +18,10 @@ enum SQL {
     "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
   }
 
-  /// Returns SQL that logs the changed jobs in a CTE named `told`, whose columns are
-  /// `id`, `runner`, `caller_id`, `at`, `events` and `options`.
+  /// Returns an INSERT that adds one row to `hero_log` for each row of `told`.
+  ///
+  /// The caller defines `told` as a CTE of the changed jobs, with the columns `id`, `runner`, `caller_id`, `at`,
+  /// `events` and `options`.
   /// - Parameter node: an SQL expression for the node's name.
   static func logEvents(by node: String) -> String {
     """

@@ -174,7 +174,8 @@ enum Schema {
     "(runner || '') = \(runner) AND (status * 1) IN (1, 2) AND (status * 1) = 1"
   }
 
-  /// Two numbers that no other program is likely to lock: "Hero", "schm".
+  /// Takes the advisory lock for migrations. Its two keys are "Hero" and "schm" in ASCII, which no other program is
+  /// likely to use.
   private static let lock = "SELECT pg_advisory_xact_lock(1214607983, 1935894637)"
 
   /// The schema version that a database records.

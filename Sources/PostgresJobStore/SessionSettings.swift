@@ -24,9 +24,10 @@ enum SessionSettings: Sendable {
     ]
     // `lock_timeout` makes the server abort a blocked statement, which frees its session.
     switch self {
-    // A COMMIT may wait for its standby.
+    // The writer has no statement timeout, because a COMMIT may have to wait long for a synchronous standby.
     case .writer: return common + Self.nestedLoopsOnly + [("lock_timeout", "3s"), ("statement_timeout", "0")]
-    // The only write on a reader connection is a lease renewal.
+    // A reader connection writes only to this node's lease, in place of the control connection, so it commits locally
+    // too.
     case .reader:
       let time = "\(SessionSettings.readTimeout.components.seconds)s"
       return common + Self.indexScansOnly + [

@@ -96,7 +96,7 @@ final class StallDetector {
       // Pending steps may need more space than the probe, so let their commit end the stall.
       case .success: break
       case .failure(let error) where error.isLockTimeout || error.isOutage || error.isShortage: break
-      // Any other error is an answer, and is not a reason for a stall that the probe can detect.
+      // Any other error shows that the server responds, and points to neither a lock nor a shortage, so end the stall.
       case .failure: return answered()
       }
       try? await context.loop.sleep(for: .milliseconds(500))

@@ -105,6 +105,7 @@ struct StepStatements {
   /// began.
   private static let status = "(j.status * 1)"
 
+  /// Creates jobs. `$23` is `skipsOwnerCheck`.
   private var insert: Statement {
     let records = creations.map(\.record)
     let jobs = records.map(\.job)
@@ -164,8 +165,10 @@ struct StepStatements {
       ])
   }
 
-  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried. A completed job's result is its
-  /// output, unless a remote worker (`lease`) has sent pieces.
+  /// Moves the last attempt's output to `hero_pieces` before a finished job is retried.
+  ///
+  /// A job's row holds the output if `stderr` is not NULL. Otherwise a completed job's result is its output, unless a
+  /// remote worker (`lease`) has sent pieces.
   private var moveOutputs: [Statement] {
     let isStored = "j.id = ANY($1) AND \(Self.status) IN (3, 4, 5) AND (\(Self.status) = 3 OR j.stderr IS NOT NULL)"
     let ids = Self.ids(retries.map(\.step))

@@ -6,7 +6,7 @@ import Logging
 /// The parts are not `Sendable`. They belong to the store's actor, so they call each other synchronously.
 final class StoreContext {
   let options: PostgresJobStore.Options
-  /// The random ID of this process in `hero_nodes`; not a database session.
+  /// The random ID of this process, the key of its row in the table `hero_nodes`. Unrelated to a PostgreSQL session.
   let session: Int64
   let loop: EventLoop
   let logger: Logger

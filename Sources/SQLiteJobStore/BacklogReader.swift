@@ -28,8 +28,10 @@ struct BacklogReader {
     return Int(try database.int(sql, [runner, .integer(Int64(priority)), .integer(position), .integer(Int64(limit))])!)
   }
 
-  /// Answers a query with about `limit` jobs that are due and as many delayed ones, besides the resident jobs.
-  /// Those have a start deadline or dependencies, so they always stay in memory; the first page has them all.
+  /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
+  ///
+  /// The first page also contains all resident jobs, however many there are, and later pages contain none. A job is
+  /// resident if it has a start deadline or dependencies, because its queue then always keeps it in memory.
   func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
     var page = BacklogPage()
     switch query {

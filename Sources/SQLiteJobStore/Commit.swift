@@ -9,7 +9,7 @@ struct PendingStep: QueuedStep {
     case delete
     /// Deletes the job if its status is still `created`.
     case dropCreated
-    /// Moves the job to another node if its status and attempt number still match.
+    /// Deletes the job and records that it moved to another node, if its status and attempt number still match.
     case move(MovedJob, JobStatus, attempt: Int)
     /// Inserts a job transferred from another node.
     case admit(IncomingJob)
@@ -64,7 +64,7 @@ struct JobChange: Sendable {
   var output: JobOutput?
   /// Whether the job was deleted and recreated, so that the existing row must be replaced.
   var replaces = false
-  /// The job as it is, or was before it was deleted.
+  /// The job's definition, which its rows in the event log need. Unlike `record`, a deletion does not clear it.
   var job: Job?
   /// The events that the steps produced.
   var events: [JobEvent] = []
@@ -72,7 +72,7 @@ struct JobChange: Sendable {
   var eventCountBeforeRecreation = 0
   /// The history that a transferred job brings from another node.
   var transferredHistory = ""
-  /// Whether a finished job is retried, so that its output must move to `pieces`.
+  /// Whether a finished job is retried, so that its last attempt's output must move to the table `pieces`.
   var movesOutput = false
 
   /// Records a step's events. Call it after applying the step to `record`.

@@ -59,8 +59,8 @@ final class Connections: Sendable {
     while let read = readers.withLock({ $0.begin() }) { onThreadPool(read) }
   }
 
-  /// Runs work on libuv's thread pool, whose threads exist from startup, so it also runs while the process table is
-  /// full.
+  /// Runs work on libuv's thread pool. Its threads exist from startup, so the store keeps working even when the process
+  /// limit is reached and no new thread can be created.
   private func onThreadPool(_ work: @escaping @Sendable () -> Void) {
     loop.submit {
       work()

@@ -3,8 +3,10 @@ import Synchronization
 /// The connections to one file in WAL mode: one writer, and readers that are opened when needed. All calls block, so
 /// make them off the loop.
 final class DatabasePool: Sendable {
-  /// A reader, even one of this node, briefly takes the write lock to reread the WAL index header if it catches a
-  /// writer updating it. An operator may also have the file open.
+  /// How long the writer waits for the write lock, which others can hold although this is the node's only writer.
+  ///
+  /// A reader takes the lock briefly to reread the WAL index header if it catches the writer updating that header. An
+  /// operator may also have the file open.
   private static let writerBusyTimeout = Duration.seconds(1)
   /// A reader waits only while another connection recovers or removes the WAL.
   private static let readerBusyTimeout = Duration.seconds(10)

@@ -78,8 +78,11 @@ enum JobRow {
     AND attempt = (SELECT attempt FROM jobs WHERE id = ?1)
     """
 
-  /// Moves the last attempt's output to `pieces` before a finished job is retried. Status 3 is `completed`; its result
-  /// is the output, unless a remote worker (`lease`) has sent pieces.
+  /// The statements that move the last attempt's output to the table `pieces` before a finished job is retried.
+  ///
+  /// The first deletes the attempt's pieces if its complete output exists elsewhere: in `outputs`, or as the result of
+  /// a job that completed (status 3) without a remote worker (`lease`). The second stores the output as piece 0, unless
+  /// pieces remain, such as those that a remote worker sent. The third deletes the job's row in `outputs`.
   static let moveOutput = [
     """
     DELETE FROM pieces WHERE (job, attempt) = (
@@ -155,7 +158,8 @@ enum JobRow {
     ]
   }
 
-  /// Reads the output of a finished job; `nil` if the job has not ended, or if its result implies the output.
+  /// Reads a finished job's row in `outputs`; `nil` if the job has not ended or has no such row. Without a row, the
+  /// output is implied by the result or is stored in `pieces`.
   static func storedOutput(of record: JobRecord, in database: Database) throws -> JobOutput? {
     guard record.status.isFinal else { return nil }
     let sql = """

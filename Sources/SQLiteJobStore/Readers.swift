@@ -1,8 +1,9 @@
 import DequeModule
 
-/// Limits concurrent reads to the number of reader connections. More would only block threads of the pool.
+/// Queues reads so that at most `count` run at a time. Each running read occupies a connection and a thread of libuv's
+/// thread pool, which commits need too.
 struct Readers {
-  /// The number of reader connections.
+  /// The maximum number of concurrent reads, and so of reader connections, which `DatabasePool` opens on demand.
   static let count = 2
   private var waiting: Deque<@Sendable () -> Void> = []
   private var runningReads = 0

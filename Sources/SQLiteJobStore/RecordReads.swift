@@ -47,7 +47,8 @@ struct RecordReads {
   /// Marks the current batch as complete.
   mutating func end() { isBatchInFlight = false }
 
-  /// Whether the read in flight is still valid for this job, which may have been deleted and requested again since.
+  /// Whether this job still waits for the batch in flight. Returns `false` once `takeWaiters` has removed its read,
+  /// even if a new read of the job has been queued since.
   func isInFlight(_ id: JobID) -> Bool { reads[id]?.isInFlight == true }
 
   /// Removes and returns a record's waiters.

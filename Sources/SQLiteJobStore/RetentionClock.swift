@@ -50,7 +50,8 @@ final class RetentionClock: Sendable {
 
   func save() async {
     let clock = read()
-    // If this fails, the next retention pass saves the clock. Until then the file only undercounts time.
+    // If this fails, the next retention pass saves the clock. After a crash before then, the clock may resume from an
+    // earlier time, which only keeps finished jobs longer.
     try? await connections.writing { try Self.save(clock, in: $0) }
   }
 

@@ -72,7 +72,8 @@ final class RetentionSweeper {
     defer { for job in locked { records.unlock(job.id) } }
     do {
       expired = try await connections.reading { try Self.expired(excess: excess, before: cutoff, in: $0) }
-      // Skip jobs that are in use and lock the others, so that a retry cannot update a deleted row.
+      // Skip jobs with a pending step, read or lock. Lock the others, so that a request to retry one of them waits for
+      // the deletion instead of updating a row that is gone.
       locked = expired.filter { records.lockIfIdle($0.id) }
       if locked.isEmpty { return false }
       deleted = try await connections.writing { [locked] in try Self.delete(locked, from: $0) }
@@ -88,7 +89,8 @@ final class RetentionSweeper {
     return expired.count == Self.batchSize && !deleted.isEmpty
   }
 
-  /// Finds the oldest finished jobs: `excess` of them, and those that ended before a time of the store's clock.
+  /// Returns up to `batchSize` finished jobs to delete: the oldest `excess` ones, by which their number exceeds the
+  /// limit, and any that ended before `cutoff`, a `StoreClock` time.
   private static func expired(excess: Int, before cutoff: Int64, in database: Database) throws -> [FinishedJob] {
     // The final statuses are numbered from 3 (`JobStatus.number`).
     let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"

@@ -36,7 +36,10 @@ final class RowCounter<Rows: RowCount>: Sendable {
     return counted
   }
 
-  /// Counts rows between two commits and stores the count in commit order, so that each row is counted exactly once.
+  /// Counts the rows and stores the count.
+  ///
+  /// The query runs on the writer connection, so it falls between two commits, and its result reaches the loop between
+  /// theirs. The count thus includes all earlier commits and `update` adds the later ones: no row is counted twice.
   /// - Returns: the count, or `nil` if counting failed.
   @discardableResult
   func count() async -> Rows? {

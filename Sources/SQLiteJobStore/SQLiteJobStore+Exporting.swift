@@ -4,8 +4,8 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-// An export reads each page in its own transaction, so that the WAL does not grow meanwhile. It can run in a separate
-// process, which neither takes the lock file nor writes.
+// An export reads each page in its own transaction, because one long read would block checkpoints and let the WAL grow.
+// It can run in a separate process, which neither takes the lock file nor writes.
 
 extension SQLiteJobStore {
   /// Opens a file read-only, even while a node is using it. Every write fails.

@@ -134,8 +134,10 @@ extension SQLiteJobStore {
     return (sql, values)
   }
 
-  /// Builds the query for more runners than can be merged. It takes the newest jobs of each runner and status from the
-  /// index, then the newest of those. Left to itself, the planner would scan all other runners' jobs.
+  /// Builds the query for more runners than `JobQuery.fewRunners` allows, too many for one subquery each.
+  ///
+  /// It takes the newest jobs of each runner and status from the index, then the newest of those. With a plain `runner
+  /// IN (…)`, the planner would scan all other runners' jobs.
   private static func queryOfManyRunners(
     _ count: Int, _ statuses: [JobStatus], _ conditions: [String], _ query: JobQuery
   ) -> String {

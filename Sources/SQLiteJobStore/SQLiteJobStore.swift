@@ -268,7 +268,8 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// Reserves `count` consecutive positions at the back of the queue, within a generation, and returns the first.
+  /// Reserves `count` consecutive values of the position counter, and returns the first. They are only the low bits of
+  /// a queue position; the high bits hold the generation (`QueuePosition`).
   func reservePositions(_ count: Int) -> Int64 {
     defer { nextOrder += Int64(count) }
     return nextOrder

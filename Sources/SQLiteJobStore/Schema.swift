@@ -5,6 +5,9 @@
 /// outputs are blobs, so that any byte survives. Each index adds about a microsecond to an insert, so there are only
 /// those that queries, backlog reads and retention need.
 ///
+/// The columns `stdout_dropped` and `stderr_dropped` each pack two counts: the bytes dropped from the stream, and the
+/// bytes kept after them (`JobOutput.storedGaps`).
+///
 /// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
 enum Schema {
   /// "Hero" in ASCII, by which this program and file(1) recognize the file.
@@ -74,8 +77,9 @@ enum Schema {
     ALTER TABLE runners ADD COLUMN epoch INTEGER NOT NULL DEFAULT 1;
     ALTER TABLE runners ADD COLUMN new_owner TEXT;
     """,
-    // Listings sort by (`created_at`, `seq`), and `seq`, the rowid, is the last column of every index. Without a status
-    // filter, `query` merges one subquery per status, so each index serves its filter either way.
+    // Listings sort by (`created_at`, `seq`), and `seq`, the rowid, is the last column of every index. An index that
+    // contains `status` has that order only within one status, so without a status filter, `query` merges one subquery
+    // per status. One index then serves listings both with and without that filter.
     """
     DROP INDEX jobs_by_runner;
     DROP INDEX jobs_by_status;

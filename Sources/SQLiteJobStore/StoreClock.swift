@@ -8,8 +8,8 @@ import Supervisor
 /// old. The store therefore counts time itself and saves it in the file. It uses the boot clock, which cannot be set,
 /// and bridges a reboot with the wall clock if the gap is at most an hour.
 ///
-/// This is a pure value that takes clock readings as arguments. Its time never goes back, and gains at most `tolerance`
-/// on real time per boot.
+/// This is a pure value that takes clock readings as arguments. Its time never goes back. It can run ahead of real time
+/// only if the wall clock is wrong across a reboot, and then by at most `tolerance` for each reboot.
 struct StoreClock: Hashable, Sendable {
   /// The clocks of a machine at one instant, in milliseconds.
   struct Reading: Hashable, Sendable {
@@ -140,7 +140,8 @@ extension StoreClock {
   init(_ text: String?, atLeast lastJobEnd: Int64) {
     self = text.flatMap(Self.init) ?? StoreClock(at: lastJobEnd)
     guard time < lastJobEnd else { return }
-    // The clock was saved before that job ended. Shift the last reading too, so that the interval counts only once.
+    // The clock was last saved before that job ended, so move it forward to the job's end. Move the last reading by the
+    // same amount, or the next `advance` would add this interval a second time.
     last?.date &+= lastJobEnd - time
     last?.sinceBoot &+= lastJobEnd - time
     time = lastJobEnd

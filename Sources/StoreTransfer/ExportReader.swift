@@ -22,7 +22,7 @@ package enum ExportDamage: Error, Equatable, CustomStringConvertible {
 package struct ExportReader {
   private var lines: LineReader
   let seal = ExportSeal()
-  /// Whole lines, and their bytes, so far.
+  /// The number of lines read and verified so far; `byteCount` is their total size.
   private(set) var lineCount = 0
   private(set) var byteCount = 0
   private(set) var runnerCount = 0

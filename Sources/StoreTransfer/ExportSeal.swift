@@ -16,7 +16,7 @@ final class ExportSeal {
 
   private static let markPrefix = Array(#","mark":""#.utf8)
   private static let markSuffix = Array("\"}\n".utf8)
-  /// The bytes that follow a line's last own member; the mark has 16 hexadecimal digits.
+  /// The length of `,"mark":"…"}` and the newline, with which every line ends; the mark has 16 hexadecimal digits.
   private static let trailerLength = markPrefix.count + 16 + markSuffix.count
 
   /// SHA-256 of all lines so far.

@@ -48,6 +48,7 @@ extension JSON {
       if !output.stderr.isEmpty { add("stderr", .string(Base64.encode(output.stderr))) }
       if output.stdoutDropped > 0 { add("stdout_dropped", .int(Int64(output.stdoutDropped))) }
       if output.stderrDropped > 0 { add("stderr_dropped", .int(Int64(output.stderrDropped))) }
+      // These count the bytes at the end of each stream that were kept after the dropped ones.
       if output.stdoutEnd > 0 { add("stdout_end", .int(Int64(output.stdoutEnd))) }
       if output.stderrEnd > 0 { add("stderr_end", .int(Int64(output.stderrEnd))) }
     }

@@ -3,8 +3,8 @@ import Terminal
 
 /// Imports an export into a store, in order, verifying each line before using it.
 ///
-/// Runners are registered last: in a shared database this process owns them until it exits, and no node would run their
-/// jobs meanwhile.
+/// Runners are registered last. In a shared database, registering a runner makes this process its owner until the
+/// process exits, and no node would run that runner's jobs during the import.
 package struct ImportRun {
   private let store: MovableStore
   private var reader: ExportReader

@@ -7,13 +7,14 @@ import Synchronization
 /// The context of a request: the caller's identity, the memory budget, and notes for the response. The calls of a batch
 /// share one instance.
 public final class APICall: Sendable {
-  /// The key of `Authorization: Bearer`, or the one with which its WebSocket was opened.
+  /// The key in the request's `Authorization: Bearer` header; for a WebSocket message, the key with which the WebSocket
+  /// was opened.
   public let bearer: String?
   /// The client that sent the request.
   public let client: HTTPPeer
   /// Where the request came from, such as this machine or a proxy; decides whether it may do without a key.
   let origin: RequestOrigin
-  /// The budget from which methods reserve memory.
+  /// The request's share of the server's memory budget, from which methods reserve memory.
   let capacity: BudgetShare?
   /// Opens subscriptions; `nil` over plain HTTP.
   let subscriptions: Subscriptions.Opener?

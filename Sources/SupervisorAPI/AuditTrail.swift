@@ -34,7 +34,8 @@ public struct AuditEntry: Hashable, Sendable {
 
   /// An object that a call's parameters named.
   public struct Subject: Hashable, Sendable {
-    /// The type of object, such as `runner`, `job`, `queue`, `node`, or `named` for a key.
+    /// The type of object, such as `runner`, `job`, `queue` or `node`. The API key that `key.create` or `key.revoke`
+    /// names has the type `named`.
     public let kind: String
     /// The name as the caller sent it, possibly invalid, truncated to 256 bytes.
     public let name: String
@@ -62,8 +63,8 @@ public struct AuditTrail: Sendable {
     self.record = record
   }
 
-  /// For each mutating method, the JSON path and kind of every parameter that names a subject. Methods not listed count
-  /// as read-only.
+  /// For each method whose changes are audited, the JSON path and kind of every parameter that names a subject. Of the
+  /// other methods, which are the read-only ones, `work.renew` and `work.output`, only refusals are recorded.
   private static let subjectsByMethod: [String: [(path: [String], kind: String)]] = [
     "register_runner": [(["name"], "runner"), (["queue"], "queue")],
     "remove_runner": [(["actor_id"], "runner")], "start_runner": [(["actor_id"], "runner")],
@@ -132,7 +133,7 @@ public struct AuditTrail: Sendable {
 
   private static func text(at path: ArraySlice<String>, in object: JSONObject) -> String? {
     guard let key = path.first, let value = object[key] else { return nil }
-    // A lease is a capability, so record only its job.
+    // Whoever knows a lease's text can act as the job's worker, so record only the job's id.
     if key.isExactly("lease") { return value.stringValue.flatMap(WorkLease.init(text:))?.job.rawValue }
     if path.count == 1 { return summary(of: value)?.shortened(toBytes: 256) }
     return value.objectValue.flatMap { text(at: path.dropFirst(), in: $0) }

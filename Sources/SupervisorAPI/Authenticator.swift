@@ -88,7 +88,8 @@ public struct Authenticator: Sendable {
     return grant
   }
 
-  /// Authorizes a call that has no secret in the contract. It needs a key unless `openMethods` allows the caller.
+  /// Authorizes a call of a method that has no `secret` parameter in the API contract (`openrpc.json`). It needs a key
+  /// unless `openMethods` allows the caller.
   /// - Parameters:
   ///   - scopes: the key must have one of these, or admin.
   ///   - params: may still contain a `secret`.
@@ -99,7 +100,7 @@ public struct Authenticator: Sendable {
     try admit(scopes, secret: try params.optionalString("secret"), call, isNew: isNew)
   }
 
-  /// Counts a call that creates these jobs, once for each of their callers.
+  /// Counts a call that creates these jobs against the rate limit of each distinct `caller_id` among them.
   /// - Throws: `unavailable` (-32009) if one of them is over its rate. The call then counts for none of them.
   func countCall(creating jobs: some Sequence<Job>) throws(JSONRPCError) {
     try callerRates?.take(from: Set(jobs.lazy.map { ExactText($0.callerID).hashValue }))

@@ -88,7 +88,8 @@ extension SupervisorAPI {
   private func start(_ ids: [JobID], _ grant: Grant) async -> [JSONRPCError?] {
     var errors = [JSONRPCError?](repeating: nil, count: ids.count)
     if grant.caller != nil {
-      // Each check holds a job's payload in memory, so only a few run at a time.
+      // The key is bound to one `caller_id`, so check that each job has it. A check loads the job with its payload, so
+      // only a few run at a time.
       errors = await ids.concurrentMap(atOnce: 8) { id -> JSONRPCError? in
         do throws(JSONRPCError) { try await requireCaller(of: id, grant) } catch { return error }
         return nil

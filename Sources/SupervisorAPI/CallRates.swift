@@ -1,7 +1,8 @@
 import JSONRPC
 import Synchronization
 
-/// A token bucket for each key or caller, so that one client cannot take all of a node. Each call of a batch counts.
+/// A token bucket for each key or caller, so that one client cannot use up a node's capacity. Each call of a batch
+/// counts.
 final class CallRates<Client: Hashable & Sendable>: Sendable {
   /// A client's tokens as of `time`. The bucket holds one second's worth of calls and refills at a constant rate.
   private struct Allowance {

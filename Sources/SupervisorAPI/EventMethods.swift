@@ -10,7 +10,7 @@ extension SupervisorAPI {
         parameters: ["job_id"], byName: ["secret"], tooBigHint: "ask jobs.query for fewer fields"
       ) { (params, call) async throws(JSONRPCError) in
         let (details, grant) = try await details(params, call)
-        // A completed job has no waiting dependents.
+        // Once a job has completed, no dependent waits for it any more, so the nodes need not be asked.
         let isAwaited = details.record.status != .completed
         let dependents =
           isAwaited ? await registry.dependents(of: details.record.job.id, limit: Self.maximumDependents) : []

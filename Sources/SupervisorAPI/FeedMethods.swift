@@ -7,7 +7,9 @@ import TLS
 
 extension SupervisorAPI {
   var feedMethods: [String: Method<APICall>] {
-    // Check the key first: an unauthorized caller does not even learn that a subscription needs a WebSocket.
+    // Builds the key check that `Subscriptions.methods` runs first, so that an unauthorized caller does not even learn
+    // that a subscription needs a WebSocket. The closures below check the key again only to get its `Grant`; they pass
+    // `isNew: false` so that the call counts once against the rate limit.
     func admit(_ scopes: [Scope]) -> @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void {
       { (params, call, isNew) throws(JSONRPCError) in
         _ = try authenticator.admit(scopes, params, call, isNew: isNew)

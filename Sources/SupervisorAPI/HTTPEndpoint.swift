@@ -13,7 +13,7 @@ public struct HTTPEndpoint: Sendable {
   private let metrics: Metrics
   /// Built on first use.
   private static let dashboard = DashboardPages()
-  /// Records unauthorized requests for the metrics.
+  /// The audit trail, in which unauthorized `GET /metrics` requests are recorded.
   private let audit: AuditTrail?
   /// Returns why the node is not ready, or `nil` if it is.
   private let unreadiness: @Sendable () async -> String?
@@ -101,7 +101,7 @@ public struct HTTPEndpoint: Sendable {
     return !coding.utf8.isEmpty && !coding.utf8.lazy.map({ $0 | 0x20 }).elementsEqual("identity".utf8)
   }
 
-  // Inlined because it runs for every request, and an async call costs more than the work of most such functions.
+  // Inlined to save the overhead of one async call on every request.
   @inline(__always)
   private func rpc(_ request: HTTPRequest) async -> HTTPResponse {
     // Prevents CSRF: a cross-origin page can send a form or plain text without a preflight, but not these types.

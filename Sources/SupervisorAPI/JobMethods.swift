@@ -23,7 +23,8 @@ extension SupervisorAPI {
         return .result(
           try await changing(by: grant) { () async throws(SupervisorError) in try await registry.run(job) })
       }
-      // A notification only starts the job, so that it does not delay later responses.
+      // A JSON-RPC notification (a call without an id) gets no result, so it starts the job without waiting for its
+      // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
         audit?.accepted("job.run", params, call, authenticator)
@@ -111,7 +112,8 @@ extension SupervisorAPI {
   }
 
   /// Builds a method that requires a key, applies `body` to the job `params.job_id`, and returns null.
-  /// - Parameter enqueues: whether `body` enqueues the job, which a bound key may do only for its own caller.
+  /// - Parameter enqueues: whether `body` enqueues the job. A key that is bound to a `caller_id` may enqueue only jobs
+  ///   with that `caller_id`.
   private func authenticatedJobMethod(
     enqueues: Bool = false, _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {

@@ -17,7 +17,7 @@ enum JobField: String, CaseIterable {
   case notBefore = "not_before"
   case result
 
-  /// The contract's `Job`, in its order.
+  /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
   static let contract: [JobField] = [
     .id, .callerID, .contextID, .payload, .runner, .executor, .timeout, .environment, .createdAt, .updatedAt,
   ]
@@ -54,7 +54,7 @@ struct JobView: Sendable {
   /// Appends a job.
   func write(_ record: JobRecord, into bytes: inout [UInt8]) { write(record, into: &bytes) { _, _ in false } }
 
-  /// Appends a job without its large fields, and with their names as `omitted`.
+  /// Appends a job without its large fields, and lists their names in an extra field, `omitted`.
   func writeShortened(_ record: JobRecord, into bytes: inout [UInt8]) {
     var omitted: [JSON] = []
     write(record, into: &bytes) { field, size in

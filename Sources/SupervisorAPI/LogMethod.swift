@@ -35,8 +35,8 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Encodes output as text if it is UTF-8, otherwise as base64. With `mayEndEarly`, an incomplete last character is
-  /// left for the next read.
+  /// Encodes output as text if it is UTF-8, otherwise as base64. `mayEndEarly` says that more output may follow; an
+  /// incomplete last character is then left for the next read, unless it is all that `part` holds.
   /// - Returns: the data, the name of its encoding, and the number of bytes consumed.
   private static func encoded(_ part: ArraySlice<UInt8>, mayEndEarly: Bool) -> (String, String, Int) {
     var text = part

@@ -23,7 +23,8 @@ public struct MemberSite: Hashable, Sendable {
   /// The `connect-src` entry that lets a page open a WebSocket to this member.
   var webSocketSource: String { "\(isSecure ? "wss" : "ws")://\(host)" }
 
-  /// Returns the sites of all members, including lost ones, whose dashboards may fail over to another node.
+  /// Returns the sites of all known members, whatever their state. A dashboard that was loaded from one of them may
+  /// fail over to any other.
   /// - Precondition: runs on the node's event loop.
   public static func all(in registry: RunnerRegistry) -> [MemberSite] {
     registry.assumeIsolated { $0.apiAddresses }.compactMap(MemberSite.init)

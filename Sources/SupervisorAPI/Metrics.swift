@@ -24,7 +24,7 @@ public final class Metrics: Sendable {
   /// Collects the metrics of other components, such as the server and the store.
   private let others: @Sendable () async -> [Family]
 
-  /// How many runners get their own samples; the rest share one without labels.
+  /// How many runners get their own samples; the rest are summed without a runner label.
   static let maximumRunners = 500
 
   /// Label names and values, in output order.

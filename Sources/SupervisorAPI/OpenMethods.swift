@@ -35,7 +35,7 @@ public enum OpenMethods: Hashable, Sendable {
     public var listeners: [SocketAddress] = []
     /// Executors whose jobs run as a different local user, who must not be able to read the API.
     public var executorsOfOtherUsers: [String] = []
-    /// Executors whose jobs run in a sandbox, which may share the node's network.
+    /// Executors whose jobs run in a sandbox. If it shares the node's network, their calls to the API look local.
     public var executorsWithSandbox: [String] = []
 
     /// Describes a node that nothing exposes.

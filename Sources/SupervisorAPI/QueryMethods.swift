@@ -43,6 +43,8 @@ extension SupervisorAPI {
       jobEndOffsets.append(bytes.count)
       if bytes.count > limit { break }
     }
+    // The closing part holds the cursor after the last job written, so its length depends on that job. Remove jobs from
+    // the end until the closing part fits too.
     while true {
       let next = page.cursor(after: jobEndOffsets.count).map(JSON.string) ?? .null
       let tail = Array(#"],"next":\#(next.text)}"#.utf8)

@@ -37,7 +37,7 @@ extension SupervisorAPI {
           bytesRead += bytes
         } catch {
           switch error {
-          // It was deleted meanwhile, or another runner's job has its id.
+          // The job was deleted after the query, and its id may now belong to a job that the key may not see.
           case .store(.notFound), .outOfScope: break
           default: throw JSONRPCError(error)
           }

@@ -84,6 +84,8 @@ extension SupervisorAPI {
     .runnerStatus(status, isPaused: registry.overrides[status.name].isPaused)
   }
 
+  /// Returns the statuses of the runners that the key may see, and reports unreachable nodes on the call. A key that is
+  /// limited to some runners learns only of the unreachable nodes that own one of them.
   private func statuses(_ call: APICall, _ grant: Grant) async -> [RunnerStatus] {
     let (all, unreachable) = await registry.statuses()
     let runners = all.filter { grant.allows($0.name) }

@@ -54,7 +54,7 @@ extension SupervisorAPI {
     let name: RunnerName = try params.name("name")
     try grant.require(name)
     guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
-    // A placement change also moves the other runners of the queue.
+    // These fields change the runner's placement, which moves all runners of its queue, so check the queue too.
     if ["require", "prefer", "reset"].contains(where: { params.object[$0] != nil }) { try grant.require(queue) }
     return name
   }

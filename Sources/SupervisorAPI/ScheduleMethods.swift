@@ -77,8 +77,10 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Checks that a key may create a job. A schedule's job ids are predictable (`NAME@TIME`), so a key for other runners
-  /// must not take them, or the schedule could not fire.
+  /// Checks that a key may create a job.
+  ///
+  /// A schedule's job ids are predictable (`NAME@TIME`), and a firing cannot create its job if the id is taken. So a
+  /// key that may not access the schedule's runner must not create a job with such an id.
   func authorize(_ job: Job, _ grant: Grant) throws(JSONRPCError) {
     try grant.require(job)
     let id = job.id.rawValue.utf8
@@ -170,7 +172,7 @@ extension Params {
     let timing = try timing(over: present?.timing)
     var schedule = Schedule(
       name: name, timing: timing,
-      // A changed timing starts now, so it has no missed firings to catch up on.
+      // A changed timing resets `createdAt`, from which firings count, so that no past times are caught up on.
       createdAt: present?.timing == timing ? present!.createdAt : Timestamp.now.milliseconds / 1000, job: job)
     schedule.isPaused = present?.isPaused ?? false
     schedule.jitterSeconds = Int(

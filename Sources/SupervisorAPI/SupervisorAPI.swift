@@ -14,7 +14,8 @@ public struct SupervisorAPI: Sendable {
   let records: RecordKeeper?
   let audit: AuditTrail?
   let logger: Logger
-  /// Accepts the current wall clock as correct and returns how far it had jumped, in milliseconds.
+  /// Implements `store.confirm_clock`: tells the store that the wall clock is correct after a jump, and returns the
+  /// size of the jump in milliseconds.
   let confirmClock: @Sendable () async -> Int64
 
   /// Creates the API of one node.

@@ -18,6 +18,7 @@ extension SupervisorAPI {
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await mapErrors { () async throws(SupervisorError) in try await registry.fetch(request) }
+        // The key may have been revoked or have expired during the long poll. If so, return the jobs to their queue.
         do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
           for job in jobs { try? await registry.giveBack(job.lease) }
           throw error

@@ -27,7 +27,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Creates an endpoint for a local node, reached through the unix socket in its data directory.
-  /// - Parameter socket: a path of any length.
+  /// - Parameter socket: the socket's path, which may exceed the usual length limit of a unix socket address.
   public init(socket: String) {
     host = "localhost"
     port = 0

@@ -4,7 +4,8 @@ import TLS
 /// Why a request got no response.
 enum HTTPClientFailure: Error, Equatable {
   case lost(reason: String)
-  /// In TLS 1.3 a node rejects a client certificate only after the client's handshake. It has not read the request.
+  /// The node rejected the client's certificate and has not read the request. In TLS 1.3 the rejection arrives only
+  /// after the client has finished its handshake, so it shows up as the failure of a request.
   case notSecured(TLSError)
   case malformed(reason: String)
   case timedOut
@@ -24,7 +25,8 @@ actor HTTPClientConnection {
   /// A response that arrived before any request: a node at its connection limit rejects without reading.
   private var unsolicitedAnswer: HTTPAnswer?
   private var receivedBytes = 0
-  /// A progress counter that grows as bytes are sent or received.
+  /// A progress counter, of which only changes are meaningful. It drops when a request is queued for writing, and grows
+  /// as bytes are sent or received.
   var movedBytes: Int { receivedBytes - stream.queuedBytes }
   /// Whether one more request may be sent.
   private(set) var isUsable = true

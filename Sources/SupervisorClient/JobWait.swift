@@ -2,8 +2,8 @@ import JSONRPC
 
 /// The state machine that decides how a call that waits for a job continues after a failure.
 ///
-/// It asks any reachable node for the job by id. It resubmits the job only if every node that could have it reports it
-/// missing and no node has reported it before.
+/// It asks any reachable node for the job by id. It resubmits the job only if every node that could have the job
+/// reports it missing, and no earlier response has shown that it exists.
 struct JobWait: Sendable {
   enum Step: Hashable, Sendable {
     /// Ask again, by this method, after a pause.
@@ -27,7 +27,8 @@ struct JobWait: Sendable {
   private var method: String
   /// Whether a node may have started the job. If so, the wait continues while nodes are unreachable or unavailable.
   private var mayHaveBegun = false
-  /// Whether a node has reported the job. If it is missing later, it was deleted or purged and must not run again.
+  /// Whether a response has shown that the job exists. If it is missing later, it was deleted or purged and must not
+  /// run again.
   private var hasSeenJob = false
   /// The error that rejected `job.run`, reported if no node turns out to have the job.
   private var refusal: ClientError?
@@ -38,7 +39,8 @@ struct JobWait: Sendable {
   /// How many times `job.run` failed with `ErrorCode.unreachable` without stating an outcome.
   private var runsWithUnknownOutcome = 0
   private var hasReportedUnreachable = false
-  /// The first loss of a node. It is reported as a notice, and becomes the error if all nodes stay unreachable.
+  /// The error of the first round in which no node responded. It is reported as a notice, and becomes the wait's error
+  /// if all nodes stay unreachable.
   private var loss: ClientError?
 
   init(_ method: String, job: String, endpoints: Int) {
@@ -48,7 +50,7 @@ struct JobWait: Sendable {
     createsJob = method == Self.run
   }
 
-  /// Records that a node has reported the job.
+  /// Records that a response has shown that the job exists.
   mutating func sawJob() { hasSeenJob = true }
 
   /// Returns the next step after the latest request failed.
@@ -59,7 +61,7 @@ struct JobWait: Sendable {
       guard mayHaveBegun else { return .fail(error) }
       return afterSilentRound(error)
     case _ where error.isLoss:
-      // A request that stayed open this long had reached a live node, so reset the count.
+      // A request that stayed open this long had reached a live node, so the silent rounds before it no longer count.
       if time >= Self.pause * Self.maximumRounds { silentRounds = 0 }
       (mayHaveBegun, refusal) = (true, nil)
       return afterSilentRound(error)
@@ -68,7 +70,8 @@ struct JobWait: Sendable {
       return afterUnreachableJob(message)
     case .rpc(code: ErrorCode.unreachable, let message, let data)
     where method == Self.run && data?["outcome"] != "not_done":
-      // Without `not_done`, the job may have started. Limit the retries in case every attempt fails this way.
+      // The error does not say that the call was not carried out (`not_done`), so the job may have started. Limit the
+      // retries in case every `job.run` fails this way.
       runsWithUnknownOutcome += 1
       guard runsWithUnknownOutcome <= Self.maximumRounds else { return .fail(error) }
       (mayHaveBegun, refusal) = (true, nil)

@@ -5,9 +5,9 @@ import TLS
 /// Sends HTTP requests with failover between endpoints, keeping a connection pool for each.
 ///
 /// - A refused connection: the next endpoint is tried at once, since nothing was sent.
-/// - A connection lost in flight, or an error that another node may not have: the next endpoint is tried only if the
-///   request is idempotent.
-/// - An endpoint that is silent: the next one is asked as well, under the same condition; the first answer counts.
+/// - A connection lost in flight, or an error that may be specific to this node, such as "unavailable": the next
+///   endpoint is tried only if the request is idempotent (see `ClientError.allowsFailover`).
+/// - An endpoint that is silent: an idempotent request is sent to the next one as well; the first answer counts.
 /// - The endpoint that answered last is asked first the next time.
 actor NodeTransport {
   struct Request {
@@ -27,7 +27,8 @@ actor NodeTransport {
     var first: Int?
     /// The index of the only endpoint to try.
     var only: Int?
-    /// Tracks the current endpoint. A caller that sets this handles the loss of that endpoint itself.
+    /// Lets the caller see which endpoint is being asked. If set, a request that was sent but got no response fails
+    /// without trying the next endpoint, and the caller decides how to continue.
     var tracker: Tracker?
   }
 
@@ -72,7 +73,7 @@ actor NodeTransport {
   nonisolated var endpointCount: Int { endpoints.count }
   nonisolated func endpoint(_ number: Int) -> Endpoint { endpoints[number % endpoints.count] }
 
-  /// Makes later requests start at the endpoint after the one where this request is waiting.
+  /// Abandons the endpoint at which the tracked request is waiting: later requests start at the next one.
   /// - Returns: the abandoned endpoint; `nil` if the request has not been assigned one.
   func leave(_ tracker: Tracker) -> Endpoint? {
     guard let number = tracker.current else { return nil }
@@ -180,7 +181,7 @@ actor NodeTransport {
 
   /// Returns `true` once no bytes have been transferred for `Limits.hedgeDelay`, or `false` if cancelled first.
   /// - Parameters:
-  ///   - expectsSilence: if true, only checks that the connection was established.
+  ///   - expectsSilence: whether the request waits for a job. It then counts as silent only if it has not connected.
   ///   - wait: the additional silence to allow for a long poll.
   private func isSilent(_ progress: Progress, expectsSilence: Bool, _ wait: Duration) async -> Bool {
     var (previousBytes, wasConnected) = (await progress.movedBytes, progress.isConnected)

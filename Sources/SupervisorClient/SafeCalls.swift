@@ -16,7 +16,7 @@ enum SafeCalls {
   private enum RetrySafety {
     /// It changes nothing.
     case reads
-    /// The call identifies what it creates, so a retry finds it and returns the same result.
+    /// It changes something, but repeating it does no harm, for example because the call names what it creates.
     case idempotent
     /// A retry could do harm, or could fail although the first attempt succeeded.
     case notIdempotent
@@ -40,7 +40,8 @@ enum SafeCalls {
     "jobs.submit": .idempotent, "jobs.start": .idempotent,
     "register_runner": .idempotent,  // Repeating it with the same name and queue changes nothing.
 
-    // A new owner may not know that the job is already running, so `JobWait` looks it up by id instead.
+    // After a failover, the runner's new owner may not know that the job is already running and would run it again. So
+    // `JobWait` looks the job up by id instead of repeating the call.
     "job.run": .notIdempotent,
     // Refused the second time, since the job has ended.
     "job.stop": .notIdempotent,

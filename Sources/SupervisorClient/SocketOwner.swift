@@ -4,8 +4,8 @@ import Glibc
 public enum SocketOwner {
   /// Decides whether to trust the process that listens on the socket at `path`.
   /// - Parameter uid: the listener's user id (unix(7), `SO_PEERCRED`).
-  /// - Returns: why the listener is untrusted; `nil` if it is the caller or root, or if the caller is root and the
-  ///   listener owns the socket's directory.
+  /// - Returns: why the listener is untrusted; `nil` if it runs as root or as the user of this process, or if this
+  ///   process runs as root and the listener's user owns the socket's directory.
   static func refusal(ofListener uid: UInt32, at path: String) -> String? {
     if uid == 0 || uid == geteuid() { return nil }
     if geteuid() == 0, uid == owner(ofDirectoryOf: path) { return nil }

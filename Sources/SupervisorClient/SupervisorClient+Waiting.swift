@@ -12,7 +12,7 @@ extension SupervisorClient {
   ) async throws(ClientError) -> Answer {
     let statusParams: JSON = .object(
       JSONObject(members: [("job_id", .string(job))] + (secret.map { [("secret", .string($0))] } ?? [])))
-    // A bounded wait stays bounded at the next node.
+    // If `job.run` is continued as `job.result`, pass `wait_seconds` on, so that the wait still has a limit.
     var retryParams = statusParams.objectValue ?? [:]
     retryParams["wait_seconds"] = params.callFields["wait_seconds"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
@@ -43,7 +43,7 @@ extension SupervisorClient {
     }
   }
 
-  /// The state that a wait shares with its status checks, chiefly whether any node has reported the job.
+  /// The state that a wait shares with its status checks, chiefly whether any response has shown that the job exists.
   private final class WaitState: Sendable {
     private let seen = Atomic(false)
     /// Whether a node rejected the call as temporarily unavailable, which brings the first status check forward.
@@ -92,7 +92,8 @@ extension SupervisorClient {
     return try result.get()
   }
 
-  /// Checks the call's node every `Limits.waitCheck`, or sooner if no node responded.
+  /// Monitors a waiting call by asking its node, and another one, for the job's status every `Limits.waitCheck`. The
+  /// next check comes sooner if neither responded and there are several endpoints.
   /// - Returns: `true` if the wait should fail over; `false` if cancelled.
   private func watch(_ tracker: NodeTransport.Tracker, _ params: JSON, _ state: WaitState) async -> Bool {
     var hasNotified = false
@@ -110,6 +111,7 @@ extension SupervisorClient {
         if !hasNotified { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
         hasNotified = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
+      // Only the call's node is silent, or the job has ended, so the response is due. Fail over unless it is arriving.
       case (.silent, _), (.ended, _), (_, .ended):
         // If no bytes arrived during a check that took a second or more, `isStalled` need not wait another second.
         if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index,

@@ -59,6 +59,7 @@ func readPEMBlocks(
     return objects
   }
   let errors = OpenSSLErrors.take()
+  // OpenSSL reports the normal end of the input as this error. Without it, reading stopped at a malformed block.
   guard errors.contains(ERR_LIB_PEM, PEM_R_NO_START_LINE) else {
     throw InvalidPEM(part: part, reason: "a \(kind) in it cannot be read: \(errors.text)")
   }

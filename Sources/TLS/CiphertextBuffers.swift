@@ -44,7 +44,7 @@ final class CiphertextBuffers {
     let count = output.count
     guard count > 0 else { return 0 }
     write(output)
-    // Reuse a small buffer, unless the writer still references it.
+    // Keep a small buffer for reuse. If `write` has retained the array, copy-on-write gives `output` new storage.
     output.removeAll(keepingCapacity: output.capacity <= Self.maximumIdleOutputCapacity)
     return count
   }

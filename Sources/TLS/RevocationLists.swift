@@ -8,7 +8,7 @@ import Glibc
 public final class RevocationLists: Sendable {
   let lists: [Owned]
 
-  /// How far the clock of an authority may be ahead of this one's, in seconds.
+  /// How far the clock of an authority may be ahead of this machine's clock, in seconds.
   private static let clockSkew: Int64 = 3600
 
   /// Parses one or more lists.

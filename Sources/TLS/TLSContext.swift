@@ -33,7 +33,8 @@ public final class TLSContext: @unchecked Sendable {
   ) throws(InvalidPEM) -> TLSContext {
     let context = TLSContext(isServer: true, protocols)
     try context.use(identity)
-    // Each context has its own ticket keys, so it resumes only sessions that it issued.
+    // OpenSSL needs a session id context to resume sessions with client certificates. A constant is enough: each
+    // `TLSContext` has its own ticket keys, so it resumes only sessions that it issued.
     SSL_CTX_set_session_id_context(context.raw, "hero", 4)
     SSL_CTX_set_timeout(context.raw, ticketSeconds)
     guard let clients else { return context }
@@ -125,7 +126,7 @@ public final class TLSContext: @unchecked Sendable {
     // Level 2 requires 112 bits of security, such as RSA keys of 2048 bits.
     SSL_CTX_set_security_level(raw, 2)
     hero_ssl_harden(raw)
-    // Peer links are few and busy, so they keep their buffers.
+    // Idle connections free their record buffers, except peer links, which are few and busy.
     if !self.isForPeers { hero_ssl_release_buffers(raw) }
     SSL_CTX_set_ex_data(raw, 0, Unmanaged.passUnretained(self).toOpaque())
     if isServer {

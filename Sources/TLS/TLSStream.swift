@@ -55,7 +55,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     let name = host.last == "." ? String(host.dropLast()) : host
     self.init(tcp, context, expectedHost: name)
     SSL_set_connect_state(ssl)
-    // A certificate has no zone (`fe80::1%eth0`). What OpenSSL does not take as an address is verified as a name.
+    // Drop an IPv6 zone (the `%eth0` of `fe80::1%eth0`), which addresses in certificates never have. A host that is not
+    // a numeric address, or that OpenSSL does not accept as one, is verified as a DNS name.
     let address = String(decoding: name.utf8.prefix { $0 != UInt8(ascii: "%") }, as: UTF8.self)
     if (try? SocketAddress(host: name, port: 0)) == nil
       || X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) != 1

@@ -22,7 +22,8 @@ package enum Colours {
     for (index, line) in lines.enumerated() where !line.isEmpty {
       var cells = line.split(separator: "  ", omittingEmptySubsequences: false).map(String.init)
       for (column, cell) in cells.enumerated() {
-        // Odd padding leaves one leading space; a comma separates the state from its details.
+        // Splitting at two spaces leaves one in front of a cell that follows an odd number of them. The state ends at a
+        // comma, after which details may follow.
         let word = cell.drop { $0 == " " }.prefix { $0 != "," }
         guard let (code, _) = codes.first(where: { $0.words.contains(String(word)) }) else { continue }
         cells[column].replaceSubrange(word.startIndex..<word.endIndex, with: "\u{1B}[\(code)m\(word)\u{1B}[0m")

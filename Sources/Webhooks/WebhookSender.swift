@@ -47,7 +47,8 @@ actor WebhookSender {
   private static let maximumUndelivered = 1000
   private static let maximumRequests = 8
   private static let pageSize = 200
-  /// A message is dropped after this many attempts: about a day with `Backoff`, regardless of wall-clock jumps.
+  /// A message is dropped after this many attempts, which take about a day with the default `Backoff`. The limit is a
+  /// count rather than a deadline, so a jump of the wall clock cannot drop messages early.
   private static let maximumAttempts = 300
 
   init(

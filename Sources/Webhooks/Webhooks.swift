@@ -45,6 +45,7 @@ public actor Webhooks {
         await self.setCheckpoint(position, of: hook.name)
       }
       var start = savedCheckpoints[hook.name]?.integerValue
+      // Start at the end of the log if there is no checkpoint, or if the checkpoint lies beyond the end.
       if let page = try? await store.log(of: node, from: .end, limit: 1), start ?? .max > page.last {
         if start != nil {
           logger.warning(
@@ -55,7 +56,8 @@ public actor Webhooks {
       if let start { checkpoints[hook.name] = .int(start) }
       senders.append((sender, Task(executorPreference: loop) { [start] in await sender.run(from: start) }))
     }
-    // Save before any job can end; otherwise a new webhook would skip the jobs that ended before a crash.
+    // Save before any job can end. If the node crashed while a new webhook had no checkpoint on disk, the webhook would
+    // start at the end of the log again and skip the jobs that had ended meanwhile.
     await save()
   }
 

@@ -10,7 +10,8 @@ import Terminal
 enum EntryPoint {
   static func main() async {
     openStandardStreams()
-    // Enter the guard process before anything else is initialized, to keep it small.
+    // A node starts this same binary as its guard (`GuardProcess`). Check for that before anything else is initialized,
+    // so that the guard uses little memory.
     if CommandLine.arguments.count == 3 && CommandLine.arguments[1] == GuardProcess.argument {
       return GuardProcess.run(instance: CommandLine.arguments[2])
     }

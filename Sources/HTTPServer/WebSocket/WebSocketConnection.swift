@@ -34,8 +34,9 @@ public actor WebSocketConnection: ServedConnection {
   private var assembler: MessageAssembler
   private var messages = MessageQueue()
   private var input = Input.paused
+  /// The reservation for received messages. It also records whether the client has shown a valid key.
   private let requestShare: BudgetShare
-  /// The reservation for queued output that is not counted elsewhere.
+  /// The reservation for output that the peer has not read, when the `capacity` passed to `send` does not cover it.
   private let unreadShare: BudgetShare
 
   private let receivers: Waiters
@@ -55,7 +56,7 @@ public actor WebSocketConnection: ServedConnection {
     assembler = MessageAssembler(limit: setup.configuration.maxRequestBytes)
     requestShare = BudgetShare(of: setup.requestBudget)
     unreadShare = BudgetShare(of: setup.answerBudget, with: requestShare)
-    // Nothing is reserved yet, so this cannot exceed the budget.
+    // This marks `requestShare` too, which is the companion of `unreadShare`.
     if hasValidKey || setup.trustsAllClients { unreadShare.markAuthenticated() }
     receivers = Waiters(on: setup.loop)
     senders = Waiters(on: setup.loop)
@@ -77,7 +78,7 @@ public actor WebSocketConnection: ServedConnection {
 
   /// The next message; `nil` when there will be none. One task at a time may wait for it.
   ///
-  /// Its bytes are counted until `finish` is called with it.
+  /// The message counts against the request budget until `finish` is called with it.
   public func next() async -> WebSocketMessage? {
     await receivers.wait(while: { state.canSend && (messages.isEmpty || isDraining) })
     guard state.canSend, let (bytes, isText) = messages.take() else { return nil }
@@ -106,7 +107,8 @@ public actor WebSocketConnection: ServedConnection {
     case .bytes(let bytes):
       transport.counters.bytesIn &+= UInt64(bytes.count)
       heartbeat.reset(now: setup.loop.nowMilliseconds)
-      // While closing, keep reading only to detect the end of the stream and to let the peer reach our close frame.
+      // While closing, input is dropped. Reading goes on to detect the end of the stream, and because a peer that is
+      // blocked in sending might never read the close frame.
       if state.canReceive { read(bytes) }
     case .end:
       input = .ended
@@ -233,7 +235,8 @@ public actor WebSocketConnection: ServedConnection {
     return true
   }
 
-  /// Streams fragments, producing each once the previous one has drained. The largest size stays reserved to the end.
+  /// Streams fragments, producing each once the previous one has drained. The size of the largest fragment so far stays
+  /// reserved in `capacity`, so that other connections cannot take that budget mid-message.
   private func send(_ rest: HTTPResponse.Rest, after first: Int, _ capacity: BudgetShare?) async -> Bool {
     var reservedBytes = min(first, capacity?.bytes ?? 0)
     do {

@@ -35,7 +35,7 @@ public struct ClusterChange: Hashable, Sendable {
   public var schedule: ScheduleName?
 }
 
-/// The members, runners, runner settings and schedules at one instant. `ClusterFeed` reports the differences of two.
+/// The members, runners, runner settings and schedules at one instant. `ClusterFeed` compares successive snapshots.
 struct ClusterSnapshot: Hashable, Sendable {
   enum NodeState: Hashable, Sendable { case present, draining, failed, left }
 
@@ -67,7 +67,7 @@ struct ClusterSnapshot: Hashable, Sendable {
 
   init() {}
 
-  /// What has changed since another snapshot: nodes first, since they explain what becomes of runners.
+  /// Returns the changes since an earlier snapshot; those of nodes first, since they often cause those of runners.
   func changes(since before: ClusterSnapshot) -> [ClusterChange] {
     var changes: [ClusterChange] = []
     for (name, state) in nodes.sorted(by: { $0.key < $1.key }) where before.nodes[name] != state {
@@ -143,7 +143,7 @@ public actor ClusterFeed {
   /// Waits for the next change; `nil` when the task is cancelled, or the node ends.
   public func next() async -> ClusterChange? {
     while changes.isEmpty {
-      // Compares before it waits: something may have changed while the last event was being sent.
+      // Compare before waiting: the cluster may have changed while the caller was handling the previous change.
       let now = ClusterSnapshot(registry)
       changes = now.changes(since: last)
       last = now

@@ -13,7 +13,8 @@ actor EventWatches {
     let positions: ClusterCursor
   }
 
-  /// Long-polls for events after `start`; returns `nil` when all logs must be read again.
+  /// Long-polls the logs of all nodes for events after `start`. Returns `nil` if the membership changed or unread
+  /// events were pruned from a log; the waiters must then read all logs again.
   typealias Search = @Sendable (LogRequest, _ start: ClusterCursor) async -> Update?
 
   /// One long poll and its waiters.
@@ -44,8 +45,7 @@ actor EventWatches {
   ///   - request: selects the events; callers with equal requests share a watch.
   ///   - positions: how far the caller has read the logs without finding further events.
   ///   - search: the long poll to start if no running watch covers the request.
-  /// - Returns: events, some of which the caller may have seen, or none on timeout; `nil` when all logs must be read
-  ///   again.
+  /// - Returns: events, some of which the caller may have seen, or none on timeout; `nil` if `search` returned `nil`.
   func next(
     _ request: LogRequest, after positions: ClusterCursor, within time: Duration, search: @escaping Search
   ) async -> Update? {

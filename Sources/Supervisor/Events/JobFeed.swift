@@ -94,6 +94,7 @@ public actor JobFeed {
         if event.event.kind.status?.isFinal == true || event.event.kind == .deleted {
           end = event
         } else {
+          // A later event, such as a retry, means that a final event seen earlier was not the job's end.
           end = nil
           updates.append(.event(event))
         }

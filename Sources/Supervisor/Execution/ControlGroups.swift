@@ -54,7 +54,8 @@ public final class ControlGroups: Sendable {
 
   /// The directory of the parent group of all jobs.
   public let path: String
-  /// Whether each job's processes are counted and bounded (`pids.max`), also without a limit of its executor.
+  /// Whether the `pids` controller is enabled. If so, every job's number of processes is limited (`pids.max`), to
+  /// `ResourceLimits.defaultProcesses` if its executor sets no limit.
   public let boundsProcesses: Bool
   /// An open descriptor of `path`.
   private let directory: Int32
@@ -108,7 +109,7 @@ public final class ControlGroups: Sendable {
       guard root == "/" || group == root || group.hasPrefix("\(root)/") else { continue }
       let below = root == "/" ? group : group.dropFirst(root.count)
       var path = below == "/" || below.isEmpty ? String(mount) : "\(mount)\(below)"
-      // This process inherited the group that an earlier node had moved into.
+      // `vacate` moves a node and its children into `hero-node`. A process that starts there uses the group above it.
       if path.hasSuffix("/hero-node") { path.removeLast("/hero-node".count) }
       guard !path.contains("/../"), access("\(path)/cgroup.procs", F_OK) == 0 else { continue }
       return path
@@ -117,8 +118,9 @@ public final class ControlGroups: Sendable {
       reason: "no mounted cgroup v2 file system contains \(group)")
   }
 
-  /// Tries to enable `pids` even if no executor needs it, and returns whether it is usable. Fails if the group contains
-  /// processes other than the node's.
+  /// Tries to enable the `pids` controller even if no executor needs it, and returns whether it is usable. It cannot be
+  /// enabled if the group contains processes other than the node's. If an executor needs it, returns `true` without
+  /// trying, because the caller then enables it or throws.
   private static func tryEnablingPids(_ controllers: Set<String>, in group: String) -> Bool {
     controllers.contains("pids") || (try? enable(controllers.union(["pids"]), in: group)) != nil
   }

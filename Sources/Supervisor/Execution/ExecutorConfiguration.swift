@@ -18,8 +18,10 @@ public struct ResourceLimits: Hashable, Sendable {
   public var openFiles: Int?
   /// Processes and threads of the user (`RLIMIT_NPROC`).
   public var processes: Int?
-  /// The limit on processes and threads if the executor sets none. It applies per job where a control group enforces
-  /// it; otherwise to all jobs of a user other than the node's together.
+  /// The limit on processes and threads if the executor sets none.
+  ///
+  /// It applies per job where a control group enforces it. Otherwise it is set as `RLIMIT_NPROC`, which counts all
+  /// processes of the job's user together, and only for jobs that run as another user or in a sandbox.
   public static let defaultProcesses = 4096
 
   /// Bounds of the job's control group, for all its processes together.
@@ -46,9 +48,11 @@ public struct ExecutorConfiguration: Hashable, Sendable {
   public var command: [String]
   /// How the child receives the job's payload.
   public var payload: PayloadPassing
-  /// Put before the command, e.g. `["bwrap", …]`. Its program is looked up when the node starts, and runs with the
-  /// job's rights, without the job's variables. It must keep descriptor 3 open: the launcher, which is
-  /// appended to the wrapper's command, reads the job's command from it.
+  /// A command that confines each job, e.g. `["bwrap", …]`; empty for none.
+  ///
+  /// Its program is looked up when the node starts, and runs with the job's rights, without the job's variables. The
+  /// launcher's path is appended to it, so that the wrapper starts a second launcher, which executes the job's command.
+  /// The wrapper must keep descriptor 3 open, because the second launcher reads that command from it.
   public var wrapper: [String]
   /// Set for every job of this executor; a job's own `env_vars` come later and win.
   public var environment: [VariableName: String]

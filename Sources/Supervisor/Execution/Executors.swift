@@ -206,7 +206,8 @@ public struct Executors: Sendable {
   /// commands that it starts, and one that consumes its input would cut the script off mid-line.
   private static let builtIn = [
     ExecutorConfiguration(name: .shell, command: ["/bin/sh", "{payload_file}"], payload: .file),
-    // Import modules from the working directory, as for a script on standard input, not from beside the file.
+    // The variables make Python import modules from the job's working directory, as it would for a script on standard
+    // input, and not from the directory of the payload file.
     ExecutorConfiguration(
       name: .python, command: ["python3", "{payload_file}"], payload: .file,
       environment: ["PYTHONPATH": ".", "PYTHONSAFEPATH": "1"]),

@@ -2,8 +2,9 @@ import Glibc
 
 /// The guard: a second, tiny process of the same binary that outlives its node just long enough to kill its jobs.
 ///
-/// It reads a pipe over which the node reports the launchers of its jobs. The pipe is close-on-exec, so it reaches EOF
-/// exactly when the node is gone and every child that it was spawning has started. The guard then kills them all.
+/// It reads a pipe over which the node reports the launchers of its jobs, and kills all jobs when the pipe reaches EOF.
+/// A child that the node is spawning holds a copy of the write end until it calls exec. EOF therefore means that the
+/// node is gone and that no launcher is still about to start.
 public enum GuardProcess {
   /// The command-line flag that runs the binary as the guard; the instance ID follows it.
   public static let argument = "--guard-process"
@@ -24,7 +25,8 @@ public enum GuardProcess {
     var killDeadline: Int64?
     while true {
       if let deadline = killDeadline {
-        // Pending input takes precedence over the deadline. The short timeout detects a system suspend promptly.
+        // Pending input takes precedence over the deadline, which it may extend. The timeout of poll(2) does not count
+        // the time that the machine sleeps, so keep it short to notice a deadline that passed during a sleep.
         let left = min(max(0, deadline - nowMilliseconds), 250)
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {

@@ -164,8 +164,9 @@ actor JobProcess {
   private func killAll() {
     // SIGQUIT tells the launcher to kill every process of the job.
     child.kill(SIGQUIT)
-    // A job that runs as the node's user can suspend its launcher, even repeatedly. In that case the launcher itself is
-    // killed, and its orphans are reparented to the node.
+    // A job that runs as the node's user can suspend its launcher, so resume it. If the job keeps suspending it, the
+    // timer kills the launcher itself. The job's processes are then reparented to the node, whose `ProcessGuard` kills
+    // them.
     child.kill(SIGCONT)
     timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
   }

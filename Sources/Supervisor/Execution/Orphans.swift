@@ -14,8 +14,10 @@ public enum Orphans {
   /// Blocking; returns within about two seconds even if a process cannot be killed (uninterruptible sleep).
   /// - Parameters:
   ///   - instance: identity of the data directory.
-  ///   - recorded: launchers that the store names as running; ended if they are still the same processes.
-  ///   - hadJobs: whether jobs may have been running. If so, an empty scan is repeated, since it can miss a fork.
+  ///   - recorded: the launchers that the store lists for running jobs. One whose PID now belongs to another process is
+  ///     ignored.
+  ///   - hadJobs: whether jobs may have been running. If so, a first scan that finds no process is repeated, since a
+  ///     scan can miss a process that forks and exits meanwhile.
   /// - Returns: how many processes were killed.
   @discardableResult
   public static func kill(instance: String, recorded: [ProcessIdentity] = [], hadJobs: Bool = true) -> Int {
@@ -28,7 +30,8 @@ public enum Orphans {
   @discardableResult
   static func kill(instance: String, launchers: Set<Int32>, hadJobs: Bool = true) -> Int {
     var living = launchers.filter { ProcessTable.name(of: $0) == Launcher.fileName }.compactMap(ProcessTable.entry)
-    // Tell launchers to kill their jobs rather than killing them: they also find processes that dropped the variable.
+    // SIGQUIT tells a launcher to kill its job. That is better than killing the launcher, because it also finds those
+    // of the job's processes that have removed `HERO_INSTANCE` from their environment, which the scan below misses.
     for launcher in living {
       Glibc.kill(launcher.pid, SIGQUIT)
       Glibc.kill(launcher.pid, SIGCONT)

@@ -1,7 +1,7 @@
 /// A request for a range of a job's output, with an optional long-poll timeout.
 public struct OutputRequest: Hashable, Sendable {
-  /// The attempt from which the offsets come; 0 if unspecified. If another attempt is read, reading restarts at offset
-  /// 0. It does not select the attempt: `wanted` does.
+  /// The attempt to which the offsets refer; 0 if unspecified. It does not select the attempt to read: `wanted` does.
+  /// If the attempt that is read is a different one, the offsets are ignored and reading starts at 0.
   public var attempt = 0
   /// The attempt whose output is wanted; `nil` for the last.
   public var wanted: Int?

@@ -52,7 +52,7 @@ public actor ProcessGuard {
     guardProcess?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
-  /// How long output may stay open after the process and its group are gone.
+  /// How long to wait for EOF on a job's output pipes after its launcher has exited.
   private static var outputTimeout: Duration { .milliseconds(50) }
 
   /// Cleans up after a launcher has exited: kills surviving processes and closes `process`.
@@ -73,15 +73,15 @@ public actor ProcessGuard {
 
   /// Sets the deadline at which the guard process kills all jobs, because a stalled node may be unable to. A later call
   /// replaces the deadline.
-  /// - Parameter end: `nil` while nothing runs.
+  /// - Parameter end: `nil` clears the deadline.
   func setKillDeadline(to end: ContinuousClock.Instant?) {
     let needsUpdate = end != nil || killDeadline != nil
     killDeadline = end
     if needsUpdate { sendKillDeadline() }
   }
 
-  /// Whether the deadline has passed. After a stall, the node may try to start a job before it learns of the lease
-  /// loss.
+  /// Whether the kill deadline has passed, so that no job may start. After a stall, the node may try to start a job
+  /// before it has noticed that its lease expired.
   var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
   private func sendKillDeadline() {
@@ -176,7 +176,8 @@ public actor ProcessGuard {
     logger.warning("killed processes whose launcher was gone", metadata: ["processes": "\(killed.count)"])
   }
 
-  /// Resumes stopped launchers. A job under the node's user id can stop its launcher, which would then miss its exit.
+  /// Resumes stopped launchers. A job under the node's user id can send SIGSTOP to its launcher, which would then never
+  /// notice that the job has exited.
   private func resumeStoppedLaunchers() {
     for pid in launchers {
       var change = siginfo_t()

@@ -47,7 +47,8 @@ struct Sandbox: Sendable {
       !Self.systemPaths.contains { Self.path(path, isIn: $0) }
     }
     readablePaths = Self.systemPaths.filter { access($0, F_OK) == 0 } + extraPaths
-    // A file that is not there yet has no real path, so both forms count.
+    // Compare each path both as written and with symbolic links resolved. A file that does not exist yet cannot be
+    // resolved, so only its written path can match.
     let visible = readablePaths.map { path in (path: path, forms: Set([path, Self.realPath(path) ?? path])) }
     for secret in privatePaths {
       let forms = Set([secret, Self.realPath(secret) ?? secret])

@@ -83,7 +83,8 @@ enum SystemCallFilter {
       "setdomainname",
       "ioperm", "iopl", "vhangup",
     ]
-    // The clone(2) flags that create namespaces. CLONE_NEWTIME is omitted: there, its bit is part of the exit signal.
+    // The clone(2) flags that create namespaces. CLONE_NEWTIME is omitted, because clone(2) reads that bit as part of
+    // the exit signal.
     // In order: CLONE_NEWNS, NEWCGROUP, NEWUTS, NEWIPC, NEWUSER, NEWPID, NEWNET.
     let namespaces: [UInt64] = [
       0x0002_0000, 0x0200_0000, 0x0400_0000, 0x0800_0000, 0x1000_0000, 0x2000_0000, 0x4000_0000,

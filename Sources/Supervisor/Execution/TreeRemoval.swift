@@ -3,9 +3,9 @@ import Glibc
 
 /// Recursively removes an entry of the work directory, safely even while hostile processes rename and replace files.
 ///
-/// Each name is used once, relative to an open directory, and without following a link: a directory is opened by
-/// `O_NOFOLLOW`, and unlinkat(2) and renameat(2) never follow one. What a hostile process puts in the place of a name
-/// is therefore removed itself, and never what it points to (compare CVE-2022-21658).
+/// Every system call gets a single name, relative to an open directory, and does not follow a link: a directory is
+/// opened with `O_NOFOLLOW`, and unlinkat(2) and renameat(2) never follow one. If a hostile process replaces an entry
+/// with a link, the link is therefore removed, and never its target (compare CVE-2022-21658).
 ///
 /// The walk does not recurse. It first renames each non-empty subdirectory into the tree's root, which flattens any
 /// tree to two levels and needs only four descriptors. It never follows `..`, which leads elsewhere once a directory
@@ -18,7 +18,7 @@ struct TreeRemoval: ~Copyable {
     var isGone = false
     /// The entry did not exist to begin with; it may have been renamed.
     var wasMissing = false
-    /// Time was up; the next attempt goes on where this one stopped.
+    /// The deadline passed before the tree was gone; another attempt can remove the rest.
     var isOutOfTime = false
     /// The first entry that could not be removed, and the number of such entries.
     var refused: (path: String, code: Int32)?
@@ -110,7 +110,7 @@ struct TreeRemoval: ~Copyable {
   private mutating func empty(_ directory: Int32, _ relativePath: [FileName]) {
     while entries.read(directory) {
       while let entry = entries.next() {
-        // An attempt looks at all that is left of the tree, so nothing needs to be kept for the next one.
+        // Stopping here is safe although `pending` is lost: the next attempt starts at the root and finds all the rest.
         outcome.isOutOfTime = ContinuousClock.now >= deadline
         if outcome.isOutOfTime { return }
         var code = Self.remove(entry.name, in: directory, isDirectory: entry.isDirectory)

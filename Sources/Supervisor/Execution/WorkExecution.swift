@@ -157,7 +157,8 @@ public actor WorkExecution {
     await running[lease]?.process?.kill(reason)
   }
 
-  /// Sends the earliest deadline to the guard, which then kills all jobs: a stalled process renews none of its leases.
+  /// Sends the earliest deadline of the running jobs to the guard process. If that deadline passes, the guard kills all
+  /// jobs, not just that one: this process has then stalled, and renews none of its leases.
   private func updateGuard() async {
     let end = running.values.map(\.end).min()
     await processes.setKillDeadline(to: end)

@@ -29,7 +29,7 @@ struct Workspace: Sendable {
   /// Its entries in the work directory. `Workspaces.remove` expects the directory last.
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
-  /// Creates the resources, in one work item unless the payload is large. Call `remove` afterwards, even on failure.
+  /// Creates the directory, the payload's file and the control group. Call `remove` afterwards, even on failure.
   /// - Returns: the path of the payload's file, and the control group.
   func make(payload: String) async throws(UVError) -> (file: String?, group: ControlGroups.Group?) {
     // Mark the entries as in use before they exist, so that the sweep does not remove them.

@@ -19,7 +19,8 @@ public actor Workspaces {
   private var inUse: Set<FileName> = []
   /// Entries that could not be removed, each of which was logged.
   private var stuck: Set<FileName> = []
-  /// A job renamed its workspace; it may still be in the work directory.
+  /// Whether an entry was missing when it was to be removed. Its job may have renamed it, in which case only a sweep
+  /// finds it in the work directory.
   private var hasStrays = false
   private var sweep: Task<Void, Never>?
   private var lastSweepEnd: ContinuousClock.Instant?
@@ -96,7 +97,8 @@ public actor Workspaces {
   /// Tries to remove entries, then takes them out of `inUse`.
   private func tryToRemove(_ names: [FileName], _ group: ControlGroups.Group? = nil) async {
     let directory = directory
-    // Fast path: an empty directory takes one system call and needs no time budget.
+    // Fast path: an empty directory or a file is gone after one system call. The deadline `.now` leaves anything that
+    // takes longer to `tryToRemove(inSlices:)`.
     let (isGroupGone, outcomes) = await changes.run {
       (
         group?.closeIfEmpty() ?? true,

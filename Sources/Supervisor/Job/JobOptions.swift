@@ -25,7 +25,7 @@ public struct JobOptions: Hashable, Sendable {
   public var runAt: Timestamp?
   /// The start deadline; the job fails if it has not started by then.
   public var startBefore: Timestamp?
-  /// Jobs that must have ended before. They may be anywhere in the cluster, and need not exist yet.
+  /// The jobs that must end before this one starts. They may be anywhere in the cluster, and need not exist yet.
   public var after: [JobID] = []
   /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail

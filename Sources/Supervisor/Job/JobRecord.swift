@@ -31,7 +31,7 @@ public enum JobResult: Hashable, Sendable {
 
 /// Which process runs a job, precisely enough to recognise it after this node was killed (proc(5)).
 public struct ProcessIdentity: Hashable, Sendable {
-  /// The process, also the number of its session and process group.
+  /// The process id of the job's launcher, which is also the id of its session and process group.
   public let pid: Int32
   /// Clock ticks since boot at which it started: field 22 of `/proc/PID/stat`.
   public let startTicks: UInt64
@@ -114,7 +114,8 @@ public struct JobRecord: Hashable, Sendable {
   /// Present while running, once the child exists.
   public var process: ProcessIdentity?
   /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards. To
-  /// create a job as queued, set it to `QueuePosition.first(of:)` the queue's generation; the store adds the order.
+  /// create a job that is already queued, set it to `QueuePosition.first(of: generation)` with the queue's generation;
+  /// the store then adds the job's order within that generation.
   public var position: Int64?
   /// The earliest start time of a waiting job.
   public var notBefore: Timestamp?

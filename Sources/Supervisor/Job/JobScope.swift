@@ -1,7 +1,9 @@
 import Cluster
 
-/// The runners whose jobs a call's API key may see and change. The scope travels with the call to the executing node,
-/// where the ID may name a different job: IDs are unique only within one store.
+/// The runners whose jobs a call's API key may see and change.
+///
+/// The scope travels with the call and is checked on the node that executes it. An earlier check would not suffice: IDs
+/// are unique only within one store, so on that node the ID may name a job of another runner.
 public struct JobScope: Hashable, Sendable, WireValue {
   /// `nil` for the jobs of all runners.
   private let runners: Set<RunnerName>?

@@ -1,6 +1,7 @@
 /// A step in a job's life. `apply(to:)` is the only place that says which steps are legal; every store follows it.
 public enum JobTransition: Hashable, Sendable {
-  /// `created → queued`, after all jobs enqueued in this ownership generation of the queue (`QueuePosition`).
+  /// `created → queued`, at the end of the queue. `generation` is the queue's, and becomes the upper bits of the job's
+  /// position (`QueuePosition`).
   case enqueue(at: Timestamp, generation: UInt64 = 0)
   /// `queued → running`, one attempt more; by a remote worker if there is a lease.
   case start(at: Timestamp, lease: JobLease? = nil)

@@ -31,9 +31,9 @@ extension JobStore {
     guard var key = job.options?.unique else { return }
     if isRetry { key = UniqueKey(key: key.key, states: key.states) }
     let holder = try await mappingStoreErrors(await self.holder(of: key, runner: job.runner, besides: job.id))
-    // An existing job is no duplicate: a client may repeat a call whose response was lost, even after the job has
-    // ended.
     guard let holder else { return }
+    // If this job itself already exists, it is no duplicate: its client is repeating a call whose response was lost.
+    // The job may have ended since, and another job may have taken the key.
     if !isRetry, (try? await record(job.id)) != nil { return }
     throw .duplicate(of: holder)
   }

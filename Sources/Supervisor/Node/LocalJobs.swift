@@ -117,7 +117,7 @@ actor LocalJobs: NodeActor {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
-    // Another job may have the id by now.
+    // Check the scope again: during the wait, the job may have been deleted and its id reused for another runner.
     try scope.check(record.job)
     return record.outcome
   }

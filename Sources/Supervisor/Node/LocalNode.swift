@@ -9,9 +9,9 @@ actor LocalNode {
   let configured: [RunnerName: RunnerSettings]
   private(set) var runners: [RunnerName: Runner] = [:]
   private(set) var queues: [QueueName: JobQueue] = [:]
-  /// Runners whose removal has begun and is not announced yet.
+  /// Runners whose removal has begun, but has not been published to the cluster yet.
   private var removing: Set<RunnerName> = []
-  /// Runners whose ownership is being recorded in the store and is not announced yet.
+  /// Runners that this node is recording as its own in the store and beginning to host (`RunnerOwnership.acquire`).
   private(set) var acquiring: Set<RunnerName> = []
   private let acquisitionEnds: Waiters
   nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
@@ -25,6 +25,7 @@ actor LocalNode {
   /// Returns the hosted runner of this name.
   func runner(_ name: RunnerName) throws(SupervisorError) -> Runner {
     if let runner = runners[name] { return runner }
+    // A node that has lost its lease hosts no runners. Report that, rather than that the runner does not exist.
     try context.lifecycle.refuseIfSuspended()
     throw .runnerNotFound(name)
   }

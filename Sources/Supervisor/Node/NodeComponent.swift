@@ -9,7 +9,7 @@ struct NodeServices: Sendable {
   let reconciliation: ReconciliationSchedule
 }
 
-/// A part of a node that uses `NodeServices`, each of which it can refer to by its short name.
+/// A part of a node that uses `NodeServices`. It can write `view` for `services.view`, and likewise for the others.
 protocol NodeComponent: Sendable {
   var services: NodeServices { get }
 }

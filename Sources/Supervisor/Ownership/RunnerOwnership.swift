@@ -54,7 +54,8 @@ protocol RunnerOwnership: Sendable {
   // MARK: Status
 
   func status() async -> OwnershipStatus
-  /// What lasting isolation means for this node's runners, in words; `nil` if nothing.
+  /// What happens to this node's runners when no peer can call it for long (`ClusterView.lastingIsolation`), as text
+  /// for operators; `nil` if there is nothing to report.
   var isolationOutcome: String? { get }
 }
 

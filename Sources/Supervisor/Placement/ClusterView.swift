@@ -49,7 +49,8 @@ final class ClusterView: Sendable {
   var cluster: ClusterNode? { state.withLock { $0.cluster } }
   func attach(_ cluster: ClusterNode) { state.withLock { $0.cluster = cluster } }
 
-  /// How long this node has been isolated; `nil` unless that has reached the limit and peers can take over.
+  /// How long this node has had no link to any peer. It is `nil` until that time reaches `isolationLimit`, and while no
+  /// peers could take over this node's runners.
   var lastingIsolation: Duration? {
     get async {
       guard let cluster, let time = await cluster.isolation, time >= cluster.configuration.isolationLimit,

@@ -187,7 +187,7 @@ struct Ownership: Sendable {
   func place(_ queue: QueueName, besides node: NodeName? = nil, among nodes: Set<NodeName>? = nil) -> NodeName? {
     let names = nodes.map { Set($0.map(\.member)) }
     let all = eligible.filter { $0 != node?.member && names?.contains($0) ?? true }
-    // If no node meets the requirements, any node may hold the backlog.
+    // If no node meets the requirements, any node may own the queue: it accepts jobs there, but starts none.
     let suitable = fitting(all, queue)
     let candidates = suitable.isEmpty ? all : suitable
     if let preferred = preferences[queue], candidates.contains(preferred.member) { return preferred }
@@ -203,7 +203,8 @@ struct Ownership: Sendable {
   }
 
   /// Returns the node that hosts a queue, if any; for a queue split across nodes, the one that should keep it. Never
-  /// returns a node that accepts no runners, because the rest of the queue would be left without an owner.
+  /// returns a node that accepts no runners: callers assign the queue's other runners to the result, and such a node
+  /// would not take them.
   func owner(of queue: QueueName) -> NodeName? {
     let owners = callable(runnerCounts[queue]?.keys.filter(takesRunners) ?? [])
     let suitable = fitting(owners, queue)

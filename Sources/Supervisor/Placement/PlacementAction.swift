@@ -20,7 +20,8 @@ enum PlacementAction: Hashable, Sendable {
     case missing
     /// Their owner is gone.
     case adopted
-    /// The store has no working owner for them. `adopted` counts those that were not this node's own.
+    /// In the shared store, they belong either to a process without a lease, or to this process, which does not host
+    /// them. `adopted` counts those of the first kind.
     case vacant(adopted: Int)
     /// They are configured and have no owner.
     case configured
@@ -81,8 +82,8 @@ extension Ownership {
     configured.filter { claims[$0.key] == nil && !isRemoved($0.key) }
   }
 
-  /// Releases or ends local runners that this node no longer owns. Keeps a newly arrived runner whose epoch has not
-  /// been announced yet.
+  /// Returns the actions that release or end local runners that this node no longer owns. Ignores a claim older than
+  /// the local runner's epoch: this node has just acquired that runner, and has not published its own claim yet.
   private func releases(_ state: PlacementState) -> [PlacementAction] {
     let hosted = state.hosted.compactMap { name, epoch -> PlacementAction? in
       if let removal = removed[name] { return removal >= epoch ? .end(name) : nil }
@@ -109,8 +110,9 @@ extension Ownership {
 }
 
 extension Ownership {
-  /// Returns the runners that this node should claim in a shared store: its own that it does not host (after a restart
-  /// or a lost lease), and its share of those whose owner has no lease.
+  /// Returns the runners that this node should claim in a shared store: those of this process that it does not host, as
+  /// after a lost lease, and its share of those whose owner has no lease. The latter include the runners of this node's
+  /// previous run.
   func due(_ all: [OwnedRunner], _ state: PlacementState) -> [RegisteredRunner] {
     let mine = all.filter {
       $0.isMine && state.hosted[$0.runner.name] == nil && !state.removing.contains($0.runner.name)

@@ -193,7 +193,7 @@ struct Backlog: Sendable {
 
   private func doubled(_ count: Int) -> Int { 2 * max(window.size, count) }
 
-  /// Inserts a job for another attempt; deferred until `drop` if a runner still holds the previous attempt.
+  /// Inserts a job for another attempt. If a runner still holds the previous attempt, `drop` inserts it later.
   mutating func insertAgain(_ ticket: Ticket) {
     guard held[ticket.id] == nil else {
       returning[ticket.id] = ticket
@@ -322,7 +322,8 @@ struct Backlog: Sendable {
     return ready.takeFirst(upTo: limit, in: window, at: now, where: slots.mayUse).map { ($0, nil) }
   }
 
-  /// Frees a job's slot. Call it once the write of the job's result is ordered before all later store requests.
+  /// Frees a job's slot. Call it once the store has accepted the job's result for writing: the start of the next job is
+  /// then written after that result, without waiting for its commit.
   mutating func release(_ id: JobID) {
     guard let job = held[id], job.hasSlot else { return }
     held[id]!.hasSlot = false
@@ -337,7 +338,7 @@ struct Backlog: Sendable {
     if let ticket = returning.removeValue(forKey: id) { insert(skipsDelay ? ticket.withoutDelay : ticket) }
   }
 
-  /// Returns a job that could not start, or was requeued, to its original position.
+  /// Returns a job that could not start to its original position.
   mutating func putBack(_ ticket: Ticket) {
     // The start does not count against rate limits either.
     if let runner = held[ticket.id]?.runner { slots[runner]?.recentStarts.refundStart() }
@@ -362,7 +363,8 @@ struct Backlog: Sendable {
   /// Blocks all starts until the giver's first waiting jobs have arrived or the transfer ends.
   mutating func begin(_ transfer: Transfer) { if arrivedUpTo[transfer] == nil { arrivedUpTo[transfer] = .min } }
 
-  /// Records the position of the giver's next waiting job. A requeued job may precede those already received.
+  /// Holds back the jobs from this position on, at which the giver's next waiting job will arrive. That can lower the
+  /// limit that `advance` set, since a job that the giver has requeued may precede those already received.
   mutating func expect(_ position: Int64, of transfer: Transfer) {
     arrivedUpTo[transfer] = min(arrivedUpTo[transfer] ?? .max, position - 1)
   }
@@ -399,7 +401,8 @@ struct Backlog: Sendable {
   /// - Returns: the arguments for `EmbeddedJobStore.backlog`.
   mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
     let all = window.horizons
-    // Reading only the sequences that hold the queue up, each by its share, keeps jobs from piling up in memory.
+    // Unless few ready jobs are left or the window is blocked, read only beyond the horizons that kept `takeFirst` from
+    // choosing a job, and only their share of a page. Otherwise jobs that cannot start yet would pile up in memory.
     let obstacles = [
       ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil,
       ready.lacksOldest ? window.oldestHorizon : nil,
@@ -418,7 +421,8 @@ struct Backlog: Sendable {
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
     insert(window.endReading(pages, at: now))
-    // Jobs that had to be read to find one that can start would be read again at once if they were evicted.
+    // Raise the capacity so that the jobs just read are not evicted. They were needed to find a job that can start, and
+    // would be read again at once.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }
   }
 

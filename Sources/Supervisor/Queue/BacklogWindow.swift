@@ -28,7 +28,7 @@ struct BacklogWindow: Sendable {
       case current
     }
     var state = State.current
-    /// By priority.
+    /// For each priority whose sequence continues in the store, the position of its horizon.
     var positions: [Int: Int64] = [:]
     /// Jobs that are delayed until this time or later are only in the store.
     var time: Timestamp?
@@ -182,7 +182,8 @@ struct BacklogWindow: Sendable {
       case .first: extent = Extent(positions: page.ends, time: page.delayedFrom)
       case .next(let positions, _): for priority in positions.keys { extent.positions[priority] = page.ends[priority] }
       case .delayed(let from):
-        // If more than a page is due at once, the first jobs by priority and position may be anywhere among them.
+        // If more than a page of delayed jobs is due at once, the job that should start first may be among those not
+        // read, since this page is ordered by time. Paging then restarts at the beginning of the runner's backlog.
         let isFlooded = page.delayedFrom.map { $0 <= max(from, now) } ?? false
         extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }

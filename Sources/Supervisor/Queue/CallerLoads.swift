@@ -51,7 +51,7 @@ struct CallerLoads: Sendable {
     return .accepted
   }
 
-  /// Caches the load that the store reported for the admission of `job`.
+  /// Caches a caller's load as the store has just counted it, which does not include the new `job` yet.
   /// - Parameter took: the query's duration. The entry, and a refusal, stay valid for at least ten times as long.
   mutating func cache(
     _ load: CallerLoad, of caller: ExactText, before job: CallerLoad, within limit: CallerLoad, took: Duration,

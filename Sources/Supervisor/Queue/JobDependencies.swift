@@ -129,6 +129,7 @@ actor JobDependencies {
   private func pacer(of runner: RunnerName) -> LookupPacer {
     if let pacer = pacers[runner] { return pacer }
     let pacer = LookupPacer(on: loop) { [self] id, time in
+      // Skip the lookup unless the watch is still paused until this very time: another pacer may have begun it.
       assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id) } }
     }
     pacers[runner] = pacer

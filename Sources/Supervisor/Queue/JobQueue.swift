@@ -26,7 +26,7 @@ public actor JobQueue {
   private let dueAlarm: Alarm<Timestamp>
   /// Wakes the queue when a rate limit allows another start.
   private let rateAlarm: Alarm<ContinuousClock.Instant>
-  /// Tells whoever put the queue on hold that it will never start a job again.
+  /// Called by `drain` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
   private var onDrain: (@Sendable () -> Void)?
   private var isDraining = false
   /// Caches the creation time of the head job, so that its record is read only once.
@@ -60,7 +60,7 @@ public actor JobQueue {
       perCaller: settings.maxRunningPerCaller)
   }
 
-  /// How many jobs are read at a time: enough for a tenth of a second of the shortest jobs.
+  /// How many jobs are read from the store at a time. Even the shortest jobs take a tenth of a second to use them up.
   static var page: Int { 1000 }
 
   /// Jobs waiting.
@@ -71,7 +71,7 @@ public actor JobQueue {
     }
   }
 
-  /// When the job that waits at its head was created; `nil` when none waits.
+  /// Returns when the ready job with the lowest position was created; `nil` if no job is ready to start.
   func waitingSince(in store: any JobStore) async -> Timestamp? {
     guard let id = backlog.first else { return nil }
     if let head, head.id == id { return head.createdAt }
@@ -208,7 +208,7 @@ public actor JobQueue {
     let settings = runner.settings
     backlog.adjust(
       runner.name, concurrency: settings.concurrency,
-      // Where remote workers take part, jobs may name executors that this node does not have.
+      // With remote workers, jobs may name executors that this node lacks, so local slots get an explicit list.
       executors: leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
       isPaused: context.overrides[runner.name].isPaused || !misplaced.isEmpty, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)
@@ -387,6 +387,8 @@ public actor JobQueue {
     return backlog.elsewhere
   }
 
+  // MARK: Starting jobs
+
   /// Starts every job that can start now.
   /// - Returns: the last job started.
   @discardableResult
@@ -425,7 +427,8 @@ public actor JobQueue {
     for ticket in backlog.elapsed(at: now) {
       dependencies.assumeIsolated { $0.forget(ticket.id) }
       guard runners[ticket.runner] != nil else { continue }
-      // The expiry is not attributed to the caller whose request made the queue look at the time.
+      // This may run inside an unrelated client's call. Clear the origin, so that the job's history does not name that
+      // client as the one who ended the job.
       ClusterSystem.$origin.withValue(nil) { fail(ticket.id, "it was not started in time (start_before)") }
     }
     dueAlarm.set(to: backlog.due, delay: { min(now.duration(to: $0), Self.longestSleep) }, handler { $0.pump() })

@@ -69,7 +69,8 @@ struct KeyedLimits: Sendable {
     return false
   }
 
-  /// Returns those keys of a skipped job that have both held-back jobs and the capacity to start one now.
+  /// Returns those of a job's keys that have both held-back jobs and the capacity to start one now. Call it for a job
+  /// that leaves the head of its lane without starting, since no end of that job will readmit them.
   func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
     bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
   }

@@ -1,8 +1,8 @@
 /// The layout of a job's backlog position in an embedded store: the generation of the queue's owner in the upper bits,
 /// the order within that generation in the lower bits.
 ///
-/// A generation is the highest epoch of the queue's runners at their owner. So what was queued at an earlier owner
-/// comes before what is queued at the present one, also when it arrives later.
+/// A queue's generation is the highest epoch among its runners, so it grows when the queue changes owner. A job that
+/// was queued at an earlier owner therefore precedes those queued at the present one, even if its transfer ends later.
 public enum QueuePosition {
   private static let orderBits = 40
   /// The bits that give the order within a generation.

@@ -13,7 +13,8 @@ struct ReadyJobs: Sendable {
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
   private var priorityStreak = 0
-  /// Whether the last `takeFirst` could not tell from the jobs in memory which is first, and which is the oldest.
+  /// Whether the last `takeFirst` needed a job that may be only in the store: the next one by priority and position
+  /// (`lacksFirst`), or the one with the lowest position, which aging starts (`lacksOldest`).
   private(set) var (lacksFirst, lacksOldest) = (false, false)
 
   init(aging: Int, perCaller: Int?) {
@@ -81,8 +82,8 @@ struct ReadyJobs: Sendable {
   mutating func evict(keeping count: Int, where isEvictable: @escaping (Ticket) -> Bool) -> [Ticket] {
     let share = BacklogPage.share(of: count, among: lanes.count)
     var evicted: [Ticket] = []
-    // Keep tickets that share a key with jobs set aside: their readmission may be waiting until such a ticket is
-    // skipped (`clearHeads`) or its job has ended.
+    // Keep a ticket in memory if jobs are set aside for one of its keys. Those jobs may be readmitted only when this
+    // ticket is skipped (`clearHeads`) or its job ends, and neither happens while it is evicted.
     let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
     for lane in Array(lanes.keys) {
       for ticket in lanes[lane]!.removeAll(after: share, where: isRemoved) where waiting[ticket.id] == ticket.position {

@@ -13,8 +13,8 @@ public actor StartGate {
 
   private var holds = StartHolds()
   private var queues: [QueueName: JobQueue] = [:]
-  /// The trial job with which each queue on hold probes for recovery. Its other jobs prove nothing, because they were
-  /// started earlier.
+  /// The trial job with which each queue on hold tests whether the shortage is over. Reports about the queue's other
+  /// jobs are ignored, because those left the backlog before the trial began.
   private var trials: [QueueName: JobID] = [:]
   private let alarm: Alarm<ContinuousClock.Instant>
   private var failedStartsByCause: [String: Int] = [:]

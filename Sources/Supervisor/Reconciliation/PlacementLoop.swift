@@ -27,7 +27,7 @@ actor PlacementLoop: NodeActor {
 
   /// How long unplaced configured runners may delay the node's readiness.
   private static let placementTimeout = Duration.seconds(30)
-  /// How long after its start a node shares the configured runners with members that join.
+  /// For how long after its start a node moves configured queues to members that join, so that each gets its share.
   private static let rebalanceWindow = Duration.seconds(30)
   /// The batch size for hosting many runners.
   private static let batchSize = 256
@@ -129,10 +129,10 @@ actor PlacementLoop: NodeActor {
       await carryOut(await ownership.failovers())
       await carryOut(await placements())
       checkPlacementTimeout()
-      // A reconciliation scans all runners, so one per registration would be quadratic. Unless urgent, they are
-      // throttled to a tenth of the time.
+      // A reconciliation scans all runners, so one per registration would be quadratic. Unless the next one is urgent,
+      // it waits nine times as long as this one took, but at most 500 ms.
       earliest = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
-      // Retry without an event: a member that is still joining may be able to take a queue by then.
+      // Try again soon even if no event arrives: a member that is still joining may be able to take a queue by then.
       if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misplacedQueues.isEmpty {
         try? await context.loop.sleep(for: .milliseconds(500))
         reconciliation.request()
@@ -143,8 +143,9 @@ actor PlacementLoop: NodeActor {
   /// Computes the actions that bring the runners to the nodes that should own them.
   private func placements() async -> [PlacementAction] {
     var state = PlacementState(configured: local.configured.mapValues(\.queue))
-    // Nodes that start at about the same time share the configured runners, whichever came first. After that, runners
-    // stay with their owner. Members' start times are not compared, because clocks differ.
+    // The node that starts first would otherwise keep all configured runners, so for a while it gives a share to
+    // members that join after it. Later, runners stay with their owner. Newcomers are recognized by not having been
+    // members at the join, because start times from different clocks cannot be compared.
     if startedAt.duration(to: .now) < Self.rebalanceWindow {
       state.newcomers = Set(view.ownership.members.keys).subtracting(membersAtJoin)
       state.pinned = await hosting.pinned
@@ -166,7 +167,7 @@ actor PlacementLoop: NodeActor {
             case .missing: (.error, "host its own runners again")
             case .adopted: (.error, "adopt runners")
             case .configured: (.error, "start runners of the configuration")
-            // The store logs its own outage.
+            // Only `debug`: the usual cause is an outage of the shared store, which the store logs itself.
             case .vacant: (.debug, "take over runners")
             }
           context.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
@@ -215,7 +216,7 @@ actor PlacementLoop: NodeActor {
     // The name may come from a peer, so it may be unknown here.
     guard let queue = view.claim(of: name).map(\.queueName),
       let successor = view.ownership.owner(of: queue) ?? view.ownership.place(queue),
-      // The expected owner changes once the previous owner's death is known.
+      // Notify each successor only once. The successor can change: until the owner's death is known, it is that owner.
       prioritized.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
     context.tasks.start {
@@ -238,7 +239,8 @@ actor PlacementLoop: NodeActor {
     return "runners of the configuration have no owner yet: \(missing.map(\.rawValue).joined(separator: ", "))"
   }
 
-  /// Stops waiting for unplaced runners after `placementTimeout`: their designated node may be configured differently.
+  /// Lets the node become ready after `placementTimeout` even if configured runners have no owner. The node that should
+  /// host them may have a configuration without them, and would then never do so.
   private func checkPlacementTimeout() {
     guard !hasWaitedForConfigured, let opened = context.lifecycle.opened,
       opened.duration(to: .now) > Self.placementTimeout

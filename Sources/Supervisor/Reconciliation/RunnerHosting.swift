@@ -12,7 +12,7 @@ actor RunnerHosting: NodeActor {
   /// Runners whose registration is in progress, and the calls that wait for it.
   private var registering: Set<RunnerName> = []
   private let registrations: Waiters
-  /// Configured queues that an operator has moved here. They are not shared with members that join.
+  /// Configured queues that an operator has moved here. This node does not pass them on to members that join.
   private(set) var pinned: Set<QueueName> = []
 
   init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
@@ -44,12 +44,12 @@ actor RunnerHosting: NodeActor {
     await publish(claims)
   }
 
-  /// Announces claims, and returns once the peers know them.
+  /// Announces claims, and returns once the linked peers have acknowledged them, or after a second at most.
   private func publish(_ claims: [RunnerClaim]) async {
     guard !claims.isEmpty else { return }
     let claims = claims.map { claim in
       var claim = claim
-      // The later claim must win even if the clock was set back.
+      // Revisions are wall-clock times. An owner's later claim must win even if the clock was set back.
       if let known = claim.runnerName.flatMap({ view.claim(of: $0) }), known.owner == claim.owner {
         claim.revision = max(claim.revision, known.revision + 1)
       }
@@ -73,8 +73,10 @@ actor RunnerHosting: NodeActor {
     }
   }
 
-  /// Records this node as the owner of runners, and returns those that it now owns. A task that waits for this
-  /// acquisition resumes only once the caller has suspended, so it sees the claims that the caller announces next.
+  /// Records this node as the owner of runners, and returns those that it now owns.
+  ///
+  /// `moveAll` waits for acquisitions to end and then reads the claims. On the shared event loop it cannot resume until
+  /// `host` suspends, so it sees the claims that `host` announces right after this call.
   private func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {
@@ -159,7 +161,7 @@ actor RunnerHosting: NodeActor {
     try await host(entries, from: giver)
   }
 
-  /// Notes that an operator wants a queue on this node.
+  /// Notes that an operator wants a queue on this node, so that it stays here when members join (`pinned`).
   func pin(_ queue: QueueName) {
     if local.configured.values.contains(where: { $0.queue == queue }) { pinned.insert(queue) }
   }
@@ -180,8 +182,9 @@ actor RunnerHosting: NodeActor {
       await local.setOpen(names, true)
       throw error
     }
-    // The new owner's claims have normally arrived by now. Announce them in case the update was lost, unless a later
-    // claim is known: the runner may already be back. Revision 0 lets the new owner's own claims override these.
+    // The new owner's claims have normally arrived by now. In case they were lost, announce them on its behalf, unless
+    // a claim with a later epoch is known: the runner may already be back. Revision 0 lets the new owner's own claims
+    // override these.
     let inferred = entries.filter { view.ownership.nextEpoch($0.name) <= $0.epoch }.map {
       RunnerClaim($0, owner: target, revision: 0)
     }
@@ -209,7 +212,7 @@ actor RunnerHosting: NodeActor {
     if let me = await view.cluster?.member(node.member) { view.learn(me) }
   }
 
-  /// Gives every queue of this node to another.
+  /// Moves each queue that this node owns to the peer that placement chooses for it.
   func moveAll() async throws(SupervisorError) {
     await local.waitForAcquisitions()
     let queues = Set(view.ownership.claims.values.filter { $0.owner == node.member }.map(\.queueName))

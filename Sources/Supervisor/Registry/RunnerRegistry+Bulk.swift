@@ -61,7 +61,8 @@ extension RunnerRegistry {
     }
     for (index, error) in zip(retries, answers) { errors[index] = error }
     if operation == .create { return errors }
-    // One after the other, so that they are queued in order. An owner that cannot be reached is waited for once.
+    // Start the retried jobs one after the other, so that they are queued in order. After a transient error, the
+    // runner's remaining jobs get the same error at once, instead of each waiting for an unreachable owner.
     var outages: [RunnerName: SupervisorError] = [:]
     for index in retries where errors[index] == nil {
       do throws(SupervisorError) {
@@ -81,7 +82,8 @@ extension RunnerRegistry {
     let lookups = await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       _ = try await self.routing.askStore(of: job) { try await $0.summary(job.id) }
     }
-    // Nothing is created unless it is known which jobs are new: a rollback must delete no others.
+    // A job that was not found is new. If a lookup failed for another reason, create nothing: a rollback must know
+    // which jobs are new, so that it deletes no others.
     var errors = lookups.map { $0?.isJobNotFound == true ? nil : $0 }
     if errors.allSatisfy({ $0 == nil }) {
       errors = await submit(jobs, starts: false)
@@ -94,7 +96,8 @@ extension RunnerRegistry {
     return errors.map { $0 ?? Self.refusedWithOthers }
   }
 
-  /// Deletes jobs that nobody has started, and returns for each why that failed.
+  /// Deletes those of the jobs that are still in the `created` state.
+  /// - Returns: one entry per job: its error, or `nil` if it was deleted or left alone.
   private func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
     await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       try await self.routing.askStore(of: job) {
@@ -128,7 +131,8 @@ extension RunnerRegistry {
           try await operation == .start ? $0.start(sent) : $0.submit(sent, starts: operation == .createAndStart)
         }
         answers += zip(part, errors)
-        // Later jobs of a runner are retried with those that it could not take, so as not to overtake them.
+        // If the node could not take a runner's jobs, the caller retries them. Give that runner's unsent jobs the same
+        // error, so that they are retried too and do not overtake the earlier ones.
         var absent: [RunnerName: SupervisorError] = [:]
         for case (let job, let error?) in zip(sent, errors) where Router.mayBeElsewhere(error, job.runner) {
           absent[job.runner] = error
@@ -137,7 +141,8 @@ extension RunnerRegistry {
         answers += rest.compactMap { index in absent[jobs[index].runner].map { (index, $0) } }
         rest.removeAll { absent[jobs[$0].runner] != nil }
       } catch {
-        // Later batches would overtake this one when it is retried, or each wait for the same timeout.
+        // Fail the unsent jobs too. If they were sent, they could overtake this batch while it awaits its retry, or
+        // each further batch would wait for the same timeout.
         return answers + (part + rest).map { ($0, error) }
       }
     }

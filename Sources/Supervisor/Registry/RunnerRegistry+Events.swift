@@ -13,7 +13,8 @@ extension RunnerRegistry {
     let positions: ClusterCursor
     /// Nodes whose logs could not be read. Their events are delivered when they return.
     public let missing: [NodeName]
-    /// The cursor to resume from if a node has already discarded events after the requested one; otherwise `nil`.
+    /// Set if a node has already discarded events that follow the requested cursor: the cursor from which the events
+    /// that remain can be read.
     public let oldest: String?
 
     /// The opaque cursor to pass to the next `events` call.
@@ -41,8 +42,9 @@ extension RunnerRegistry {
     let deadline = ContinuousClock.now + time
     var request = LogRequest(node: node, place: .end, filter: filter, limit: limit, waitMilliseconds: 0)
     var page = await read(request, try ClusterCursor(cursor), isFirstPage: cursor == nil)
-    // A log that could not be read is followed from this cursor's start time. Equal requests share one long poll, so
-    // put that time into the request to keep it apart from those of other cursors.
+    // If the cursor has no position for some node, that node's log is read from the cursor's start time. Callers with
+    // equal requests share one long poll (`EventWatches`), so put that time into the request: this caller must not
+    // share the poll of a cursor with another start time.
     if let start = page.positions.start, !([node] + view.ownership.peers).allSatisfy({ page.positions[$0] != nil }) {
       request.place = .since(start)
     }
@@ -72,7 +74,7 @@ extension RunnerRegistry {
     if positions.start == nil { positions.start = .now }
     // Each pair is the node to ask and the node whose log it reads.
     var requests = present.map { ($0, $0) }
-    // The logs of nodes that are gone are in a shared store.
+    // With a shared store, this node can read the logs of the nodes that are gone.
     if routing.storeHasAllJobs { requests += absent.map { (node, $0) } }
     var events: [LoggedEvent] = []
     var missing = routing.storeHasAllJobs ? [] : absent

@@ -65,7 +65,7 @@ extension RunnerRegistry {
     }
   }
 
-  /// Describes the isolation for operators; `nil` if a member can call this node.
+  /// Tells operators that no member can call this node; `nil` unless that has lasted for `PathFaults.linkTimeout`.
   private var isolationRemark: String? {
     get async {
       guard let time = await view.cluster?.isolation, time >= PathFaults.linkTimeout else { return nil }

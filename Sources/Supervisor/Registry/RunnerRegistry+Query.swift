@@ -46,7 +46,8 @@ extension RunnerRegistry {
         jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions), isLast: page.isLast)
     }
     let positions = try ClusterCursor(query.cursor)
-    // Take both lists at the same instant: a node that returns during the query is still missing from the page.
+    // Read the live and the absent members together, before any suspension. A node that returns during the query was
+    // not asked, so it must still be reported as unreachable.
     let members = nodes ?? [node] + view.ownership.peers
     var unreachable = nodes == nil ? view.ownership.absent : []
     let asked = members.filter { !positions.isAtEnd($0) }
@@ -99,7 +100,7 @@ extension RunnerRegistry {
       position[next] = page.positions[index]
       let isAtEnd = index + 1 == page.jobs.count
       if isAtEnd, page.isLast { position.end(next) }
-      // A job on its way to a new owner may be at both for a moment.
+      // A job that is being transferred may be in the stores of both the giver and the receiver for a moment.
       if seen.insert(record.job.id).inserted {
         jobs.append(record)
         positions.append(position)

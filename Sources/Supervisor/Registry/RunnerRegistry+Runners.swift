@@ -76,7 +76,8 @@ extension RunnerRegistry {
     return try? await router.ask(owner, within: .seconds(1), "runner \(name)") { try await $0.holdReason(name) }
   }
 
-  /// All runners, by name. Those whose owner cannot be reached are `unavailable`, and the owner is named.
+  /// Returns the statuses of all runners, sorted by name. A runner whose owner does not respond has the state
+  /// `unavailable`, and that owner is listed in `unreachable`.
   public func statuses() async -> (runners: [RunnerStatus], unreachable: [NodeName]) {
     let owners = Set(view.ownership.claims.values.map(\.ownerName)).union([node])
     let answers = await router.askAll(Array(owners)) { try await $0.statuses() }

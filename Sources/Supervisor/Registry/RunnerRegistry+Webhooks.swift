@@ -8,7 +8,7 @@ public struct WebhookStatus: Hashable, Sendable {
   public let name: String
   /// The node that sends the messages.
   public let node: NodeName
-  /// The scheme and the host of its address: the rest may be a secret.
+  /// The scheme and the host of the webhook's URL. The rest of the URL is left out, because it may contain a secret.
   public let server: String
   /// Counts since the node started: delivered messages, failed delivery attempts and abandoned messages.
   public let delivered, failures, givenUp: Int

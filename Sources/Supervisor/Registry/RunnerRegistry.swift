@@ -4,7 +4,8 @@ import EventLoop
 import Gossip
 import Logging
 
-/// The entry point to the domain. It wires the parts of one node, starts and stops them, and has no state of its own.
+/// The entry point to a node's runners and jobs. It wires the parts of one node, starts and stops them, and has no
+/// state of its own.
 ///
 /// The calls that it routes to the responsible node are grouped by subject in the other files of this folder.
 public actor RunnerRegistry {
@@ -13,6 +14,7 @@ public actor RunnerRegistry {
   nonisolated let view: ClusterView
   /// Wakes the placement loop.
   nonisolated let reconciliation: ReconciliationSchedule
+  /// The long polls for events, shared among the callers that wait for the same ones.
   nonisolated let watches: EventWatches
   nonisolated let local: LocalNode
   nonisolated let ownership: any RunnerOwnership

@@ -96,7 +96,7 @@ public distributed actor NodeSupervisor {
   /// Transfers all runners to peers and accepts no new ones; with `undo`, accepts runners again.
   distributed func drainNode(undo: Bool) async throws { try await hosting.drain(undo: undo) }
 
-  /// Asks this node to adopt a runner first, because a call on a peer is waiting for it.
+  /// Asks this node to adopt a runner before other orphans, because a call on a peer is waiting for it.
   distributed func want(_ name: RunnerName) async throws { await placement.prioritizeAdoption(of: name) }
 
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
@@ -127,8 +127,9 @@ public distributed actor NodeSupervisor {
     try await transfers?.giver.release(request) ?? .empty
   }
 
-  /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer.
-  /// - Returns: for each whether it was moved; if not, it never will be under this id.
+  /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer. The
+  /// receiver calls it on the giver; it has nothing to do with the claim of a runner.
+  /// - Returns: for each transfer id, whether the job was moved; if not, it never will be under that transfer id.
   distributed func claim(_ ids: [TransferID]) async throws -> [Bool] {
     await transfers?.giver.claim(ids) ?? ids.map { _ in false }
   }

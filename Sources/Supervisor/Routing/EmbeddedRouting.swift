@@ -27,7 +27,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     do throws(SupervisorError) {
-      // The commonest call skips the router. If the runner is just leaving, the router finds its next owner.
+      // Fast path: this node owns the runner, so bypass the router. If the runner is just leaving this node, fall
+      // through to the router, which finds its next owner.
       if try router.owner(of: job.runner) == node {
         do throws(SupervisorError) {
           locations[job.id] = nil
@@ -55,7 +56,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     guard router.isClustered else { return try await jobs.summary(id) }
-    // The commonest case skips the router, which handles every failure.
+    // Fast path: the job is in this node's store. Any error is ignored here, because `askHolder` tries again and
+    // handles it.
     if locations[id] == nil, let summary = try? await jobs.summary(id) { return summary }
     return try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) { try await $0.summary(id) }
   }
@@ -120,7 +122,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         do throws(SupervisorError) {
           holder = try await find(id, besides: holder)
         } catch .store(.notFound) where !isSecondSearch {
-          // A search is no snapshot: the receiver of a job may have answered before the move, and the giver after it.
+          // The nodes answer at different times, so a search can miss a job in transfer: the receiver may have answered
+          // before the job arrived, and the giver after it left. Search once more.
           isSecondSearch = true
           holder = node
         }
@@ -138,7 +141,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
           throw .moving(id, to: next)
         }
       } catch .runnerNotFound(let name) where view.claim(of: name) != nil && ContinuousClock.now < deadline {
-        // Its node has just lost the runner, or does not have it yet.
+        // The node that holds the job has just lost the job's runner, or does not host it yet.
         guard await view.change(within: .milliseconds(50)) else { throw .runnerNotFound(name) }
       }
     }
@@ -148,7 +151,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   /// - Throws: `ownerUnreachable` when it may be on a node that cannot be asked.
   private func find(_ id: JobID, besides asked: NodeName) async throws(SupervisorError) -> NodeName {
     if asked != node, try await router.ask(node, "job \(id)", { try await $0.has(id) }) { return node }
-    // Take both lists at the same instant: a node that returned in between would be in neither, yet may have the job.
+    // Read the live and the absent members together. If a node returned between the two reads, it would be in neither
+    // list, yet may have the job.
     let peers = view.ownership.peers.filter { $0 != asked }
     var missing = view.ownership.absent
     let holder = await withTaskGroup(of: (NodeName, Bool?).self) { group -> NodeName? in

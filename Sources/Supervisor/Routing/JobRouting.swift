@@ -34,7 +34,7 @@ protocol JobRouting: Sendable {
 }
 
 extension JobRouting {
-  /// Like `askHolder(of:within:_:)`, for a call that waits for nothing but the store.
+  /// Like `askHolder(of:within:_:)` with the default timeout, for a call that does not wait for a job to run or end.
   func askHolder<Value: Sendable>(
     of id: JobID, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {

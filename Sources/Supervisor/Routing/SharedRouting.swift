@@ -41,7 +41,7 @@ actor SharedRouting: NodeActor, JobRouting {
       guard error.isUnreachable else { throw error }
     }
     try await storeForOwner(job, .queued)
-    // Have the next owner adopt this runner first.
+    // Have the next owner adopt this runner before other orphans.
     await placement.prioritizeAdoption(of: job.runner)
     defer { placement.stopPrioritizingAdoption(of: job.runner) }
     return try await result(job.id, of: JobScope(runners: [job.runner]))
@@ -94,7 +94,8 @@ actor SharedRouting: NodeActor, JobRouting {
     try await router.ask(node, "job \(job.id)", body)
   }
 
-  /// A reachable owner has already counted all of its runner's jobs.
+  /// Counts the ended jobs of unavailable runners only. The status from a reachable owner already includes all of the
+  /// runner's jobs, because the owner counts them in the shared store.
   func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
     let names = statuses.filter { $0.state == .unavailable }.map(\.name)
     guard router.isClustered, !names.isEmpty else { return [:] }

@@ -1,7 +1,7 @@
 import EventLoop
 import Logging
 
-/// What all runners of a node share.
+/// The settings that apply to the jobs of all runners of a node.
 public struct JobSettings: Sendable {
   /// This node's name, which jobs see as `HERO_NODE`.
   public var node: NodeName
@@ -9,7 +9,8 @@ public struct JobSettings: Sendable {
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
-  /// Of this many jobs that a queue starts, one is its oldest waiting job, whatever its priority; 0 disables aging.
+  /// Keeps low priorities from starving: once in this many starts, a queue takes its oldest waiting job, whatever its
+  /// priority. 0 disables this.
   public var priorityAging = 20
   /// How many jobs of one caller may wait; `nil` for no bound.
   public var maxWaitingPerCaller: Int?

@@ -9,7 +9,7 @@ actor LeasedWork {
   /// The size in bytes of each output piece, by piece number.
   private var pieces: [Int: Int] = [:]
   private var outputBytes = 0
-  /// Whether the job has left its runner.
+  /// Whether the runner has finished with this attempt; see `dropped`.
   private var isDropped = false
   /// Tasks that wait for the lease to end or for `isDropped`.
   private let changes: Waiters
@@ -50,7 +50,7 @@ actor LeasedWork {
     changes.resumeAll()
   }
 
-  /// Notes that the end of the lease is on disk, or will not be written.
+  /// Notes that the runner has finished with this attempt: the end of the lease is on disk, or will not be written.
   func dropped() {
     isDropped = true
     changes.resumeAll()

@@ -122,7 +122,8 @@ extension Runner {
     if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
       _ = try await mappingStoreErrors(await context.store.finished(id))
     } else {
-      // Once accepted this step is not lost: while the disk refuses writes, it waits.
+      // No local runner is executing the job, so fail it in the store. If the disk refuses writes, the store keeps this
+      // step in memory, and the call waits until it is written.
       let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
       let record = try await mappingStoreErrors(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)

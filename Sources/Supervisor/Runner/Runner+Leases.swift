@@ -25,7 +25,8 @@ extension Runner {
     return leased
   }
 
-  /// Records a job as started by a worker; `nil` if it is not to run.
+  /// Records a job as started by a worker. Returns `nil` if the start could not be recorded, or the job was stopped
+  /// meanwhile.
   private func lease(_ ticket: Backlog.Ticket, to worker: WorkerName) async -> LeasedJob? {
     let lease = JobLease(seconds: settings.leaseSeconds, worker: worker)
     let record: JobRecord

@@ -20,7 +20,8 @@ extension Runner {
     do throws(UVError) {
       let made = try await workspace.make(payload: record.job.payload)
       group = made.group
-      // No suspension between here and the spawn: a job stopped earlier must never get a process (`isQuiescent`).
+      // Do not suspend between these checks and the spawn. `isQuiescent` counts a stopped job without a process as not
+      // running, so such a job must never get a process.
       if isPastKillDeadline { handBack(id, "the lease of its node is over") }
       if let reason = running[id]?.stopReason {
         await end(record, .stopped(reason), of: nil)
@@ -143,7 +144,7 @@ extension Runner {
   }
 
   /// Queues a job for its next attempt, if there is one.
-  /// - Returns: `false` when this was the last.
+  /// - Returns: `false` if the job is not to be retried, or is superseded (`isSuperseded`).
   private func scheduleRetry(
     _ record: JobRecord, after failure: JobFailure, explanation: String, _ process: JobProcess?
   ) async -> Bool {

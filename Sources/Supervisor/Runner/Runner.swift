@@ -44,7 +44,8 @@ public actor Runner: QueueConsumer {
   /// Whether the runner is taking jobs, stopping or stopped.
   public private(set) var state: RunnerState
   private(set) var running: [JobID: RunningJob] = [:]
-  /// The node is stopping: what is killed now goes back to the queue instead of failing.
+  /// Set when the node shuts down or loses its lease on a shared store. From then on, a job that is stopped is queued
+  /// again instead of failing, if `onNodeLoss` and its attempt limit allow that.
   private(set) var requeuesOnStop = false
   /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.
   private(set) var removalReason: String?
@@ -72,10 +73,10 @@ public actor Runner: QueueConsumer {
     state = isStopped ? .stopped : .running
   }
 
-  /// Whether it is allowed to use this executor.
+  /// Whether this runner may use an executor for jobs that it runs on its own node.
   nonisolated func mayUse(_ executor: ExecutorName) -> Bool { allowedExecutors?.contains(executor) ?? true }
 
-  /// Whether remote workers may execute jobs of this executor for it, whatever executors its node has.
+  /// Whether remote workers may lease this runner's jobs that name an executor. This node need not have that executor.
   nonisolated func mayLease(_ executor: ExecutorName) -> Bool {
     settings.workers.includesRemote && settings.executors?.contains(executor) ?? true
   }
@@ -83,7 +84,7 @@ public actor Runner: QueueConsumer {
   /// The executors that this runner may use; `nil` allows all that the node knows.
   nonisolated var allowedExecutors: Set<ExecutorName>? { settings.executors ?? context.executors.allowedByDefault }
 
-  /// The executors that its jobs may name.
+  /// The executors of this node that this runner may use.
   nonisolated var executors: [ExecutorName] { context.executors.names.filter(mayUse) }
 
   /// Replaces the settings. They apply from the next job that starts.
@@ -201,7 +202,8 @@ public actor Runner: QueueConsumer {
     for id in Array(running.keys) { await end(id, reason: "the node was stopped") }
   }
 
-  /// The node may not run jobs any more: they are killed at once, and queued again as `onNodeLoss` says.
+  /// Kills all local jobs at once, because the node has lost its lease on a shared store. They are queued again as
+  /// `onNodeLoss` says. Jobs leased to remote workers continue.
   func killAll(_ reason: String) async {
     requeuesOnStop = true
     for (id, job) in running {
@@ -263,7 +265,7 @@ public actor Runner: QueueConsumer {
     processSignal.signal()
   }
 
-  /// Stops a job that has no process yet, and returns it to the backlog instead of failing it.
+  /// Marks a job that has no process yet as stopped, so that `end` queues it again in the store instead of failing it.
   func handBack(_ id: JobID, _ reason: String) {
     running[id]?.requeuesOnStop = true
     running[id]?.stopReason = reason
@@ -373,7 +375,8 @@ public actor Runner: QueueConsumer {
   }
 
   /// Records the end of a job that did not complete.
-  /// - Parameter explanation: the job's last output. It is appended to the reason in the job's error, but never logged.
+  /// - Parameter explanation: the end of the job's stderr. It is appended to the reason in the job's error, but never
+  ///   logged.
   func finish(
     _ id: JobID, _ status: JobStatus, _ reason: String, explanation: String = "", exitStatus: Int64? = nil,
     _ output: JobOutput? = nil

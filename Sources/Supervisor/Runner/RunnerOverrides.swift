@@ -132,7 +132,7 @@ public final class RunnerDirectory: Sendable {
   /// The runners that have overrides.
   var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
 
-  /// The settings of every runner that has some.
+  /// The overrides of every runner that has any.
   var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
 
   /// Applies an override record. Ignores records of other kinds.

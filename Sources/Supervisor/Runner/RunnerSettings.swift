@@ -34,7 +34,7 @@ public struct RunnerSettings: Hashable, Sendable {
   public var rate: StartRate?
   /// The placement constraints on node labels.
   public var nodes = NodeDemand()
-  /// Whether the current owner fails a required constraint, in which case the runner starts no jobs.
+  /// Whether the labels of the current owner do not satisfy `nodes.required`, in which case the runner starts no jobs.
   public var isMisplaced = false
 
   /// Creates settings without placement constraints. The values are not validated.

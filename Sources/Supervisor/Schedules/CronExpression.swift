@@ -12,7 +12,8 @@ public struct CronExpression: Hashable, Sendable {
   /// Whether it matches every hour, and so must keep firing in the hour that repeats when the clock is set back.
   let isHourly: Bool
 
-  /// A parse error. `reason` completes the sentence "<field> …".
+  /// A parse error. `reason` is worded to follow the name of the parameter that held the expression, as in "must be at
+  /// most 256 bytes long".
   public struct Invalid: Error, Hashable, Sendable { public let reason: String }
 
   private static let macros: [String: String] = [

@@ -262,7 +262,10 @@ extension Schedule {
   static let misfireSeconds: Int64 = 60
   private static let maximumCaughtUp = 100
 
-  /// Returns the firings to run now, in order, and the latest elapsed firing time, up to which nothing is reconsidered.
+  /// Returns what is due at `now`; `nil` if the schedule is paused or no firing time has passed since the last one.
+  ///
+  /// `firings` has the times to run, in order; it is empty if the catch-up policy drops them all. `last` is the latest
+  /// firing time that has passed. The caller records it, so that dropped firings are not considered again.
   /// - Parameter last: the firing before, if there was one.
   func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64)? {
     guard !isPaused, let first = next(after: max(last?.time ?? createdAt, createdAt)), first <= now else { return nil }
@@ -278,8 +281,8 @@ extension Schedule {
     return (Array(caughtUp + timely), all.last!)
   }
 
-  /// Returns the latest firing times in a range: all, or at least more than the catch-up limit. Searches from the end,
-  /// because the range may span years.
+  /// Returns the firing times from `first` to `now`. If there are more than `maximumCaughtUp`, the earliest may be left
+  /// out: the search goes back from `now`, because the range may span years.
   private func times(from first: Int64, to now: Int64) -> [Int64] {
     // Seconds to look back: at first a little more than a firing may be late, then further until enough are found.
     var span = Self.misfireSeconds + 4

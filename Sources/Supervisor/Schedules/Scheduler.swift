@@ -69,7 +69,8 @@ public actor Scheduler {
     for entry in directory.all where firingTasks[entry.schedule.name] == nil {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
-      // A shared store deduplicates a firing's job, whichever node creates it.
+      // Whether this node may complete a firing that was announced but is not done. The node that announced it may.
+      // With a shared store the runner's owner may too, because the store rejects a second job with the same id.
       let mayFinish = entry.author == registry.node.member || isOwner && registry.context.store is any SharedJobStore
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         fireOwed(owed, schedule)
@@ -109,7 +110,7 @@ public actor Scheduler {
     }
   }
 
-  /// Makes the job of a firing that this node announced before it was lost.
+  /// Creates the job of a firing that this node announced but did not complete, and that a peer has listed as owed.
   private func fireOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
     firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
@@ -137,13 +138,15 @@ public actor Scheduler {
     do {
       let before = directory[schedule.name]?.last
       var formerTime = before?.jobTime
-      // The former owner may have made the job of a firing that is only known as announced.
+      // The previous firing was announced but never marked as done. The former owner may have created its job anyway;
+      // if that job is unfinished, the overlap policy applies to it.
       if let before, !before.isDone, before.time != time, schedule.overlap != .queue,
         try await isUnfinished(at: before.time, schedule)
       {
         formerTime = before.time
       }
-      // Without a job there is nothing that this node could owe.
+      // Announce the firing, unless that was done already. A firing without a job needs no announcement, because a
+      // crash cannot leave its job missing.
       if makesJob, before?.time != time || before?.isDone == true {
         try await publish(Firing(time: time, isDone: false, formerJobTime: formerTime), schedule.name)
       }
@@ -185,7 +188,8 @@ public actor Scheduler {
     return .fired
   }
 
-  /// A job on the disk of a dead node counts as finished: the schedule must not stop until that node returns.
+  /// Returns whether the job of the firing at `time` exists and has not ended. A job that is stored on an unreachable
+  /// node counts as ended; otherwise the schedule would stall until that node returns.
   private func isUnfinished(at time: Int64, _ schedule: Schedule) async throws(SupervisorError) -> Bool {
     do {
       let job = try await registry.summary(Schedule.id(of: schedule.name, at: time))

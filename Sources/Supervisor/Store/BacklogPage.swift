@@ -21,7 +21,8 @@ public struct BacklogPage: Hashable, Sendable {
   /// Creates the page of an empty backlog.
   public init() {}
 
-  /// Returns the page size for each of several sequences that are read together.
-  /// - Parameter limit: the size for all of them; the result is at least a fiftieth of it.
+  /// Divides a page size among `count` lists that are read together, such as the priorities of a backlog.
+  /// - Parameter limit: the size for all lists together. Each gets at least a fiftieth of it, so more than 50 lists
+  ///   exceed it.
   public static func share(of limit: Int, among count: Int) -> Int { max(limit / min(max(count, 1), 50), 1) }
 }

@@ -1,7 +1,7 @@
 /// A store that belongs to a single node. When a runner changes owner, its jobs move from one such store to another
 /// (`JobTransfer.swift`).
 public protocol EmbeddedJobStore: JobStore {
-  /// Stages offered jobs apart from the node's own: no list, read or count shows them.
+  /// Stores jobs that a giver has offered as staged: no list, read or count shows them until `admit`.
   /// - Throws: `unavailable`; then none is kept.
   func keep(_ jobs: [IncomingJob]) async throws(JobStoreError)
 

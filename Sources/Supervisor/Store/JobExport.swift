@@ -3,8 +3,9 @@ import ExactText
 // Exports a whole store page by page without blocking its writers.
 //
 // A job moves forward: created, then queued or running, then ended. Reading the three groups in that order therefore
-// visits every job at least once, whatever happens between two pages or between two processes that read in succession.
-// A job that advances meanwhile is visited again.
+// visits every job at least once, even if it advances between two pages or before another process resumes the export;
+// it may then be visited twice. The exception is an ended job that is retried during the export: it moves back to a
+// group that may have been read already, and can be missed.
 
 /// One of the three phases of an export, in reading order.
 public enum ExportPart: String, CaseIterable, Sendable {

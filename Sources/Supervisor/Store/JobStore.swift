@@ -51,8 +51,8 @@ public protocol JobStore: Sendable {
   /// - Throws: `notFound`, `unavailable`.
   func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput
 
-  /// Stores a running attempt's output so that it survives a node loss. The job's final output replaces the pieces; a
-  /// retry leaves them in place.
+  /// Stores pieces of a running attempt's output, so that they survive a crash of the node. When the job ends, its
+  /// final output replaces the pieces; if it is queued for another attempt, they remain.
   /// - Throws: `unavailable`.
   func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError)
 

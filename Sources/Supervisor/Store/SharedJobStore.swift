@@ -15,7 +15,8 @@ public protocol SharedJobStore: JobStore {
   nonisolated var session: Int64 { get }
   /// Returns why this node must not run jobs now, or `nil` if it may.
   func leaseLoss() async -> String?
-  /// Returns whether this process has lost its lease. If so, also invalidates any renewal in flight.
+  /// Returns whether this process has lost its lease. If so, a renewal that is already in flight no longer restores the
+  /// lease, so the caller may tell a peer that it is over.
   func declareLeaseOver() async -> Bool
 
   /// Records that this node listens at `address`. From now on, a refused connection there means its process is gone.
@@ -23,9 +24,10 @@ public protocol SharedJobStore: JobStore {
 
   /// The leases of other processes that are in force.
   func peerLeases() async throws(JobStoreError) -> [PeerLease]
-  /// Returns the leases of a node's processes that have listened at `address`.
+  /// Returns the leases, not yet ended, of the other processes that have listened at `address` under this node name.
   func leases(of node: NodeName, at address: String) async throws(JobStoreError) -> [NodeLease]
-  /// Ends leases.
+  /// Ends leases of other processes, so that their runners can be claimed. Skips a lease that was renewed since it was
+  /// read (`NodeLease.asRead`).
   /// - Returns: those that were ended.
   @discardableResult
   func end(_ leases: [NodeLease]) async throws(JobStoreError) -> [NodeLease]
@@ -68,7 +70,8 @@ public protocol SharedJobStore: JobStore {
   /// Creates a job for a runner whose owner this node cannot reach. The store notifies the owner.
   /// - Throws: as `create`; `fenced` when there is no such runner.
   func createForOwner(_ record: JobRecord) async throws(JobStoreError) -> JobCreation
-  /// Queues a created job for such an owner, behind all that the owner has queued so far.
+  /// Queues a created job for a runner whose owner this node cannot reach, behind all jobs that the owner has queued so
+  /// far.
   /// - Throws: as `transition`; `fenced` when its runner is not there any more.
   func enqueueForOwner(_ id: JobID) async throws(JobStoreError) -> JobRecord
 
@@ -104,12 +107,12 @@ public enum SharedStoreEvent: Sendable {
   case recovered
 }
 
-/// One process's permission to run jobs.
+/// Names a lease, one process's permission to run jobs, for `SharedJobStore.end`.
 public struct NodeLease: Hashable, Sendable {
   /// The store's id for the process that holds the lease.
   public let session: Int64
-  /// If set, the lease is ended only if it was not renewed since this observation; `nil` if its process is certainly
-  /// gone.
+  /// The lease as this node last read it; it is ended only if it has not been renewed since. `nil` ends it
+  /// unconditionally, because its process is certainly gone.
   public let asRead: PeerLease?
 
   /// Refers to a lease to end unconditionally, because its process is gone.
@@ -146,7 +149,7 @@ public struct OwnedRunner: Hashable, Sendable {
 
 /// Store state that an owner compares with its own, to detect missed changes.
 public struct SharedStoreCheck: Hashable, Sendable {
-  /// Runners of this process with jobs that were running on nodes which are gone.
+  /// The runners that this process owns and that still have jobs recorded as running on a node whose lease has ended.
   public let lost: [RunnerName]
   /// The first waiting job of each of this process's runners that has a backlog.
   public let first: [WaitingJob]

@@ -22,7 +22,7 @@ struct CreatedKey: Hashable, Sendable {
   /// The space in a record for runner names, including one length byte each.
   static let maximumRunnerBytes = Record.maximumBodyBytes - fixedBytes
 
-  /// SHA-256 of the key. It has 256 random bits, so no slow hash is needed to keep it from being guessed.
+  /// The SHA-256 of the secret. A secret has 256 random bits, so no slow password hash is needed against guessing.
   let hash: [UInt8]
   let scopes: Set<Scope>
   /// The runners whose jobs the key may access; `nil` for all.
@@ -32,8 +32,8 @@ struct CreatedKey: Hashable, Sendable {
   /// The `caller_id` that the key's jobs must have, which subjects the key to that caller's limits; `nil` for any.
   var caller: CallerName?
 
-  /// When the record, even of a revocation, may be purged: by then the key has expired on every node despite clock
-  /// skew.
+  /// When the key's record may be purged; `nil` if the key never expires. This also holds for a revoked key: by then
+  /// the key has expired on every node despite clock skew, so the revocation is no longer needed.
   var forgottenAt: Timestamp? { expiresAt.map { Timestamp(milliseconds: $0.milliseconds + Self.keptAfterExpiry) } }
   /// Whether its record is kept at least as long as that of another key.
   func isKept(asLongAs other: CreatedKey) -> Bool {

@@ -37,8 +37,10 @@ struct Grant: Hashable, Sendable {
     }
   }
 
-  /// Throws if a restricted key uses a queue not named after one of its runners: runners that share a queue move
-  /// together.
+  /// Throws if the key is limited to some runners and the queue is not named after one of them.
+  ///
+  /// Runners that share a queue move between nodes together, so with any other queue the key could affect runners that
+  /// it may not access.
   func require(_ queue: QueueName) throws(JSONRPCError) {
     guard let runners, !runners.contains(where: { $0.rawValue.utf8.elementsEqual(queue.rawValue.utf8) }) else { return }
     throw .unauthorized("the key is limited to runners, and \"\(queue)\" is not a queue named after one of them")

@@ -51,7 +51,8 @@ public final class KeyDirectory: Sendable {
     }
   }
 
-  /// Whether a key was ever created, even if since revoked: revoking a key must not reopen the node.
+  /// Whether a key was ever created, even if it has since been revoked. The first created key ends local access without
+  /// a key (`Authenticator.openMethods`), and revoking it must not restore that access.
   var hasEverHadKeys: Bool { keys.withLock { $0.hasRecords } }
 
   /// Looks up a key by its hash, so that timing reveals nothing about the stored keys.

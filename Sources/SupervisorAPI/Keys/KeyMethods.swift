@@ -58,7 +58,8 @@ extension SupervisorAPI {
       if let known, !known.isRemoved, CreatedKey(body: known.body)?.hasExpired(at: now) != true {
         throw .conflict("Key \"\(name)\" exists already", data: ["key": .string(name.rawValue)])
       }
-      // The new key replaces the revocation record. If it were purged earlier, the revoked key could reappear.
+      // The new key's record replaces the record that revokes the former key of this name, so it must be kept at least
+      // as long. Otherwise a node that missed both changes could bring the revoked key back after the purge.
       if let known, known.isRemoved, let former = CreatedKey(body: known.body), !key.isKept(asLongAs: former) {
         throw .conflict(
           "A key \"\(name)\" was revoked that must be remembered longer than this one; use another name",
@@ -77,7 +78,6 @@ extension SupervisorAPI {
             + "their names can be forgotten",
           data: ["limit": .int(Int64(Self.maximumKeyRecords))])
       }
-      // `state` is a verb here: it sets the record's body.
       return .set(body: key.body)
     }
   }

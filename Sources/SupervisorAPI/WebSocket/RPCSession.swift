@@ -6,8 +6,8 @@ import JSONRPC
 actor RPCSession {
   /// The maximum number of messages handled concurrently.
   static let maximumCalls = 64
-  /// How long a further message waits for a slot: enough to absorb a burst of short calls, without letting calls that
-  /// wait for jobs block the connection.
+  /// How long a message waits for a slot while `maximumCalls` others are being handled: long enough to absorb a burst
+  /// of short calls, without letting calls that wait for jobs block the connection.
   private static let slotTimeout = Duration.seconds(1)
   /// The bytes reserved per in-flight message, in addition to what its methods reserve.
   private static let reservedBytesPerMessage = 8192
@@ -22,7 +22,8 @@ actor RPCSession {
   private let subscriptions: Subscriptions
   /// The number of messages being handled, each of which occupies a slot.
   private var running = 0
-  /// Whether a message timed out waiting for a slot, and no slot has been freed since.
+  /// Whether a message timed out waiting for a slot, and no slot has been freed since. Further messages are then
+  /// refused without waiting.
   private var isStuck = false
   private let slots: Waiters
   private var lastMessageNumber: UInt64 = 0

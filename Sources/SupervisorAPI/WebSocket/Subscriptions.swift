@@ -4,8 +4,8 @@ import JSONRPC
 
 /// The subscriptions of one WebSocket connection.
 ///
-/// Each pulls the next event from its source only after the client has accepted the previous one, so the source decides
-/// how to handle a slow client.
+/// Each pulls the next event from its source only after the previous one has been written to the socket. No events
+/// queue up here for a slow client: the source decides whether to keep them.
 ///
 /// A pair of methods, such as `job.subscribe` and `job.unsubscribe`, is made by `Subscriptions.methods`:
 /// ```swift
@@ -29,7 +29,8 @@ public actor Subscriptions {
     /// The method name of its notifications, such as `job.event`.
     let event: String
     let source: Source
-    /// The number of the message that subscribed. No event is sent before its response gives the client the id.
+    /// The number of the message that subscribed. No event is sent until that message has been answered, because the
+    /// client learns the subscription's id from the answer.
     let message: UInt64
     var task: Task<Void, Never>?
   }
@@ -43,7 +44,8 @@ public actor Subscriptions {
 
   /// - Parameters:
   ///   - loop: the connection's event loop.
-  ///   - send: sends a text message and waits until the client accepts it. Returns `false` if the connection has ended.
+  ///   - send: sends a text message and waits until it is written to the socket. Returns `false` if the connection has
+  ///     ended.
   init(on loop: EventLoop, send: @escaping @Sendable ([UInt8]) async -> Bool) {
     self.loop = loop
     self.send = send

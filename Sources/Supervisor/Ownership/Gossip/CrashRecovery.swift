@@ -19,7 +19,8 @@ struct CrashRecovery {
     var jobsWithoutRunner: [JobID] = []
     for name in names where await local.runners[name] == nil && released[name] == nil {
       if let settings = local.configured[name] {
-        // The runner lived here before the node joined a cluster. If another node owns it, its jobs move there later.
+        // The runner has jobs here but no registration, because it ran here before the node joined a cluster. Host it
+        // for now; if another node owns it, its jobs move there later.
         await local.add(settings, isStopped: false, epoch: 1, isOpen: false)
       } else {
         jobsWithoutRunner += running.filter { $0.job.runner == name }.map(\.job.id)
@@ -35,7 +36,8 @@ struct CrashRecovery {
       }
       let started = try await mappingStoreErrors(await store.record(job.id))
       if started.lease != nil {
-        // Its worker may continue, whoever owns the runner now.
+        // A remote worker has leased the job and may still be executing it. Resume the lease, even if the runner has
+        // another owner by now.
         if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = releasedInstance(entry) }
         await (hosted[job.runner] ?? released[job.runner]?.runner)?.resume(Backlog.Ticket(started: started), started)
       } else {

@@ -7,8 +7,9 @@ import Logging
 /// Deletes local copies of jobs that another node has started.
 ///
 /// A job can exist on two nodes: it was created on one that was then declared dead, and again on the runner's next
-/// owner. If it ran on the first, the copy on the second never starts, and callers there would wait forever. The
-/// started job wins: the copy is deleted, and its waiters look the job up again.
+/// owner. If the client started it on the first, the copy on the second stays `created` ("unstarted"), and calls that
+/// wait for its result there would wait forever. The started job wins: the copy is deleted, and those calls look the
+/// job up again.
 ///
 /// Copies that are both still waiting are reconciled during transfer (`JobReceiver`).
 actor DuplicateJobs: NodeActor {

@@ -25,7 +25,8 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   // MARK: Lifecycle
 
   func recover(isStandalone: Bool) async throws(SupervisorError) {
-    // Read first: recovered queues set timers, which a later failure would leave open.
+    // Read the transfers before `CrashRecovery` runs. The queues that it restores set timers, which would stay open if
+    // this read failed afterwards.
     let transfers = try await mappingStoreErrors(await store.transfers())
     let released = try await CrashRecovery(context: context, store: store, local: local).run(
       hostsConfigured: isStandalone)
@@ -59,7 +60,8 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     return view.ownership.failovers(state, at: .now)
   }
 
-  /// An adopter may die before it adopts, and an unknown owner counts as gone only after a while.
+  /// Whether any runner is still without a live owner. That calls for another check even without an event: the node
+  /// that should adopt it may die first, and an owner that is not a known member counts as gone only after a timeout.
   var hasPendingFailovers: Bool { view.ownership.hasOrphans }
 
   func candidates() -> Set<NodeName>? { nil }
@@ -69,12 +71,14 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   ) async throws(SupervisorError) -> [RegisteredRunner] {
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
-    // A runner can come back before this node has applied the claim that took it away.
+    // A runner may still be hosted here under an older epoch: it went to another node and is coming back before this
+    // node has applied that node's claim. Release the old instance first.
     for entry in entries where await local.runners[entry.name]?.epoch ?? .max < entry.epoch {
       guard let owner = former ?? view.claim(of: entry.name)?.ownerName, owner != node else { continue }
       await release(entry.name, to: owner, epoch: entry.epoch - 1)
     }
-    // End transfers before saving ownership, so that a transfer's last write cannot come after it.
+    // Cancel the outgoing transfers before saving ownership. A transfer also writes the runner's registration, and a
+    // late write would mark the runner as released again.
     // `returned` has the runners that come back while this node is still transferring their jobs away.
     var returned: [RunnerName: ReleasedRunner] = [:]
     for entry in entries { returned[entry.name] = await giver.cancel(entry.name) }

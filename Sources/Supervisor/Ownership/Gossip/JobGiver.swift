@@ -40,7 +40,8 @@ actor JobGiver: NodeActor {
   /// The limits of one transfer batch, in jobs and in bytes.
   private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
-  /// The limit on the output that moves with a job, not counting its last attempt.
+  /// The approximate limit on the output that moves with a job. Whole attempts move, the latest first, so the output of
+  /// the latest attempt always moves in full.
   private static var movedOutputBytes: Int { 1 << 20 }
 
   /// The registrations of the released runners.
@@ -112,7 +113,8 @@ actor JobGiver: NodeActor {
 
   /// Requeues a finished job and transfers it to the owner of its runner.
   func retry(_ job: Job) async throws(SupervisorError) {
-    // The row of a runner that is coming here must not be marked as released. The caller tries again.
+    // Refuse while this node is acquiring the runner: saving `entry` below would mark its registration as released. The
+    // router repeats the call after this error.
     guard let claim = view.claim(of: job.runner), await !local.acquiring.contains(job.runner) else {
       throw .runnerNotFound(job.runner)
     }
@@ -125,8 +127,8 @@ actor JobGiver: NodeActor {
     if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed() }
   }
 
-  /// Records the owner of a runner that is not hosted here, so that an arriving job is passed on. Must commit before
-  /// the job.
+  /// Prepares to pass on a job that arrives for a runner that is not hosted here, by recording the runner as released
+  /// to its owner. Call it before storing the job: after a crash, recovery fails jobs whose runner is unknown.
   /// - Returns: whether the runner was removed.
   func expectJob(of name: RunnerName) async throws(SupervisorError) -> Bool {
     guard await local.runners[name] == nil, released[name] == nil else { return false }
@@ -159,7 +161,8 @@ actor JobGiver: NodeActor {
         progress[name]?.isIdle = !hasBacklog
         changes.resumeAll()
         if !hasBacklog, await context.held.jobs(of: name).isEmpty {
-          // A call that found the runner may just have written a job.
+          // A client's call that looked the runner up before its release may have stored a job since the read above. If
+          // anything has changed, read again.
           guard changeCount == seenChangeCount else { continue }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
             // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background.
@@ -173,7 +176,8 @@ actor JobGiver: NodeActor {
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: former.entry.epoch, from: node)
         }
-        // Usually no job is left; any that is may stay for long, so back off.
+        // `receive` returns when the new owner has finished pulling, so usually no job is left. A job that is left may
+        // stay for long, so pause before asking again.
         try await context.loop.sleep(for: pause)
         pause = min(pause * 2, .seconds(2))
       } catch {
@@ -257,7 +261,8 @@ actor JobGiver: NodeActor {
     .nodeUnavailable(node, "it does not yet know the new owner of runner \(name)")
   }
 
-  /// Takes one batch of these jobs out of the queue and returns their records. Stops at a job that a runner holds.
+  /// Takes one batch of these jobs out of the queue and returns their records. Stops at a job that a runner has already
+  /// dequeued, so that the jobs behind it are not offered ahead of it.
   private func firstRecords(of ids: [JobID], _ former: ReleasedRunner) async -> [JobRecord] {
     var records: [JobRecord] = []
     var bytes = 0
@@ -306,6 +311,7 @@ actor JobGiver: NodeActor {
     let job = MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)
     let isMoved = (try? await store.move(job, from: offer.status, attempt: offer.attempt)) != nil
     outgoing.decided(id, isMoved: isMoved)
+    // The runner may have returned to this node meanwhile, and loaded the job into its queue.
     if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }
     changes.resumeAll()
   }

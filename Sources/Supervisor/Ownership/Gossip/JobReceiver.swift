@@ -84,11 +84,11 @@ actor JobReceiver: NodeActor {
     let (giver, queue) = (transfer.giver, runner.queue)
     var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = Duration.milliseconds(20)
-    // While calls fail: when local jobs stop waiting for the giver.
+    // Set while calls to the giver fail: the time at which the queue stops waiting for the giver's jobs.
     var deadline: ContinuousClock.Instant?
     while await local.runners[runner.name] === runner, !Task.isCancelled {
       do throws(SupervisorError) {
-        // Jobs from an interrupted round precede those that the giver offers next.
+        // First resolve the jobs that are still staged from an earlier offer: they precede those that are offered next.
         try await claimStaged(from: giver, of: runner.name)
         let sentRequest = request
         let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
@@ -154,7 +154,8 @@ actor JobReceiver: NodeActor {
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)
     let verdicts = try await claim(ids, from: transfer.giver)
-    // While this pull lasts, none of them starts before `advance`, so they may share commits and arrive in any order.
+    // The queue starts none of these jobs before the call of `advance` below. They can therefore be admitted
+    // concurrently and in any order, which lets them share commits.
     try await withEach(Array(zip(ids, verdicts))) { [self] (id, isMoved) async throws(SupervisorError) in
       try await resolve(id, isMoved: isMoved)
     }
@@ -202,7 +203,8 @@ actor JobReceiver: NodeActor {
     return verdicts
   }
 
-  /// Resolves transfers one at a time, because without a pull the queue starts each job as soon as it is admitted.
+  /// Resolves transfers one at a time, in the order given. The order matters: unless a pull holds the queue back, it
+  /// starts each job as soon as it is admitted.
   /// After a failure the later jobs of that runner stay staged, except after an id conflict, which may last for ever.
   /// - Returns: the errors.
   private func resolveInOrder(_ decisions: [(TransferID, Bool)]) async -> [SupervisorError] {
@@ -254,7 +256,8 @@ actor JobReceiver: NodeActor {
     case .created(let created): record = created
     case .existed(var present):
       if present.status == .created, job.record.status == .queued {
-        // The job was recreated here, but the giver has acknowledged its start, so it must be queued.
+        // The client created the same job here too, but had started it on the giver. That start was acknowledged to the
+        // client, so the local copy must be queued.
         let generation = await local.runners[name]?.queue.generation ?? 0
         present = try await mappingStoreErrors(
           await store.transition(present.job.id, .enqueue(at: .now, generation: generation)))

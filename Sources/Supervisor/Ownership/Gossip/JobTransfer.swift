@@ -13,8 +13,9 @@ import ExactText
 //
 // A job belongs only to the giver before the decision and only to the receiver after it, so it is runnable on at most
 // one node. The giver keeps undecided offers in memory only, so a crash withdraws them. After a lost response either
-// side retries: the receiver claims what it has staged, and the giver confirms what it has moved. Both are safe to
-// repeat, since the receiver stages offers only from the response to a request that it has just made.
+// side retries: the receiver claims what it has staged (kept on disk), and the giver confirms what it has moved. Both
+// are safe to repeat, because neither can stage a job again: the receiver stages only the offers in the response to a
+// `release` that it has just sent, and ignores a transfer that it has already resolved.
 //
 // Retries keep the queue order: the receiver resolves staged jobs by position, and before it asks for further offers.
 

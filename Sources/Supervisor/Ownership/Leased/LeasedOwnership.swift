@@ -29,7 +29,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   func recover(isStandalone: Bool) async throws(SupervisorError) {
     await shared.observe(eventHandler { $0.storeChanged($1) })
-    // Kill the previous run's processes before `begin` ends that run's lease.
+    // Kill the previous run's processes first: `begin` ends that run's lease, after which its jobs may be run again.
     await local.killOrphans([])
     try await mappingStoreErrors(await shared.begin())
     context.tasks.start { [context, reconciliation] in
@@ -38,7 +38,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   func open(at address: String?) async -> [PlacementAction] {
-    // The store remembers the address even if this write fails.
+    // A failure is only logged: the store keeps the address in memory, and writes it if it inserts the lease again.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
       context.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
     }
@@ -69,7 +69,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       reconciliation.request()
     case .queued(let names): context.tasks.start { await self.backlogs.reload(names) }
     case .recovered: context.tasks.start { await self.backlogs.reload(nil) }
-    // Handle these synchronously: the store's next response may enqueue a job behind them.
+    // Handle these two without a task: the store's next response may enqueue a job of this node behind the announced
+    // jobs, and the queue must know by then that it has to wait for them.
     case .arriving(let name, let position): backlogs.expectJobs(of: name, after: position)
     case .arrived(let jobs, let name, let isLast): backlogs.insert(jobs, of: name, isLast: isLast)
     }
@@ -100,7 +101,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       let due = view.ownership.due(all, state)
       guard !context.lifecycle.isSuspended else { return [] }
       await backlogs.catchUp()
-      // Reclaiming this node's own runners after a restart or a lost lease does not count as adoption.
+      // Reclaiming this process's own runners after a lost lease does not count as adoption.
       let own = Set(all.filter(\.isMine).map(\.runner.name))
       return due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))]
     } catch {
@@ -109,7 +110,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     }
   }
 
-  /// The store is polled in any case.
+  /// Always `false`, because `recover` starts a task that requests a reconciliation every `pollInterval`.
   nonisolated var hasPendingFailovers: Bool { false }
 
   func candidates() async -> Set<NodeName>? { try? await shared.leaseholders() }
@@ -120,7 +121,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     let owned = try await mappingStoreErrors(await shared.claim(entries, consented: former != nil))
     var newlyHosted: [RunnerName] = []
     for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
-      // Another node may have owned the runner in the meantime without this node noticing.
+      // Drop an instance that is still hosted under an older epoch: another node may have owned the runner since,
+      // without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
       released[entry.name] = nil
       newlyHosted.append(entry.name)

@@ -23,7 +23,9 @@ actor PeerLeases: NodeActor {
   /// - Parameter session: the store's id for the process whose lease is meant (`PeerLease.session`).
   func leaseState(_ session: Int64) async -> LeaseState {
     guard session == shared.session else { return .unknown }
-    // Order matters: a renewal sent after this first check carries a different beat than the peer has read.
+    // Declare the lease over before looking at the runners. From then on, renewals in flight no longer count, so only a
+    // new renewal lets this node start jobs again. That one changes the beat, and the peer's attempt to end the lease
+    // with the beat that it read earlier then fails.
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await context.held.runners where await !runner.isQuiescent { return .inForce }
     return .over
@@ -59,7 +61,8 @@ actor PeerLeases: NodeActor {
   /// Ends the leases of nodes that no longer run jobs.
   /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
   private func endLeases(declaredOver: Int64?) async throws(SupervisorError) {
-    // Read the leases before asking: a node that reports its lease as over may renew it later, with a new beat.
+    // Read the leases before asking their holders. A node may renew its lease after it has answered that it is over;
+    // the renewal changes the beat, so `end` fails with the beat read here and the renewed lease survives.
     let leases = try await mappingStoreErrors(await shared.peerLeases())
     for lease in leases {
       var verdict = lease.verdict(
@@ -84,8 +87,8 @@ actor PeerLeases: NodeActor {
   /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
   /// guard has killed its jobs. A timeout proves nothing.
   ///
-  /// The leases are read before the probe, and only those whose port has been open, so the lease of a process that has
-  /// just started is never ended.
+  /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
+  /// leases of processes that have already listened at this address, and they are read before the connection attempt.
   func endLease(of member: Member) async {
     guard context.lifecycle.phase == .open, member.name != node.member else { return }
     let name = member.nodeName

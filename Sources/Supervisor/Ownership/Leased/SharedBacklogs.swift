@@ -88,7 +88,8 @@ actor SharedBacklogs: NodeActor {
     do throws(SupervisorError) {
       found = try await readAfterRecovery(runners.map(\.settings))
       waiting = found.waiting
-      // A runner whose backlog is loaded needs only the requeued jobs, which are at the front.
+      // The first load reads all pages. Later loads need only the requeued jobs, which are at the front, so they stop
+      // at the first page whose jobs the queues all know.
       let isFirstLoad = await isAnyUnloaded(readings.map(\.queue))
       var lastPageCount = found.waiting.count
       while lastPageCount == Self.pageSize, let last = waiting.last {
