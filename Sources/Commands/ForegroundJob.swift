@@ -16,7 +16,7 @@ struct ForegroundJob {
   func run(_ method: String, _ params: JSON) async throws {
     let interrupt = Interrupt(self)
     await interrupt.install()
-    let copy = printsJSON ? nil : LiveCopy(id, from: node.silent)
+    let copy = printsJSON ? nil : LiveCopy(id, from: node)
     let progress = StandardStreams.errorIsTerminal ? Task { [id, node] in await Self.showProgress(of: id, node) } : nil
     let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
     progress?.cancel()

@@ -14,7 +14,7 @@ struct LiveCopy {
       var log = JobLogStream(job: job, name: "stdout")
       var printed: JobLogStream?
       try? await Task.sleep(for: .milliseconds(300))
-      while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node, waits: true) {
+      while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node.silent, waits: true) {
         guard !bytes.isEmpty || log.gap > 0 else { continue }
         ProgressLine.wipeTerminal()
         Self.print(bytes, of: log)
@@ -36,8 +36,12 @@ struct LiveCopy {
   func finish() async throws(CommandFailure) -> Bool {
     task.cancel()
     guard var log = await task.value else { return false }
+    // Ask through `node`, which tries first the endpoint that reported the job's end; the one that streamed may hang. A
+    // long poll would delay a failover by its length, so make one only after an empty response.
+    var waits = false
     while !log.isAtEnd {
-      let bytes = try await log.next(from: node, waits: true)
+      let bytes = try await log.next(from: node, waits: waits)
+      waits = bytes.isEmpty
       Self.print(bytes, of: log)
     }
     return true

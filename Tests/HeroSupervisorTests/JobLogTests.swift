@@ -76,6 +76,31 @@ struct JobLogTests {
     await node.stop()
   }
 
+  @Test("the rest of a job's output comes from the node that reported its end, not from one that hangs")
+  func restAfterFailover() async throws {
+    let isStreaming = Gate()
+    let hung = try await FakeNode { call throws(JSONRPCError) in
+      if call.method == "job.logs", call.params["offset"] == 0 { return ["data": "a", "offset": 1, "attempt": 1] }
+      if call.method == "job.logs" {
+        isStreaming.open()
+        try? await Task.sleep(for: .seconds(3600))
+      }
+      await isStreaming.wait()
+      throw JSONRPCError(code: ErrorCode.unavailable, message: "unavailable")
+    }
+    let next = try await FakeNode { call throws(JSONRPCError) in
+      if call.method == "job.result" { return ["success": "ab"] }
+      return ["data": "b", "offset": 2, "eof": true, "attempt": 1]
+    }
+    let tool = try CommandLineTool(["job", "result", "j", "--endpoint", hung.endpoint, "--endpoint", next.endpoint])
+    try tool.start()
+    let outcome = await tool.outcome()
+    #expect(outcome.status == 0 && outcome.output == "ab", "\(outcome)")
+    #expect(hung.calls(of: "job.logs").count == 2)
+    await hung.stop()
+    await next.stop()
+  }
+
   @Test("all jobs of a runner are followed, those that start later too")
   func runner() async throws {
     let node = try await FakeNode { call throws(JSONRPCError) in
