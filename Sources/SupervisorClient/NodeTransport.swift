@@ -110,8 +110,7 @@ actor NodeTransport {
         request.tracker?.move(to: number, progress)
         group.addTask {
           do throws(ClientError) {
-            let timeLeft = deadline.map { SuspendingClock.now.duration(to: $0) }
-            let answer = try await self.send(request, within: timeLeft, to: self.endpoints[number], progress)
+            let answer = try await self.send(request, until: deadline, to: self.endpoints[number], progress)
             return .ended(position, .success(try read(answer, self.endpoints[number])))
           } catch {
             return .ended(position, .failure(error))
@@ -240,12 +239,13 @@ actor NodeTransport {
   }
 
   private func send(
-    _ request: Request, within time: Duration?, to endpoint: Endpoint, _ progress: Progress
+    _ request: Request, until deadline: SuspendingClock.Instant?, to endpoint: Endpoint, _ progress: Progress
   ) async throws(ClientError) -> HTTPAnswer {
-    let connection = try await connection(to: endpoint, within: time)
+    func timeLeft() -> Duration? { deadline.map { max(.zero, SuspendingClock.now.duration(to: $0)) } }
+    let connection = try await connection(to: endpoint, within: timeLeft())
     progress.use(connection)
     let outcome = await connection.exchange(
-      bytes(of: request, for: endpoint), timeout: time, idleTimeout: request.idleTimeout)
+      bytes(of: request, for: endpoint), timeout: timeLeft(), idleTimeout: request.idleTimeout)
     if await connection.isUsable, !isClosed {
       pool[endpoint, default: []].append(connection)
     } else {
