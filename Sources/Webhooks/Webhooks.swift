@@ -124,12 +124,11 @@ public actor Webhooks {
   }
 
   private func save() async {
-    let (text, path) = (JSON.object(checkpoints).text, path)
-    let errorNumber = try? await loop.blocking { Self.write(text, to: path) }
-    if let errorNumber, errorNumber != 0 {
+    let (bytes, path) = (JSON.object(checkpoints).serialized(), path)
+    do { try await loop.blocking { try DurableFile.write(bytes, to: path) } } catch {
       logger.warning(
         "cannot save the webhook checkpoints; a restart will repeat deliveries",
-        metadata: ["path": "\(path)", "reason": "\(String(cString: strerror(errorNumber)))"])
+        metadata: ["path": "\(path)", "reason": "\(error)"])
     }
   }
 
@@ -145,15 +144,5 @@ public actor Webhooks {
     var bytes = [UInt8](repeating: 0, count: 1 << 16)
     let count = fread(&bytes, 1, bytes.count, file)
     return (try? JSON.parse(Array(bytes[..<count])))?.objectValue ?? [:]
-  }
-
-  /// Replaces the file atomically.
-  /// - Returns: 0 on success, otherwise `errno`.
-  private static func write(_ text: String, to path: String) -> Int32 {
-    let temporaryPath = path + ".part"
-    guard let file = fopen(temporaryPath, "we") else { return errno }
-    let isWritten = fputs(text, file) >= 0
-    guard fclose(file) == 0, isWritten, rename(temporaryPath, path) == 0 else { return errno }
-    return 0
   }
 }
