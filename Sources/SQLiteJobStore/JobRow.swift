@@ -158,10 +158,8 @@ enum JobRow {
     ]
   }
 
-  /// Reads a finished job's row in `outputs`; `nil` if the job has not ended or has no such row. Without a row, the
-  /// output is implied by the result or is stored in `pieces`.
-  static func storedOutput(of record: JobRecord, in database: Database) throws -> JobOutput? {
-    guard record.status.isFinal else { return nil }
+  /// Reads a finished job's row in `outputs`; `nil` if it has none.
+  private static func storedOutput(of record: JobRecord, in database: Database) throws -> JobOutput? {
     let sql = """
       SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM outputs WHERE seq = (SELECT seq FROM jobs WHERE id = ?)
       """
@@ -169,10 +167,23 @@ enum JobRow {
       .first
   }
 
-  static let pieces = """
-    SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM pieces
-    WHERE job = (SELECT seq FROM jobs WHERE id = ?) AND attempt = ? ORDER BY number
-    """
+  /// Reads the output of one attempt of a job: from `outputs`, from `pieces`, or as implied by the result.
+  static func output(of record: JobRecord, attempt: Int, in database: Database) throws -> JobOutput {
+    if record.status.isFinal, attempt == record.attempt {
+      if let output = try storedOutput(of: record, in: database) { return output }
+      if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
+    }
+    let sql = """
+      SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM pieces
+      WHERE job = (SELECT seq FROM jobs WHERE id = ?) AND attempt = ? ORDER BY number
+      """
+    let pieces = try database.fetch(sql, [.text(record.job.id.rawValue), .integer(Int64(attempt))]) {
+      JobOutput($0, at: 0, result: nil)
+    }
+    // A remote worker may have reported only a result.
+    if pieces.isEmpty, attempt == record.attempt { return JobOutput(impliedBy: record.result) }
+    return JobOutput(pieces: pieces)
+  }
 
   static let columns = list(.all)
   static let select = "SELECT \(columns) FROM jobs WHERE id = ?"

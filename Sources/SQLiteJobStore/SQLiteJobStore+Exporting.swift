@@ -58,9 +58,7 @@ extension SQLiteJobStore {
       let isLast = try database.statement(sql).scan(position.place.map(BoundValue.integer)) { row in
         if jobs.count == limit || bytes > maximumBytes { return false }
         let record = try JobRow.record(row)
-        let output =
-          try JobRow.storedOutput(of: record, in: database)
-          ?? (record.status.isFinal ? JobOutput(impliedBy: record.result) : nil)
+        let output = try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
         last = sortColumns.indices.map { row.int(JobColumns.count + $0)! }
         jobs.append(ExportedJob(record: record, output: output))
         bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)

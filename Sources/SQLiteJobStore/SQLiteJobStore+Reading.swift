@@ -6,19 +6,7 @@ import Supervisor
 extension SQLiteJobStore {
   public func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput {
     let record = try await record(id)
-    let attempt = attempt ?? record.attempt
-    return try await connections.reading { database in
-      if record.status.isFinal, attempt == record.attempt {
-        if let output = try JobRow.storedOutput(of: record, in: database) { return output }
-        if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
-      }
-      let pieces = try database.fetch(JobRow.pieces, [.text(id.rawValue), .integer(Int64(attempt))]) {
-        JobOutput($0, at: 0, result: nil)
-      }
-      // A remote worker may have reported only a result.
-      if pieces.isEmpty, attempt == record.attempt { return JobOutput(impliedBy: record.result) }
-      return JobOutput(pieces: pieces)
-    }
+    return try await connections.reading { try JobRow.output(of: record, attempt: attempt ?? record.attempt, in: $0) }
   }
 
   public func holder(

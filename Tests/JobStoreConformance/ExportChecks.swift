@@ -44,6 +44,23 @@ extension StoreCheck {
       }
       #expect(try await store.exportAll(limit: 2).map(\.output) == outputs)
     },
+    StoreCheck("an export has the output that a remote worker or a lost node stored in pieces") { under in
+      let store = under.store
+      let written = JobOutput(stdout: [1], stderr: [2])
+      let lease = JobLease(seconds: 60, worker: WorkerName(trusted: "w"))
+      let ends: [(JobLease?, JobTransition)] = [
+        (lease, .finish(.completed, .success("done"), nil, at: .at(4))),
+        (lease, .finish(.failed, .error("no"), nil, at: .at(4))),
+        (nil, .finish(.failed, .error("lost"), nil, at: .at(4))),
+      ]
+      for (number, (lease, end)) in ends.enumerated() {
+        let id = try await store.make(.sample("job-\(number)"), .queued).job.id
+        _ = try await store.transition(id, .start(at: .at(3), lease: lease))
+        try await store.keep([OutputPiece(number: 0, output: written)], of: id, attempt: 1)
+        _ = try await store.transition(id, end)
+      }
+      #expect(try await store.exportAll(limit: 2).map(\.output) == [written, written, written])
+    },
     StoreCheck("an export of an empty store has no jobs") { (under) async throws in
       #expect(try await under.store.exportAll(limit: 1) == [])
     },
