@@ -281,7 +281,7 @@ public actor ClusterNode {
     guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",
-      metadata: ["peer": "\(address)", "reason": "\(refusal)", "others": "\(omitted)"])
+      metadata: ["peer": "\(address)", "reason": "\(refusal)", "suppressed": "\(omitted)"])
   }
 
   /// Runs `body` on the SWIM state with the current time, and executes the directives that it returns.
@@ -302,7 +302,7 @@ public actor ClusterNode {
         "an update was rejected: its counter is implausibly high",
         metadata: [
           "about": "\(counter.subject)", "counter": "\(counter.value)", "source": "\(counter.source)",
-          "others": "\(omitted)",
+          "suppressed": "\(omitted)",
         ])
     case .recorded(let record): records?.assumeIsolated { $0.learned(record) }
     case .probeByPeerLink(let number, let peer): tasks.start(on: self) { await $0.probe(peer, number) }

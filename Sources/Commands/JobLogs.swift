@@ -37,7 +37,9 @@ struct JobLogs: AsyncParsableCommand {
   var stream: String?
 
   @Option(
-    help: ArgumentHelp("Start with this many trailing lines. (default: all; with --follow 10)", valueName: "lines"))
+    help: ArgumentHelp(
+      "Start with this many trailing lines. (default: all; with --follow 10; with --runner alone 100, at most 1000)",
+      valueName: "lines"))
   var tail: Int?
   @Flag(help: "With --follow: show when each line was received.") var timestamps = false
   @Option(help: ArgumentHelp("The output of this attempt, counted from 1.", valueName: "number")) var attempt: Int64?

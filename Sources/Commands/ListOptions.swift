@@ -8,7 +8,7 @@ struct ListOptions: ParsableArguments {
 
   @Option(
     name: [.customShort("o"), .customLong("output")],
-    help: "wide (all columns), json, jsonl (a line each) or name (only).")
+    help: "wide (all columns), json, jsonl (one object per line) or name (names only).")
   var form: Form?
   @Flag(name: .shortAndLong, help: "Print names only, as -o name does.") var quiet = false
 

@@ -30,7 +30,7 @@ struct RunnerStop: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var which: WhichRunners
-  @Flag(help: "Stop the running jobs too, which fail.") var force = false
+  @Flag(help: "Also stop the running jobs; they end as failed.") var force = false
 
   func run() async throws {
     try await which.act(client, one: "stop_runner", all: "stop_all", options: ["force": .bool(force)], done: "stopped")

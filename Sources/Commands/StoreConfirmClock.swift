@@ -8,8 +8,9 @@ struct StoreConfirmClock: AsyncParsableCommand {
     discussion: """
       A node with a SQLite store warns when the date differs by more than an hour
       from what the store expected: the clock was set, or the machine was off. The
-      warning clears once the clock has been steady for a day. A jump does not age or
-      delete jobs. Applies to the node at the endpoint, and needs an admin key.
+      warning clears once the clock has been steady for a day. This command clears
+      it now, by accepting the date as correct. A jump does not age or delete jobs.
+      Applies to the node at the endpoint, and needs an admin key.
 
       EXAMPLES
         hero-supervisor store confirm-clock

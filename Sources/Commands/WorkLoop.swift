@@ -239,7 +239,7 @@ actor WorkLoop {
         return
       } catch {
         logger.warning(
-          "cannot report a job's outcome", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+          "cannot finish or release a job", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         if case .rpc(code: ErrorCode.wrongState, _, _) = error { return }
         if !error.isTransient {
           guard params["success"] != nil else { return }

@@ -117,7 +117,7 @@ extension NodeConfiguration {
       func list(_ names: [ExecutorName]) -> String { names.map(\.rawValue).joined(separator: ", ") }
       logger.notice(
         "built-in executors are disabled except for runners that name them, since their jobs would run as the node's own user",
-        metadata: ["off": "\(list(executors.withheld))", "separate": "\(list(executors.isolating))"])
+        metadata: ["disabled": "\(list(executors.withheld))", "isolating": "\(list(executors.isolating))"])
     }
     return executors
   }

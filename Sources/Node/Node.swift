@@ -305,7 +305,7 @@ package actor Node {
     let outdated = [
       ("cluster.tls.crl", linkFiles?.loaded.revocations), ("api.tls.client_crl", certificate?.revocations),
     ].filter { $0.1?.outOfForce(at: now) != nil }.map(\.0)
-    let remarks = [("not taken from its file, see the log", failedToReload), ("out of date", outdated)]
+    let remarks = [("failed to reload, see the log", failedToReload), ("out of date", outdated)]
       .filter { !$0.1.isEmpty }.map { "\($0.0): \($0.1.joined(separator: ", "))" }
     return remarks.isEmpty ? nil : remarks.joined(separator: "; ")
   }

@@ -25,10 +25,8 @@ final class RetentionClock: Sendable {
     switch clock.withLock({ $0.advance(to: now) }) {
     case .jumped(let jump):
       logger.warning(
-        """
-        the clock jumped, or this machine was off: finished jobs are kept that much longer, because retention counts \
-        only verified elapsed time
-        """, metadata: ["seconds": "\(jump.milliseconds / 1000)"])
+        "the clock jumped, or this machine was off: retention ignores the jump and counts only verified elapsed time",
+        metadata: ["seconds": "\(jump.milliseconds / 1000)"])
     case .returned: logger.notice("the date is back where it was before its jump")
     case .confirmed: logger.notice("the date has been steady for a day since its jump, and is accepted as correct")
     case nil: break

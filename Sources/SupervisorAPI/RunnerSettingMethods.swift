@@ -73,7 +73,7 @@ extension SupervisorAPI {
       let current = known.flatMap { $0.isRemoved ? nil : String(decoding: $0.body, as: UTF8.self) } ?? ""
       let body = Array(try change(RunnerOverrides(text: current)).text.utf8)
       guard body.count <= Record.maximumBodyBytes else {
-        throw .invalidParams(field: "executors", expected: "names that together have less than 1 KiB")
+        throw .invalidParams(field: "params", expected: "settings that together take less than 1 KiB")
       }
       return body.elementsEqual(current.utf8) ? nil : .set(body: body)
     }

@@ -93,7 +93,7 @@ struct ClusterCertificateTests {
       #expect(try await scene.run("still", on: "r", "echo $HERO_NODE", at: "n1") == ["success": "n2\n"])
       #expect(await !scene.log("n1").contains("a peer link broke"))
       let ready = try await Program.run("curl", ["-s", "\(endpoint)/ready"]).output
-      #expect(ready.contains("not taken from its file, see the log: cluster.tls.crl"), "\(ready)")
+      #expect(ready.contains("failed to reload, see the log: cluster.tls.crl"), "\(ready)")
       try list.write(to: URL(filePath: "\(authority)/revoked.pem"))
 
       // A mistake with the node's own certificate does not hold it back.

@@ -61,7 +61,7 @@ struct WorkerTests {
       try await scene.register("work", at: "n1")
       let worker = try await start("w", of: scene, at: ["n1"])
       let outcome = await worker.outcome()
-      #expect(outcome.status == 4 && outcome.error.contains("it executes its jobs itself"), "\(outcome.error)")
+      #expect(outcome.status == 4 && outcome.error.contains("it leases no jobs to remote workers"), "\(outcome.error)")
     }
   }
 

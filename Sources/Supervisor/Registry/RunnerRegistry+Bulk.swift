@@ -109,7 +109,7 @@ extension RunnerRegistry {
 
   /// The error for a job that was not created because another job of the same request was rejected.
   public static var refusedWithOthers: SupervisorError {
-    .invalidJob(field: "id", reason: "another job of the call was refused, and the call is all-or-nothing")
+    .invalidJob(field: "id", reason: "was not created, because another job of this all-or-nothing call was refused")
   }
 
   /// Sends one owner's batches sequentially, to preserve the queue order.

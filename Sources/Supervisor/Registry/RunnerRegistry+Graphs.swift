@@ -11,7 +11,7 @@ extension RunnerRegistry {
   }
 
   static var cycleError: SupervisorError {
-    .invalidJob(field: "after", reason: "the job would wait for itself through a dependency cycle")
+    .invalidJob(field: "after", reason: "leads to a dependency cycle, so the job could never start")
   }
 
   /// Returns the jobs that could never run, because they are in a dependency cycle or depend on one. The search stops

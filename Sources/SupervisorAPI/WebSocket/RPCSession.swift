@@ -84,7 +84,8 @@ actor RPCSession {
     let scan = SecretScan(message.bytes) { _ in false }
     if !scan.isNotification {
       let error = JSONRPCError.unavailable(
-        "\(running) calls are under way on this connection", retryAfterMilliseconds: 1000)
+        "too many calls on this connection (\(running)), or the node is short of request memory",
+        retryAfterMilliseconds: 1000)
       await connection.send(error.answer(to: scan.id ?? .null))
     }
     await connection.finish(message)
