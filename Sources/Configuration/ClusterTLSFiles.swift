@@ -90,7 +90,9 @@ package struct ClusterTLSFiles: Hashable, Sendable {
       guard let certificates = files.certificates(of: parts) else { break }
       return (Loaded(parts: parts, certificates: certificates, warnings: files.warnings), files.problems)
     }
-    if files.failure == nil { files.reject(.certificate, mismatch ?? "it does not match the other files of cluster.tls") }
+    if files.failure == nil {
+      files.reject(.certificate, mismatch ?? "it does not match the other files of cluster.tls")
+    }
     return (previous, files.problems)
   }
 

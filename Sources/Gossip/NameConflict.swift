@@ -24,5 +24,5 @@ struct NameConflict: Sendable {
   }
 
   /// Whether this process received its own conflict ping, which means that the other address is also its own.
-  mutating func isOwnPing(_ number: ProbeNumber) -> Bool { acknowledge(number) != nil }
+  mutating func consumeOwnPing(_ number: ProbeNumber) -> Bool { acknowledge(number) != nil }
 }

@@ -174,7 +174,7 @@ public struct SWIM: Sendable {
     for record in packet.records { apply(record) }
     switch packet.message {
     case .ping(let number, let target):
-      if target == name && !hasLeft && !conflict.isOwnPing(number) {
+      if target == name && !hasLeft && !conflict.consumeOwnPing(number) {
         // A sender that suspects this member needs the refutation.
         let refutation = packet.accuses(name) ? context.update(of: me) : nil
         context.send(.acknowledge(number), to: sender, first: refutation, digest: stableDigest)

@@ -31,16 +31,14 @@ struct JSONCursor {
   }
 
   /// Advances to the next array element and returns `true`, or steps out of the array and returns `false`.
-  var hasElement: Bool {
-    mutating get {
-      skipComma()
-      guard let next, next != UInt8(ascii: "]") else {
-        offset = min(offset + 1, bytes.count)
-        skipWhitespace()
-        return false
-      }
-      return true
+  mutating func advanceToElement() -> Bool {
+    skipComma()
+    guard let next, next != UInt8(ascii: "]") else {
+      offset = min(offset + 1, bytes.count)
+      skipWhitespace()
+      return false
     }
+    return true
   }
 
   private mutating func skipComma() {

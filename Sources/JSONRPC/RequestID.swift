@@ -35,7 +35,7 @@ struct WrittenIDs {
       case UInt8(ascii: "["):
         cursor.enter()
         var call = 0
-        while cursor.hasElement {
+        while cursor.advanceToElement() {
           if cursor.next == UInt8(ascii: "{") { recordID(&cursor, call, bytes) } else { cursor.skipValue() }
           call += 1
         }

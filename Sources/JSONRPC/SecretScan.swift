@@ -45,7 +45,7 @@ public struct SecretScan: Sendable {
         if range.count <= Self.maximumIDBytes { id = Self.id(UnsafeRawBufferPointer(rebasing: bytes[range])) }
       case UInt8(ascii: "["):
         cursor.enter()
-        while cursor.hasElement, !isDecided {
+        while cursor.advanceToElement(), !isDecided {
           if cursor.next == UInt8(ascii: "{") { scanCall(&cursor, isKey) } else { cursor.skipValue() }
         }
       default: break
@@ -106,7 +106,7 @@ public struct SecretScan: Sendable {
     case UInt8(ascii: "["):
       cursor.enter()
       var isFirst = true
-      while cursor.hasElement, !isDecided {
+      while cursor.advanceToElement(), !isDecided {
         if isFirst, cursor.next == UInt8(ascii: "{") { _ = scanFields(&cursor, isKey) } else { cursor.skipValue() }
         isFirst = false
       }

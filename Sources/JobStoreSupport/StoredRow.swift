@@ -105,12 +105,16 @@ extension JobOutput {
     let (output, errors) = (StoredGap(row.int(column + 2) ?? 0), StoredGap(row.int(column + 3) ?? 0))
     self.init(
       stdout: row.data(column) ?? JobOutput(impliedBy: result).stdout, stderr: row.data(column + 1) ?? [],
-      stdoutDropped: output.dropped, stderrDropped: errors.dropped, stdoutEnd: output.end, stderrEnd: errors.end)
+      stdoutDropped: output.dropped, stderrDropped: errors.dropped, stdoutTailBytes: output.end,
+      stderrTailBytes: errors.end)
   }
 
   /// The values for `stdout_dropped` and `stderr_dropped`, each packed as a `StoredGap`.
   public var storedGaps: (stdout: Int64, stderr: Int64) {
-    (StoredGap(dropped: stdoutDropped, end: stdoutEnd).number, StoredGap(dropped: stderrDropped, end: stderrEnd).number)
+    (
+      StoredGap(dropped: stdoutDropped, end: stdoutTailBytes).number,
+      StoredGap(dropped: stderrDropped, end: stderrTailBytes).number
+    )
   }
 
   /// Concatenates output pieces, which must be sorted by piece number.
@@ -121,8 +125,8 @@ extension JobOutput {
       stderr += piece.stderr
       stdoutDropped += piece.stdoutDropped
       stderrDropped += piece.stderrDropped
-      stdoutEnd += piece.stdoutEnd
-      stderrEnd += piece.stderrEnd
+      stdoutTailBytes += piece.stdoutTailBytes
+      stderrTailBytes += piece.stderrTailBytes
     }
   }
 

@@ -118,7 +118,9 @@ enum NodeStore: Sendable {
   private static func writeFamilies(_ counts: WriteStatistics) -> [Metrics.Family] {
     [
       .counter("hero_store_commits_total", "Transactions that reached the disk.", counts.commits),
-      .counter("hero_store_failed_commits_total", "Transactions that failed, or whose outcome is unknown.", counts.failedCommits),
+      .counter(
+        "hero_store_failed_commits_total", "Transactions that failed, or whose outcome is unknown.",
+        counts.failedCommits),
       .counter("hero_store_steps_total", "Committed job state changes.", counts.steps),
       .init(
         "hero_store_last_commit_seconds", "gauge", "How long the last transaction took, with its fsync.",

@@ -49,8 +49,8 @@ extension JSON {
       if output.stdoutDropped > 0 { add("stdout_dropped", .int(Int64(output.stdoutDropped))) }
       if output.stderrDropped > 0 { add("stderr_dropped", .int(Int64(output.stderrDropped))) }
       // These count the bytes at the end of each stream that were kept after the dropped ones.
-      if output.stdoutEnd > 0 { add("stdout_end", .int(Int64(output.stdoutEnd))) }
-      if output.stderrEnd > 0 { add("stderr_end", .int(Int64(output.stderrEnd))) }
+      if output.stdoutTailBytes > 0 { add("stdout_end", .int(Int64(output.stdoutTailBytes))) }
+      if output.stderrTailBytes > 0 { add("stderr_end", .int(Int64(output.stderrTailBytes))) }
     }
     return .object(JSONObject(members: members))
   }
@@ -98,7 +98,8 @@ extension ExportedJob {
       output = JobOutput(
         stdout: stdout, stderr: stderr, stdoutDropped: try count("stdout_dropped"),
         stderrDropped: try count("stderr_dropped"),
-        stdoutEnd: min(try count("stdout_end"), stdout.count), stderrEnd: min(try count("stderr_end"), stderr.count))
+        stdoutTailBytes: min(try count("stdout_end"), stdout.count),
+        stderrTailBytes: min(try count("stderr_end"), stderr.count))
     }
     self.init(record: record, output: output)
   }

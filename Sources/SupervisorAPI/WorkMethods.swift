@@ -111,8 +111,8 @@ extension Params {
     output.stdoutDropped = Int(try int("stdout_dropped", in: 0...(1 << 40), default: 0))
     output.stderrDropped = Int(try int("stderr_dropped", in: 0...(1 << 40), default: 0))
     // The bytes in this piece follow the dropped ones.
-    if output.stdoutDropped > 0 { output.stdoutEnd = output.stdout.count }
-    if output.stderrDropped > 0 { output.stderrEnd = output.stderr.count }
+    if output.stdoutDropped > 0 { output.stdoutTailBytes = output.stdout.count }
+    if output.stderrDropped > 0 { output.stderrTailBytes = output.stderr.count }
     return OutputPiece(number: Int(try int("number", in: 0...Int64(Int32.max), default: 0)), output: output)
   }
 

@@ -46,7 +46,7 @@ struct ExportBytesTests {
       .job(ExportedJob(record: success, output: JobOutput(stdout: Array("out".utf8)))),
       #"{"job":{\#(Self.job),"status":"completed","attempt":2,\#(Self.dates),\#(Self.ended),"success":"out"}}"#)
     let failure = job(.failed, startedAt: started, completedAt: completed, result: .error("late"))
-    let output = JobOutput(stdout: [0, 255], stderr: [10], stdoutDropped: 1, stderrDropped: 2, stdoutEnd: 1)
+    let output = JobOutput(stdout: [0, 255], stderr: [10], stdoutDropped: 1, stderrDropped: 2, stdoutTailBytes: 1)
     try isWritten(
       .job(ExportedJob(record: failure, output: output)),
       #"{"job":{\#(Self.job),"status":"failed","attempt":2,\#(Self.dates),\#(Self.ended),"error":"late","#

@@ -11,13 +11,13 @@ extension StoreCheck {
       func keep(_ number: Int, _ output: JobOutput) async throws {
         try await under.store.keep([OutputPiece(number: number, output: output)], of: id, attempt: 1)
       }
-      let end = JobOutput(stdout: [9], stdoutDropped: 70, stderrDropped: 0, stdoutEnd: 1)
+      let end = JobOutput(stdout: [9], stdoutDropped: 70, stderrDropped: 0, stdoutTailBytes: 1)
       try await keep(7, JobOutput(stdout: [1, 2, 3], stderr: [5]))
       try await keep(0, JobOutput(stdout: [0, 0xFF], stderr: [4]))
       try await keep(7, end)
       // It is of another attempt, or of no job.
       try await under.store.keep([OutputPiece(number: 1, output: end)], of: JobID(trusted: "other"), attempt: 1)
-      let kept = JobOutput(stdout: [0, 0xFF, 9], stderr: [4], stdoutDropped: 70, stdoutEnd: 1)
+      let kept = JobOutput(stdout: [0, 0xFF, 9], stderr: [4], stdoutDropped: 70, stdoutTailBytes: 1)
       #expect(try await under.store.output(id) == kept)
       #expect(try await under.store.output(id, attempt: 2) == JobOutput())
       let store = try await under.reopen()
@@ -30,7 +30,7 @@ extension StoreCheck {
       let (store, id) = (under.store, JobID(trusted: "job"))
       try await store.make(.sample("job"), .running)
       try await store.keep([OutputPiece(number: 0, output: JobOutput(stdout: [65]))], of: id, attempt: 1)
-      var whole = JobOutput(stdout: [65, 66], stderr: [67], stderrDropped: 1 << 40, stderrEnd: 1)
+      var whole = JobOutput(stdout: [65, 66], stderr: [67], stderrDropped: 1 << 40, stderrTailBytes: 1)
       whole.replacesPieces = true
       _ = try await store.transition(id, .finish(.completed, .success("AB"), whole, at: .at(5)))
       whole.replacesPieces = false

@@ -15,9 +15,9 @@ struct BacklogTests {
   }
   private func id(_ position: Int64) -> JobID { JobID(trusted: "job-\(position)") }
 
-  private func backlog(concurrency: Int = 1, isOpen: Bool = true, isRead: Bool = true) -> Backlog {
+  private func backlog(concurrency: Int = 1, isOpen: Bool = true, isLoaded: Bool = true) -> Backlog {
     var backlog = Backlog()
-    backlog.add(r, concurrency: concurrency, executors: nil, isOpen: isOpen, isRead: isRead)
+    backlog.add(r, concurrency: concurrency, executors: nil, isOpen: isOpen, isLoaded: isLoaded)
     return backlog
   }
 
@@ -98,7 +98,7 @@ struct BacklogTests {
   @Test func `the highest priority goes first, and one start in so many to whoever waits longest`() {
     for (aging, order) in [(0, [5, 6, 7, 8, 3, 4, 1, 2]), (2, [5, 1, 6, 2, 7, 3, 8, 4])] as [(Int, [Int64])] {
       var backlog = Backlog(aging: aging)
-      backlog.add(r, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+      backlog.add(r, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
       for (position, priority) in [(1, -5), (2, -5), (3, 0), (4, 0), (5, 9), (6, 9), (7, 9), (8, 9)] {
         backlog.insert(ticket(Int64(position), priority: priority))
       }
@@ -241,12 +241,12 @@ struct BacklogTests {
   @Test("a runner takes only what it may execute, and of that the first")
   func executors() {
     var backlog = Backlog()
-    backlog.add(r, concurrency: 9, executors: [python], isOpen: true, isRead: true)
+    backlog.add(r, concurrency: 9, executors: [python], isOpen: true, isLoaded: true)
     backlog.insert(ticket(1))
     backlog.insert(ticket(2, executor: python))
     #expect(backlog.next() == Backlog.Start(ticket: ticket(2, executor: python), runner: r))
     #expect(backlog.next() == nil)
-    backlog.add(s, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(s, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     #expect(backlog.next() == Backlog.Start(ticket: ticket(1), runner: s))
   }
 
@@ -273,14 +273,14 @@ struct BacklogTests {
   @Test(
     "a job that runs elsewhere takes a slot until the store says that it runs no more, and goes first when it waits")
   func elsewhere() {
-    var backlog = backlog(isRead: false)
+    var backlog = backlog(isLoaded: false)
     backlog.insert(ticket(2))
     #expect(backlog.next() == nil, "nothing starts before the store was read")
-    #expect(backlog.unread == [r])
+    #expect(backlog.unloadedRunners == [r])
     var reading = backlog.beginReading()
     backlog.apply(Backlog.Snapshot(waiting: [ticket(2)], running: [(id(1), r)]), of: [r], since: reading)
     #expect(backlog.next() == nil)
-    #expect(backlog.unread == [] && backlog.elsewhere == [r: [id(1)]])
+    #expect(backlog.unloadedRunners == [] && backlog.elsewhere == [r: [id(1)]])
     #expect(!backlog.isFree(for: r))
     // Queued again: inserted first, then the slot is free.
     reading = backlog.beginReading()
@@ -291,7 +291,7 @@ struct BacklogTests {
 
   @Test("a long backlog is read beside jobs that came meanwhile, each job once, in order, and in one pass")
   func longBacklog() {
-    var backlog = backlog(isRead: false)
+    var backlog = backlog(isLoaded: false)
     let reading = backlog.beginReading()
     let all = Int64(0)..<20_000
     for position in all where position > 15_000 || position.isMultiple(of: 7) { backlog.insert(ticket(position)) }
@@ -345,7 +345,7 @@ struct BacklogTests {
   @Test("runners of one queue: what runs elsewhere takes a slot of the queue, whichever runner executes it")
   func sharedQueue() {
     var backlog = backlog()
-    backlog.add(s, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(s, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let reading = backlog.beginReading()
     // Both were for one runner; the other one executed one of them.
     backlog.apply(
@@ -362,7 +362,7 @@ struct BacklogTests {
     #expect(backlog.next()?.runner == s)
     // An unread runner holds up its whole queue: what waits for it may have been queued before.
     backlog.drop(id(3))
-    backlog.add(RunnerName(trusted: "t"), concurrency: 1, executors: nil, isOpen: true, isRead: false)
+    backlog.add(RunnerName(trusted: "t"), concurrency: 1, executors: nil, isOpen: true, isLoaded: false)
     backlog.insert(ticket(4))
     #expect(backlog.next() == nil)
   }
@@ -374,7 +374,7 @@ struct BacklogTests {
     backlog.insert(ticket(2))
     #expect(backlog.next()?.ticket == ticket(1))
     backlog.remove(r)
-    backlog.add(r, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(r, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     #expect(backlog.next() == nil)
     backlog.drop(id(1))
     #expect(backlog.next()?.ticket == ticket(2))

@@ -107,7 +107,7 @@ private struct WindowModel {
     }
     for runner in runners {
       backlog.add(
-        runner, concurrency: Int.random(in: 1...2, using: &random), executors: nil, isOpen: true, isRead: false)
+        runner, concurrency: Int.random(in: 1...2, using: &random), executors: nil, isOpen: true, isLoaded: false)
       backlog.restart(runner)
     }
   }
@@ -232,7 +232,7 @@ private struct WindowModel {
   mutating func read() {
     if let answer {
       backlog.takePages(answer, at: now)
-      for runner in runners where !backlog.awaitsFirstPage(runner) { backlog.setRead(runner) }
+      for runner in runners where !backlog.awaitsFirstPage(runner) { backlog.markLoaded(runner) }
       (self.asked, self.answer) = (nil, nil)
     } else if let asked {
       if Int.random(in: 0..<10, using: &random) == 0 {
@@ -313,7 +313,7 @@ struct BacklogWindowTests {
 
   @Test func `jobs without a priority have their turn beside urgent ones, also those in the store`() {
     var backlog = Backlog(aging: 5, window: 10)
-    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     var waiting = plain(200)
     for ticket in waiting { backlog.insert(ticket) }
     var options = JobOptions()
@@ -341,7 +341,7 @@ struct BacklogWindowTests {
 
   @Test func `twenty thousand jobs take the memory of two thousand`() {
     var backlog = Backlog(window: 1000)
-    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let tickets = plain(20_000)
     for ticket in tickets { backlog.insert(ticket) }
     #expect(backlog.count < 2100 && !backlog.isWhole && !backlog.wantsMore && !backlog.isFree(for: runner))
@@ -369,7 +369,7 @@ struct BacklogWindowTests {
 
   @Test func `an eviction does not strand the jobs that a key holds back`() throws {
     var backlog = Backlog(window: 4)
-    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isRead: true)
+    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
     let keyed = (100...102).map { ticket($0, key: "k") }
     for ticket in keyed { backlog.insert(ticket) }
     #expect(backlog.next(at: .now)?.ticket == keyed[0] && backlog.next(at: .now) == nil)
@@ -389,7 +389,7 @@ struct BacklogWindowTests {
 
   @Test func `during a transfer, the jobs that may not start yet stay in the store`() {
     var backlog = Backlog(window: 10)
-    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let transfer = Backlog.Transfer(runner: runner, giver: NodeName(trusted: "n"))
     backlog.begin(transfer)
     var waiting = (1000..<1500).map { ticket($0, priority: 5) } + plain(100)
@@ -431,7 +431,7 @@ struct BacklogWindowTests {
       return ticket
     }
     var backlog = Backlog(aging: 20, window: size)
-    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isRead: true)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     var (most, read) = (0, 0)
     for ticket in tickets {
       backlog.insert(ticket)

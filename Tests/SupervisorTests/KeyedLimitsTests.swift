@@ -32,7 +32,7 @@ struct KeyedLimitsTests {
     for executor in Self.executors {
       backlog.add(
         RunnerName(trusted: executor.rawValue), concurrency: Self.slots, executors: [executor], isOpen: true,
-        isRead: true)
+        isLoaded: true)
     }
     var (waiting, running): ([Backlog.Ticket], [Backlog.Ticket]) = ([], [])
     func key(_ ticket: Backlog.Ticket) -> ExactText? { ticket.timing.value?.limit?.key }

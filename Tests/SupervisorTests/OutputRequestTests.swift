@@ -23,7 +23,7 @@ import Testing
   }
 
   @Test func `offsets leap over what was dropped, between the beginning and the end or behind all`() {
-    let output = JobOutput(stdout: Array("beginend".utf8), stdoutDropped: 100, stdoutEnd: 3)
+    let output = JobOutput(stdout: Array("beginend".utf8), stdoutDropped: 100, stdoutTailBytes: 3)
     func read(_ offset: Int, _ output: JobOutput, isFinal: Bool = true) -> OutputPart.Stream {
       OutputRequest(stdout: offset, limit: 100).part(of: output, attempt: 1, isFinal: isFinal).stdout
     }

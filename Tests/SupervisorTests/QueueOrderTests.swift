@@ -288,7 +288,7 @@ private struct QueueModel {
       let head = rows.indices.filter { rows[$0].status == .queued }.min { rows[$0].position < rows[$1].position }
       let isLost = rows.contains { $0.status == .running && !leases.contains($0.session!) }
       let elsewhere = runner.backlog.elsewhere.values.flatMap { $0.map { self.number($0) } }
-      if !runner.backlog.unread.isEmpty || elsewhere.contains(where: { rows[$0].status != .running }) || isLost
+      if !runner.backlog.unloadedRunners.isEmpty || elsewhere.contains(where: { rows[$0].status != .running }) || isLost
         || head.map({ !runner.backlog.knows(JobID(trusted: "\($0)")) }) == true
       {
         runners[number]!.isToBeRead = true
@@ -309,7 +309,7 @@ private struct QueueModel {
   private mutating func host(_ session: Int) {
     lastRunner += 1
     var backlog = Backlog()
-    backlog.add(name, concurrency: concurrency, executors: nil, isOpen: true, isRead: false)
+    backlog.add(name, concurrency: concurrency, executors: nil, isOpen: true, isLoaded: false)
     runners[lastRunner] = Runner(backlog: backlog, session: session)
   }
 

@@ -4,7 +4,7 @@ import Testing
 
 struct RunnerSlotsTests {
   @Test func `jobs that run elsewhere occupy slots, and a paused runner takes no jobs`() {
-    var slots = RunnerSlots(concurrency: 5, isOpen: true, isRead: true)
+    var slots = RunnerSlots(concurrency: 5, isOpen: true, isLoaded: true)
     (slots.executing, slots.elsewhere, slots.isPaused) = (2, [JobID(trusted: "j")], true)
     #expect(slots.free == 2)
     #expect(!slots.takesJobs)

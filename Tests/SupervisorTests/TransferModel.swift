@@ -386,7 +386,7 @@ struct TransferModel {
   private mutating func host(_ node: Int) {
     nodes[node].isOpen = true
     nodes[node].backlog = Backlog()
-    nodes[node].backlog.add(runner, concurrency: concurrency, executors: nil, isOpen: true, isRead: true)
+    nodes[node].backlog.add(runner, concurrency: concurrency, executors: nil, isOpen: true, isLoaded: true)
     for job in nodes[node].former where fault != .startsBesideFormer {
       nodes[node].backlog.occupy(id(job), of: runner)
     }

@@ -186,7 +186,8 @@ actor JobProcess {
   var output: JobOutput {
     var output = JobOutput(
       stdout: stdout.bytes, stderr: stderr.bytes, stdoutDropped: stdout.dropped, stderrDropped: stderr.dropped,
-      stdoutEnd: stdout.dropped > 0 ? stdout.end.count : 0, stderrEnd: stderr.dropped > 0 ? stderr.end.count : 0)
+      stdoutTailBytes: stdout.dropped > 0 ? stdout.end.count : 0,
+      stderrTailBytes: stderr.dropped > 0 ? stderr.end.count : 0)
     output.replacesPieces = hasPieces
     return output
   }

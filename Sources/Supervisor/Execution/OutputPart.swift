@@ -73,8 +73,8 @@ extension OutputRequest {
     }
     return OutputPart(
       attempt: attempt, isFinal: isFinal,
-      stdout: stream(output.stdout, output.stdoutDropped, end: output.stdoutEnd, from: stdout),
-      stderr: stream(output.stderr, output.stderrDropped, end: output.stderrEnd, from: stderr))
+      stdout: stream(output.stdout, output.stdoutDropped, end: output.stdoutTailBytes, from: stdout),
+      stderr: stream(output.stderr, output.stderrDropped, end: output.stderrTailBytes, from: stderr))
   }
 
   /// Returns the index at which the last `count` lines begin.

@@ -22,8 +22,8 @@ struct OutputSpool {
     }
     let end = JobOutput(
       stdout: Array(output.end), stderr: Array(errors.end), stdoutDropped: output.dropped,
-      stderrDropped: errors.dropped, stdoutEnd: output.dropped > 0 ? output.end.count : 0,
-      stderrEnd: errors.dropped > 0 ? errors.end.count : 0)
+      stderrDropped: errors.dropped, stdoutTailBytes: output.dropped > 0 ? output.end.count : 0,
+      stderrTailBytes: errors.dropped > 0 ? errors.end.count : 0)
     if !end.isEmpty { pieces.append(OutputPiece(number: Self.tailPieceNumber, output: end)) }
     return pieces
   }

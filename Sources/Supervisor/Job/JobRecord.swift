@@ -57,23 +57,24 @@ public struct JobOutput: Hashable, Sendable {
   /// The number of bytes omitted from `stderr`.
   public var stderrDropped: Int
   /// How many trailing bytes of `stdout` follow the omitted part.
-  public var stdoutEnd: Int
+  public var stdoutTailBytes: Int
   /// How many trailing bytes of `stderr` follow the omitted part.
-  public var stderrEnd: Int
+  public var stderrTailBytes: Int
   /// Whether the store may hold `OutputPiece`s that this output supersedes.
   public var replacesPieces = false
 
   /// Creates an output, by default empty and untruncated.
   public init(
-    stdout: [UInt8] = [], stderr: [UInt8] = [], stdoutDropped: Int = 0, stderrDropped: Int = 0, stdoutEnd: Int = 0,
-    stderrEnd: Int = 0
+    stdout: [UInt8] = [], stderr: [UInt8] = [], stdoutDropped: Int = 0, stderrDropped: Int = 0,
+    stdoutTailBytes: Int = 0,
+    stderrTailBytes: Int = 0
   ) {
     self.stdout = stdout
     self.stderr = stderr
     self.stdoutDropped = stdoutDropped
     self.stderrDropped = stderrDropped
-    self.stdoutEnd = stdoutEnd
-    self.stderrEnd = stderrEnd
+    self.stdoutTailBytes = stdoutTailBytes
+    self.stderrTailBytes = stderrTailBytes
   }
 
   var isEmpty: Bool { stdout.isEmpty && stderr.isEmpty && stdoutDropped == 0 && stderrDropped == 0 }

@@ -126,17 +126,17 @@ actor LocalNode {
   /// Hosts a runner.
   /// - Parameters:
   ///   - isOpen: whether it takes jobs at once, unless it is stopped.
-  ///   - isRead: whether its backlog is loaded; if not, its queue starts no job yet.
+  ///   - isLoaded: whether its backlog is loaded; if not, its queue starts no job yet.
   @discardableResult
   func add(
-    _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isRead: Bool = true
+    _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isLoaded: Bool = true
   ) async -> Runner {
     let queue = queues[settings.queue] ?? JobQueue(name: settings.queue, context: context)
     queues[settings.queue] = queue
     let runner = Runner(
       effective(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
     runners[settings.name] = runner
-    await queue.add(runner, isOpen: isOpen && !isStopped, isRead: isRead)
+    await queue.add(runner, isOpen: isOpen && !isStopped, isLoaded: isLoaded)
     return runner
   }
 

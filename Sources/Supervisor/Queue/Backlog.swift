@@ -64,7 +64,7 @@ struct Backlog: Sendable {
   var isWhole: Bool { window.isComplete }
   var runners: [RunnerName] { slots.keys.sorted() }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
-  var unread: [RunnerName] { slots.filter { !$0.value.isRead }.keys.sorted() }
+  var unloadedRunners: [RunnerName] { slots.filter { !$0.value.isLoaded }.keys.sorted() }
   /// Jobs that run elsewhere, by runner.
   var elsewhere: [RunnerName: Set<JobID>] { slots.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
@@ -96,7 +96,7 @@ struct Backlog: Sendable {
     guard starts != .none else { return false }
     var free = 0
     for slots in slots.values {
-      guard slots.isRead else { return false }
+      guard slots.isLoaded else { return false }
       free += (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.count
     }
     return free > 0
@@ -104,8 +104,9 @@ struct Backlog: Sendable {
 
   // MARK: Runners
 
-  mutating func add(_ runner: RunnerName, concurrency: Int, executors: Set<ExecutorName>?, isOpen: Bool, isRead: Bool) {
-    var new = RunnerSlots(concurrency: concurrency, executors: executors, isOpen: isOpen, isRead: isRead)
+  mutating func add(_ runner: RunnerName, concurrency: Int, executors: Set<ExecutorName>?, isOpen: Bool, isLoaded: Bool)
+  {
+    var new = RunnerSlots(concurrency: concurrency, executors: executors, isOpen: isOpen, isLoaded: isLoaded)
     // Jobs that a re-added runner is still executing keep their slots.
     new.executing = held.values.count { $0.runner == runner && $0.hasSlot }
     slots[runner] = new
@@ -140,7 +141,7 @@ struct Backlog: Sendable {
   }
 
   /// Marks a runner's backlog as loaded.
-  mutating func setRead(_ runner: RunnerName) { slots[runner]?.isRead = true }
+  mutating func markLoaded(_ runner: RunnerName) { slots[runner]?.isLoaded = true }
 
   // MARK: Remote workers
 
@@ -449,7 +450,7 @@ struct Backlog: Sendable {
       for id in elsewhere { withdraw(id) }
       slots[runner]!.elsewhere = elsewhere
       slots[runner]!.lastReading = reading
-      slots[runner]!.isRead = true
+      slots[runner]!.isLoaded = true
     }
   }
 }

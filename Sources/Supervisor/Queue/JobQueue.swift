@@ -82,7 +82,7 @@ public actor JobQueue {
 
   var runnerNames: [RunnerName] { backlog.runners }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
-  var unread: [RunnerName] { backlog.unread }
+  var unloadedRunners: [RunnerName] { backlog.unloadedRunners }
   /// Jobs that run elsewhere and take slots here.
   var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
 
@@ -182,14 +182,14 @@ public actor JobQueue {
 
   // MARK: Runners
 
-  /// - Parameter isRead: whether the runner's backlog is loaded; if not, no job starts before `apply` or `setRead`.
-  func add(_ runner: any QueueConsumer, isOpen: Bool, isRead: Bool = true) {
+  /// - Parameter isLoaded: whether its backlog is loaded; if not, no job starts before `apply` or `markLoaded`.
+  func add(_ runner: any QueueConsumer, isOpen: Bool, isLoaded: Bool = true) {
     let settings = runner.settings
     runners[runner.name] = runner
     generation = max(generation, runner.epoch)
     backlog.add(
       runner.name, concurrency: settings.concurrency, executors: runner.allowedExecutors, isOpen: isOpen,
-      isRead: isRead)
+      isLoaded: isLoaded)
     adjust(runner)
   }
 
@@ -230,8 +230,8 @@ public actor JobQueue {
   }
 
   /// Marks a runner's backlog as loaded.
-  func setRead(_ runner: RunnerName) {
-    backlog.setRead(runner)
+  func markLoaded(_ runner: RunnerName) {
+    backlog.markLoaded(runner)
     pump()
   }
 

@@ -12,7 +12,7 @@ struct RunnerSlots {
   /// Whether it takes jobs.
   var takesJobs: Bool { isOpen && !isPaused }
   /// Whether the runner's backlog has been loaded from the store.
-  var isRead: Bool
+  var isLoaded: Bool
   /// The slots in use by jobs that it holds, including those leased to remote workers.
   var executing = 0
   /// Its jobs that run elsewhere.

@@ -12,7 +12,8 @@ extension Runner {
   /// Leases jobs to a worker and records them as started. Returns an empty array on timeout.
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     guard settings.workers.includesRemote else {
-      throw .runnerState(name, state, "it leases no jobs to remote workers; change its setting \"workers\" to allow that")
+      throw .runnerState(
+        name, state, "it leases no jobs to remote workers; change its setting \"workers\" to allow that")
     }
     guard let tickets = await queue.fetch(request) else { throw .runnerNotFound(name) }
     let leased = await tickets.concurrentMap(on: context.loop) { await self.lease($0, to: request.worker) }

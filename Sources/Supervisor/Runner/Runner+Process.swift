@@ -22,7 +22,7 @@ extension Runner {
       group = made.group
       // Do not suspend between these checks and the spawn. `isQuiescent` counts a stopped job without a process as not
       // running, so such a job must never get a process.
-      if isPastKillDeadline { handBack(id, "the lease of its node is over") }
+      if isPastKillDeadline { markForRequeue(id, "the lease of its node is over") }
       if let reason = running[id]?.stopReason {
         await end(record, .stopped(reason), of: nil)
         return await workspace.remove(group)

@@ -266,7 +266,7 @@ public actor Runner: QueueConsumer {
   }
 
   /// Marks a job that has no process yet as stopped, so that `end` queues it again in the store instead of failing it.
-  func handBack(_ id: JobID, _ reason: String) {
+  func markForRequeue(_ id: JobID, _ reason: String) {
     running[id]?.requeuesOnStop = true
     running[id]?.stopReason = reason
   }

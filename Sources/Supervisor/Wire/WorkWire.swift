@@ -36,12 +36,14 @@ extension OutputPiece: WireValue {
     writer.add(number)
     writer.add(WireBytes(output.stdout))
     writer.add(WireBytes(output.stderr))
-    for count in [output.stdoutDropped, output.stderrDropped, output.stdoutEnd, output.stderrEnd] { writer.add(count) }
+    for count in [output.stdoutDropped, output.stderrDropped, output.stdoutTailBytes, output.stderrTailBytes] {
+      writer.add(count)
+    }
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let number: Int = try reader.value()
     let (stdout, stderr): (WireBytes, WireBytes) = (try reader.value(), try reader.value())
-    // In order: `stdoutDropped`, `stderrDropped`, `stdoutEnd`, `stderrEnd`.
+    // In order: `stdoutDropped`, `stderrDropped`, `stdoutTailBytes`, `stderrTailBytes`.
     var counts: [Int] = []
     for _ in 0..<4 { counts.append(try reader.value()) }
     guard number >= 0, counts.allSatisfy({ $0 >= 0 }), counts[2] <= stdout.bytes.count, counts[3] <= stderr.bytes.count
@@ -50,7 +52,7 @@ extension OutputPiece: WireValue {
       number: number,
       output: JobOutput(
         stdout: stdout.bytes, stderr: stderr.bytes, stdoutDropped: counts[0], stderrDropped: counts[1],
-        stdoutEnd: counts[2], stderrEnd: counts[3]))
+        stdoutTailBytes: counts[2], stderrTailBytes: counts[3]))
   }
 }
 

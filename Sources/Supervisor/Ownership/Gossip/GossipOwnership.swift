@@ -94,10 +94,10 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
       let earlier = returned[entry.name]
       let runner = await local.add(
         local.settings(for: entry.name, queue: entry.queue), isStopped: entry.isStopped, epoch: entry.epoch,
-        isRead: earlier == nil && former == nil)
+        isLoaded: earlier == nil && former == nil)
       if let former {
         await receiver.beginPull(runner, from: former)
-        if earlier == nil { await runner.queue.setRead(runner.name) }
+        if earlier == nil { await runner.queue.markLoaded(runner.name) }
       }
       if let earlier { await receiver.reloadReturned(runner, from: earlier.runner) }
     }

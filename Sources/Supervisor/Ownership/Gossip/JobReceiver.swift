@@ -293,7 +293,7 @@ actor JobReceiver: NodeActor {
       await runner.queue.read(runner.name)
       // The runner may have left again and returned as a new instance.
       guard await self.local.runners[runner.name] === runner else { return }
-      await runner.queue.setRead(runner.name)
+      await runner.queue.markLoaded(runner.name)
       _ = await running.concurrentMap { instance, jobs in
         await instance.idle()
         // Jobs that the old instance requeued meanwhile go first.

@@ -127,7 +127,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       released[entry.name] = nil
       newlyHosted.append(entry.name)
       let settings = local.settings(for: entry.name, queue: entry.queue)
-      await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isRead: false)
+      await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isLoaded: false)
     }
     await backlogs.reload(newlyHosted)
     if owned.count < entries.count { try await learnOwners() }

@@ -35,7 +35,7 @@ actor SharedBacklogs: NodeActor {
     var names = Set(check.lost)
     var elsewhere: [RunnerName: Set<JobID>] = [:]
     for queue in await local.queues.values {
-      names.formUnion(await queue.unread)
+      names.formUnion(await queue.unloadedRunners)
       elsewhere.merge(await queue.elsewhere) { $1 }
     }
     if !elsewhere.isEmpty, let stored = try? await shared.backlog(of: Array(elsewhere.keys), limit: 1) {
@@ -115,7 +115,7 @@ actor SharedBacklogs: NodeActor {
   }
 
   private func isAnyUnloaded(_ queues: [JobQueue]) async -> Bool {
-    for queue in queues where await !queue.unread.isEmpty { return true }
+    for queue in queues where await !queue.unloadedRunners.isEmpty { return true }
     return false
   }
 
