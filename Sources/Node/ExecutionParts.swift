@@ -89,7 +89,7 @@ package struct ExecutionParts: Sendable {
           hints: [
             geteuid() == 0
               ? "root needs CAP_SYS_ADMIN, CAP_NET_ADMIN, CAP_SETPCAP and Linux 5.12; docs/operations.md has the lines for systemd"
-              : "a node that is not root needs Linux 5.12 and user namespaces (user.max_user_namespaces, RestrictNamespaces=no) and a whole /proc"
+              : "a node that is not root needs Linux 5.12, user namespaces (user.max_user_namespaces, RestrictNamespaces=no) and a /proc without masked paths (ProtectKernelTunables=no, ProtectKernelLogs=no)"
           ])
       }
       logger.info(

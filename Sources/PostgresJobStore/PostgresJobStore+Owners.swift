@@ -164,9 +164,10 @@ extension PostgresJobStore {
     // Requeue the jobs that the policy and the attempt limit allow; fail the rest.
     let attempts = Parameter.ints(runners.map { $0.onNodeLoss == .requeue ? Int64($0.maxAttempts) : 0 })
     let maxima = Parameter.ints(runners.map { Int64($0.maxAttempts) })
+    // Each write to a job stores a random token in the column `step`, which identifies that write.
     let token = Parameter.int(.random(in: .min ... .max))
     let ids = Parameter.texts(abandoned.map(\.id.rawValue))
-    // The tokens of the steps that started the abandoned attempts.
+    // The tokens written when the abandoned attempts started. A job that has changed since then no longer matches.
     let starts = Parameter.ints(abandoned.map(\.start))
     // A job of one of this process's runners that is marked as running, and not by a remote worker (`lease`). Either
     // the process that started it has no lease any more, or this process started it and has abandoned that attempt.
@@ -192,7 +193,7 @@ extension PostgresJobStore {
     let history = """
       \(SQL.historySoFar) || replace(\(SQL.dated("$7", SQL.now)), E'\\x02', CAST(j.attempt AS TEXT))
       """
-    // The columns that `SQL.logEvents` reads from the CTE `told`; `events` is the history's last line.
+    // The columns that `SQL.logEvents` reads from the CTE `changed`; `events` is the history's last line.
     let logged = """
       j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from '[^\\n]*\\n$') AS events,
         j.options
@@ -202,26 +203,26 @@ extension PostgresJobStore {
       Statement(
         name: "requeue lost",
         sql: """
-          WITH told AS (
+          WITH changed AS (
             UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
               session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history)
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, attempts)
-            WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt < \(maximum("x.attempts")) AND j.status IN (1, 2) AND \(isLost)
+            WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt < \(maximum("x.attempts")) AND \(isLost)
             RETURNING \(logged)
-          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
+          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM changed
           """, parameters: [.int(session), token, names, attempts, ids, starts, event(.requeued), node]),
       Statement(
         name: "fail lost",
         sql: """
-          WITH told AS (
+          WITH changed AS (
             UPDATE hero_jobs AS j SET status = 4, completed_at = \(SQL.now), pid = NULL, start_ticks = NULL,
               boot_id = NULL, session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history),
               result = convert_to('its node stopped while it ran (attempt ' || j.attempt || ' of ' || \(maximum("x.maximum"))
                 || ')',
                 'UTF8')
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, maximum)
-            WHERE j.runner = x.runner AND j.status IN (1, 2) AND \(isLost) RETURNING \(logged)
-          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM told
+            WHERE j.runner = x.runner AND \(isLost) RETURNING \(logged)
+          ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM changed
           """, parameters: [.int(session), token, names, maxima, ids, starts, event(.failed), node]),
     ]
     var isInDoubt = false

@@ -18,16 +18,16 @@ enum SQL {
     "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
   }
 
-  /// Returns an INSERT that adds one row to `hero_log` for each row of `told`.
+  /// Returns an INSERT that adds one row to `hero_log` for each row of `changed`.
   ///
-  /// The caller defines `told` as a CTE of the changed jobs, with the columns `id`, `runner`, `caller_id`, `at`,
+  /// The caller defines `changed` as a CTE of the changed jobs, with the columns `id`, `runner`, `caller_id`, `at`,
   /// `events` and `options`.
   /// - Parameter node: an SQL expression for the node's name.
   static func logEvents(by node: String) -> String {
     """
     INSERT INTO hero_log (node, seq, at, job, runner, caller_id, events, trace)
     SELECT \(node), nextval('hero_log_order'), at, id, runner, caller_id, events,
-      substring(options FROM 'trace=([-0-9a-f]+)') FROM told
+      substring(options FROM 'trace=([-0-9a-f]+)') FROM changed
     """
   }
 

@@ -317,15 +317,15 @@ struct StepStatements {
   }
 
   /// Deleting a waiting job does not require owning its runner: the owner notices when it tries to start the job.
-  /// `told` is the table of events that `SQL.logEvents` reads.
+  /// `changed` is the table of events that `SQL.logEvents` reads.
   private var deletion: Statement {
     Statement(
       name: "delete",
       sql: """
-        WITH told AS (
+        WITH changed AS (
           DELETE FROM hero_jobs WHERE id = ANY($1) AND status <> 2
           RETURNING id, runner, caller_id, \(SQL.now) AS at, \(SQL.dated("$3", SQL.now)) AS events, options
-        ), logged AS (\(SQL.logEvents(by: "$2"))) SELECT id FROM told
+        ), logged AS (\(SQL.logEvents(by: "$2"))) SELECT id FROM changed
         """,
       parameters: [
         Self.ids(deletions), .text(writer.node),
@@ -375,7 +375,7 @@ struct StepStatements {
     return Statement(
       name: "log",
       sql: """
-        WITH told AS (
+        WITH changed AS (
           SELECT j.id, j.runner, j.caller_id, j.updated_at AS at,
             CASE WHEN x.is_new THEN j.history ELSE substring(j.history from '[^\n]*\n$') END AS events, j.options
           FROM unnest($2::text[], $3::bigint[], $4::boolean[], $5::boolean[]) WITH ORDINALITY

@@ -4,8 +4,8 @@ import Glibc
 import Supervisor
 import Terminal
 
-/// Where the program starts. It parses the command line itself instead of leaving that to swift-argument-parser,
-/// so that the exit codes are ours (`ExitStatus`).
+/// The program's entry point. swift-argument-parser parses the command line, but this type runs the command and handles
+/// its errors, so that the exit codes are those of `ExitStatus`.
 @main
 enum EntryPoint {
   static func main() async {

@@ -32,7 +32,7 @@ private final class Consumer: QueueConsumer {
       let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
       await queue.add(consumer, isOpen: true)
       try await body(queue, consumer)
-      await queue.drain()
+      await queue.close()
     }
   }
 
@@ -46,7 +46,7 @@ private final class Consumer: QueueConsumer {
     }
   }
 
-  @Test func `a delayed job starts by itself, and draining clears the alarm of the next`() async throws {
+  @Test func `a delayed job starts by itself, and closing clears the alarm of the next`() async throws {
     try await withQueue { queue, consumer in
       let now = Timestamp.now.milliseconds
       await queue.enqueue(ticket(1, notBefore: Timestamp(milliseconds: now + 3_600_000)))
@@ -55,17 +55,17 @@ private final class Consumer: QueueConsumer {
     }
   }
 
-  @Test func `a queue on hold starts one trial, and reports when it is drained`() async throws {
+  @Test func `a queue on hold starts one trial, and reports when it is closed`() async throws {
     try await withQueue { queue, consumer in
-      let isDrained = Mutex(false)
-      #expect(await queue.hold { isDrained.withLock { $0 = true } })
+      let isClosed = Mutex(false)
+      #expect(await queue.hold { isClosed.withLock { $0 = true } })
       for position: Int64 in [1, 2] { await queue.enqueue(ticket(position)) }
       #expect(await queue.tryOne() == ticket(1).id)
       await queue.drop(ticket(1).id)
-      await queue.drain()
-      await queue.open()
+      await queue.close()
+      await queue.endHold()
       #expect(consumer.started == [1])
-      #expect(isDrained.withLock { $0 })
+      #expect(isClosed.withLock { $0 })
     }
   }
 }

@@ -17,7 +17,7 @@ struct RunnerTests {
       await queue.add(runner, isOpen: true)
       try await body(runner, store)
       await runner.idle()
-      await queue.drain()
+      await queue.close()
     }
   }
 

@@ -4,7 +4,7 @@ import Testing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct StartGateTests {
-  @Test func `a hold lasts until its queue has nothing to retry or is drained`() async throws {
+  @Test func `a hold lasts until its queue has nothing to retry or is closed`() async throws {
     try await withContext { context, _ in
       let (gate, queue) = (context.gate, JobQueue(name: QueueName(trusted: "q"), context: context))
       await gate.failed(queue, sampleJob().id, .store, "busy", pause: .milliseconds(1))
@@ -14,7 +14,7 @@ import Testing
       await gate.started(queue, sampleJob().id)
       #expect(await gate.reason(of: queue.name) == "full")
       #expect(await gate.statistics.refusals == ["store": 2])
-      await queue.drain()
+      await queue.close()
       #expect(await gate.summary == nil)
     }
   }

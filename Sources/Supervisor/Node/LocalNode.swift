@@ -156,7 +156,7 @@ actor LocalNode {
   func detachAll() async -> [Runner] {
     let detached = Array(runners.values)
     (runners, queues) = ([:], [:])
-    for runner in detached { await runner.queue.drain() }
+    for runner in detached { await runner.queue.close() }
     return detached
   }
 
@@ -217,7 +217,7 @@ actor LocalNode {
   /// Forgets a queue that has no runners and cancels its timers.
   private func dropIfUnused(_ queue: JobQueue) async {
     guard await queue.runnerNames.isEmpty else { return }
-    await queue.drain()
+    await queue.close()
     queues[queue.name] = nil
   }
 
@@ -278,7 +278,7 @@ actor LocalNode {
   /// Stops starting jobs and gives the running ones `time` to finish.
   func drain(for time: Duration) async {
     context.lifecycle.enter(.stopping)
-    for queue in queues.values { await queue.drain() }
+    for queue in queues.values { await queue.close() }
     _ = await context.held.runners.concurrentMap { await $0.drain(for: time) }
   }
 }

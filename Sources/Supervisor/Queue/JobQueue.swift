@@ -26,9 +26,9 @@ public actor JobQueue {
   private let dueAlarm: Alarm<Timestamp>
   /// Wakes the queue when a rate limit allows another start.
   private let rateAlarm: Alarm<ContinuousClock.Instant>
-  /// Called by `drain` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
-  private var onDrain: (@Sendable () -> Void)?
-  private var isDraining = false
+  /// Called by `close` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
+  private var onClose: (@Sendable () -> Void)?
+  private var isClosed = false
   /// Caches the creation time of the head job, so that its record is read only once.
   private var head: (id: JobID, createdAt: Timestamp)?
   /// The highest epoch of its runners so far (`QueuePosition`).
@@ -129,27 +129,27 @@ public actor JobQueue {
     pump()
   }
 
-  /// Starts no more jobs until `StartGate` calls `tryOne` or `open`.
-  /// - Returns: `false` if the queue is draining and will never start a job again.
-  func hold(onDrain: @escaping @Sendable () -> Void) -> Bool {
-    guard !isDraining else { return false }
+  /// Starts no more jobs until `StartGate` calls `tryOne` or `endHold`.
+  /// - Returns: `false` if the queue is closed and will never start a job again.
+  func hold(onClose: @escaping @Sendable () -> Void) -> Bool {
+    guard !isClosed else { return false }
     backlog.starts = .none
-    self.onDrain = onDrain
+    self.onClose = onClose
     return true
   }
 
   /// Starts at most one job as a probe while the queue is on hold.
   /// - Returns: the job that started, if any.
   func tryOne() -> JobID? {
-    guard !isDraining else { return nil }
+    guard !isClosed else { return nil }
     backlog.starts = .one
     defer { backlog.starts = .none }
     return pump()
   }
 
   /// Resumes starting jobs after a hold.
-  func open() {
-    guard !isDraining else { return }
+  func endHold() {
+    guard !isClosed else { return }
     backlog.starts = .all
     pump()
   }
@@ -165,7 +165,8 @@ public actor JobQueue {
   /// The most jobs that the store counts to find a job's place in the queue.
   static var maximumCounted: Int { 10_000 }
 
-  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. `maximumCounted` may mean more.
+  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. A result of
+  /// `maximumCounted` means at least that many.
   func count(before record: JobRecord) async -> Int? {
     if let count = backlog.count(before: record.job.id) { return count }
     guard !backlog.isWhole, let store else { return nil }
@@ -236,23 +237,23 @@ public actor JobQueue {
   }
 
   /// Permanently stops starting jobs.
-  func drain() {
-    isDraining = true
+  func close() {
+    isClosed = true
     backlog.starts = .none
     // A stopping node must leave no task waiting on the loop.
     dueAlarm.clear()
     rateAlarm.clear()
     pageReading?.cancel()
     dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
-    onDrain?()
-    onDrain = nil
+    onClose?()
+    onClose = nil
     for fetch in fetches.values { fetch.signal.signal() }
   }
 
   // MARK: Remote workers
 
   /// Waits for jobs that a remote worker can lease.
-  /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is draining.
+  /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is closed.
   func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     let signal = ChangeSignal(on: loop)
@@ -263,14 +264,14 @@ public actor JobQueue {
       Backlog.Fetcher(
         number: number, runner: request.runner, executors: request.executors, capacity: request.limit))
     pump()
-    while fetches[number]!.tickets.isEmpty, !isDraining, runners[request.runner] != nil, !Task.isCancelled {
+    while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
       let rest = ContinuousClock.now.duration(to: deadline)
       guard rest > .zero else { break }
       await signal.wait(after: signal.count, atMost: rest)
     }
     backlog.removeFetcher(number)
     let tickets = fetches.removeValue(forKey: number)!.tickets
-    return tickets.isEmpty && (isDraining || runners[request.runner] == nil) ? nil : tickets
+    return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : tickets
   }
 
   /// Whether a remote worker waits for jobs of this runner.
@@ -332,7 +333,7 @@ public actor JobQueue {
   func read(_ runner: RunnerName) async {
     guard store != nil else { return }
     backlog.restart(runner)
-    while backlog.awaitsFirstPage(runner), !isDraining, !Task.isCancelled {
+    while backlog.awaitsFirstPage(runner), !isClosed, !Task.isCancelled {
       readNextPageIfNeeded()
       await pageReading?.value
     }
@@ -349,7 +350,7 @@ public actor JobQueue {
 
   /// Reads more of the backlog, if little of it is left in memory.
   private func readNextPageIfNeeded() {
-    guard pageReading == nil, !isDraining, backlog.wantsMore, let store else { return }
+    guard pageReading == nil, !isClosed, backlog.wantsMore, let store else { return }
     let (queries, limit) = backlog.beginPages(at: store.time.now)
     pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit, in: store) }
   }
@@ -393,7 +394,7 @@ public actor JobQueue {
   /// - Returns: the last job started.
   @discardableResult
   private func pump() -> JobID? {
-    for ticket in backlog.takeDependent() where !isDraining {
+    for ticket in backlog.takeDependent() where !isClosed {
       let handler = eventHandler { $0.handle($1) }
       dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
     }
@@ -411,7 +412,7 @@ public actor JobQueue {
         runner.handle(.dequeued(start.ticket))
       }
     }
-    rateAlarm.set(to: isDraining ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
+    rateAlarm.set(to: isClosed ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
     readNextPageIfNeeded()
     return last
   }
@@ -422,7 +423,7 @@ public actor JobQueue {
   private static var longestSleep: Duration { .seconds(60) }
 
   private func handleDueJobs() {
-    guard !isDraining else { return }
+    guard !isClosed else { return }
     let now = context.store.time.now
     for ticket in backlog.elapsed(at: now) {
       dependencies.assumeIsolated { $0.forget(ticket.id) }

@@ -41,8 +41,8 @@ public actor StartGate {
     failedStartsByCause[cause.name, default: 0] += 1
     if let trial = trials[queue.name], trial != job { return }
     trials[queue.name] = nil
-    let onDrain = handler { $0.forget(queue) }
-    guard queue.assumeIsolated({ $0.hold(onDrain: onDrain) }) else { return }
+    let onClose = handler { $0.forget(queue) }
+    guard queue.assumeIsolated({ $0.hold(onClose: onClose) }) else { return }
     queues[queue.name] = queue
     carryOut(holds.failed(queue.name, cause, reason: reason, pause: pause, at: .now))
     log(cause, reason, queue.name, job)
@@ -107,7 +107,7 @@ public actor StartGate {
     while let directive = rest.popFirst() {
       switch directive {
       case .open(let name):
-        queues.removeValue(forKey: name)?.assumeIsolated { $0.open() }
+        queues.removeValue(forKey: name)?.assumeIsolated { $0.endHold() }
       case .tryOne(let name):
         trials[name] = queues[name].flatMap { queue in queue.assumeIsolated { $0.tryOne() } }
         // It may have nothing to start by now.
