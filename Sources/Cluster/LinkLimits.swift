@@ -18,8 +18,9 @@ struct LinkLimits: Sendable {
   /// The total size of unsent responses above which a slow peer's new calls are refused. A single response may still
   /// have the maximum message size.
   var answerBytes = Frame.maximumMessageBytes
-  /// The number of unsent bytes at which one more control frame, such as a pong or a refusal, ends the link. It bounds
-  /// the memory for a peer that keeps sending but does not read.
+  /// The limit on framed bytes that the socket has not accepted yet; at the limit, sending a control frame, such as a
+  /// pong or a refusal, ends the link. Messages that wait in the outbox do not count, so only a peer that provokes
+  /// control frames without reading them reaches it.
   var controlBytes = 16 << 20
 
   /// How long a peer that owes a response may be silent before it is pinged; also the timeout of that ping.

@@ -133,13 +133,15 @@ package struct PostgresConfiguration: Sendable {
   package var url: Secret
   /// Where `url` came from, with an absolute path, so that a rotated password can be read later.
   package var source: SecretReference
-  /// The store's options. The node sets their connection string, instance and retention when it opens the store.
+  /// The store's options. When the node opens the store, it fills in the connection string, the retention and
+  /// `instance`, the identity of its data directory.
   package var options: PostgresJobStore.Options
 }
 
 /// The section `jobs`.
 package struct JobsConfiguration: Sendable {
-  /// The settings for all jobs. The node or worker sets their instance and base environment when it starts.
+  /// The settings for all jobs. At startup, the node or worker fills in the base environment and `instance`, the ID
+  /// that marks its job processes so that orphans can be found.
   package var options: JobSettings
   /// How long a stopping node lets its running jobs run.
   package var shutdownGrace = Duration.seconds(30)

@@ -25,7 +25,7 @@ final class RetentionClock: Sendable {
     switch clock.withLock({ $0.advance(to: now) }) {
     case .jumped(let jump):
       logger.warning(
-        "the clock jumped, or this machine was off: retention ignores the jump and counts only verified elapsed time",
+        "the clock jumped, or this machine was off: retention does not count this interval toward the age of jobs",
         metadata: ["seconds": "\(jump.milliseconds / 1000)"])
     case .returned: logger.notice("the date is back where it was before its jump")
     case .confirmed: logger.notice("the date has been steady for a day since its jump, and is accepted as correct")

@@ -4,7 +4,7 @@ import HTTPServer
 /// Who may call, without a key, the methods that have no `secret` in the API contract, `openrpc.json`.
 ///
 /// Clients of the contract send no key to these methods, so an unconfigured node accepts local calls. Once any setting
-/// exposes the node to others, a key is required.
+/// suggests that untrusted callers may reach the API, a key is required.
 public enum OpenMethods: Hashable, Sendable {
   /// Open to anyone who can reach the node, by explicit configuration.
   case toAll
@@ -19,7 +19,8 @@ public enum OpenMethods: Hashable, Sendable {
     case automatic, always, never
   }
 
-  /// The settings that expose the node beyond the users of this machine. Any one of them is a reason to require a key.
+  /// Signs that untrusted callers may reach the API: a configured key, settings for remote access, or jobs that are
+  /// isolated from the node. Any one of them is a reason to require a key.
   public struct Openings: Sendable {
     /// The settings that hold a key, such as `auth.user_secrets`. The node's self-generated key does not count.
     public var keySettings: [String] = []
@@ -38,7 +39,7 @@ public enum OpenMethods: Hashable, Sendable {
     /// Executors whose jobs run in a sandbox. If it shares the node's network, their calls to the API look local.
     public var executorsWithSandbox: [String] = []
 
-    /// Describes a node that nothing exposes.
+    /// Describes a node with none of these signs.
     public init() {}
   }
 

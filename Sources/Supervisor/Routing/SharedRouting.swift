@@ -148,7 +148,7 @@ actor SharedRouting: NodeActor, JobRouting {
     } catch { throw .store(error) }
     guard case .existed(let present) = creation else {
       return context.logger.info(
-        "the store keeps a job for the owner of its runner, who cannot be reached",
+        "wrote a job directly to the store, because the owner of its runner is unreachable",
         metadata: ["job": "\(job.id)", "runner": "\(job.runner)", "owner": "\(claim.owner.rawValue)"])
     }
     if status == .queued, present.status == .created { try await enqueue(job.id) }

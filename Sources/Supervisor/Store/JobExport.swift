@@ -11,7 +11,7 @@ import ExactText
 public enum ExportPart: String, CaseIterable, Sendable {
   /// Created and never queued, oldest first.
   case created
-  /// Queued or running, in the order of the queues.
+  /// Queued or running, in the order of the queues. The raw value is an earlier name, which export checkpoints store.
   case queuedOrRunning = "in-line"
   /// Ended, oldest first.
   case ended
