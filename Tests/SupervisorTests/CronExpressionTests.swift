@@ -19,6 +19,12 @@ struct CronExpressionTests {
     }
   }
 
+  @Test func `a range of weekdays may end on Sunday`() throws {
+    // 1 January 1970 was a Thursday.
+    let (weekend, day) = (try CronExpression("0 0 * * sat-sun"), Int64(86_400))
+    #expect([0, 2 * day, 3 * day].map { weekend.next(after: $0) } == [2 * day, 3 * day, 9 * day])
+  }
+
   @Test func `an invalid expression is rejected with the name of its field`() {
     let wrong = [
       ("* * * *", "must have five fields"), ("61 * * * *", "minute: expected 0 to 59"),

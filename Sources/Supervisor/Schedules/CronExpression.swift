@@ -83,6 +83,8 @@ public struct CronExpression: Hashable, Sendable {
         low = try number(ends[0])
         high = ends.count == 2 ? try number(ends[1]) : rangeAndStep.count == 2 ? high : low
       }
+      // Sunday is 7 at the end of a range such as `sat-sun`.
+      if names == weekdayNames, high == 0, low > 0 { high = 7 }
       guard low <= high else { throw Invalid(reason: "has a range in its \(what) that ends before it begins") }
       values.formUnion(stride(from: low, through: high, by: step))
     }
