@@ -172,7 +172,7 @@ public actor ClusterNode {
   public var members: [Member] {
     get async { await gossip?.membership.members ?? [] }
   }
-  /// Lifeguard's local health score; 0 is healthy.
+  /// This node's estimate of its own slowness, the local health score of SWIM's Lifeguard extension; 0 is healthy.
   public var healthScore: Int {
     get async { await gossip?.membership.healthScore ?? 0 }
   }
@@ -277,7 +277,7 @@ public actor ClusterNode {
     if case .sameName(let other) = refusal, let reason = identity?.assumeIsolated({ $0.resolveConflict(with: other) }) {
       onEvent(.mustStop(reason))
     }
-    // The log field `others` counts the warnings suppressed since the last one.
+    // The log field `suppressed` counts the warnings suppressed since the last one.
     guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return }
     logger.warning(
       "a connection was refused",

@@ -32,7 +32,7 @@ struct Frame: Sendable {
     case overloaded = 1
     /// The receiver's handler threw an error.
     case failed = 2
-    /// The answer is larger than a message may be.
+    /// The answer is larger than `maximumMessageBytes`.
     case tooBig = 3
   }
 

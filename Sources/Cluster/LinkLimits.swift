@@ -30,7 +30,8 @@ struct LinkLimits: Sendable {
   var keepaliveInterval = Duration.seconds(15)
   /// How long a peer may read nothing before it is disconnected to free the data queued for it.
   var stallTimeout = Duration.seconds(10)
-  /// A timer that fires later than this means that this process was paused, which must not count against the peer.
+  /// How late a timer may fire. A longer delay means that this process was paused, for example by SIGSTOP or an
+  /// overloaded machine, and the peer must not be blamed for the silence during that time.
   var pauseTolerance = Duration.seconds(1)
   /// How long a member has to answer a ping before another process may take over its name. A joining node also waits
   /// this long for a link to a member that has its name.

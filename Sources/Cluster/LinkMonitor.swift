@@ -42,7 +42,7 @@ actor LinkMonitor {
   func dialFailed(_ peer: MemberName, _ reason: String) { dialFailures[peer] = reason }
 
   /// Updates and logs the connectivity faults.
-  /// - Returns: the current faults, if they are due to be published.
+  /// - Returns: the current faults if they are due to be published as `ClusterNode.Event.faults`; otherwise `nil`.
   func check() async -> [PathFault]? {
     let linked = Set(await node.links.usable.map(\.name))
     var views: [PathFaults.View] = []

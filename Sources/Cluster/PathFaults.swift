@@ -6,9 +6,9 @@ public struct PathFault: Hashable, Sendable {
   public enum Kind: UInt8, Sendable, CaseIterable {
     /// There is no peer link, so that neither can call the other.
     case noLink = 1
-    /// No packet of the peer arrives.
+    /// No UDP packet from the peer arrives.
     case noUDPFrom = 2
-    /// Packets of the peer arrive, and those to it are not answered.
+    /// UDP packets from the peer arrive, but those sent to it are not answered.
     case noUDPTo = 3
 
     /// The value of the `kind` label in metrics.
@@ -82,7 +82,7 @@ public struct PathFaults: Sendable {
     /// The new faults, or all current ones if the periodic reminder is due.
     var toLog: [PathFault] = []
     var ended: [PathFault] = []
-    /// Whether the current faults should be published.
+    /// Whether to publish the current faults, because one has begun or ended or the periodic reminder is due.
     var isDue = false
   }
 

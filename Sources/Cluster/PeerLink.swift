@@ -146,7 +146,7 @@ actor PeerLink {
   /// Begins to read; `rest` arrived with the handshake.
   func start(_ rest: [UInt8]) {
     guard !hasEnded else { return }
-    // The stream holds the link until it is closed.
+    // The read handler retains this link until the stream is closed.
     stream.startReading { event in
       self.assumeIsolated { link in
         switch event {

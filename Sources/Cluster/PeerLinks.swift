@@ -49,8 +49,11 @@ actor PeerLinks {
     self.onEvent = onEvent
   }
 
-  /// Replaces the keyring and ends links whose key was removed. The dialling end replaces a link whose key is no longer
-  /// the first, so that removing that key later fails no call.
+  /// Replaces the keyring and ends links whose key was removed.
+  ///
+  /// If this node dialled a link with a key that is still in the keyring but no longer its first, it dials a
+  /// replacement with the new first key. The old link then closes gracefully, so no call fails when the operator later
+  /// removes the old key.
   func use(_ keyring: Keyring) {
     self.keyring = keyring
     revalidate()
@@ -94,7 +97,8 @@ actor PeerLinks {
   /// Returns a usable link to the node at an address, connecting if necessary.
   /// - Parameters:
   ///   - name: the member that should be there; if there is a link to it already, that one is used.
-  ///   - deadline: how long the caller waits. Others may wait longer for the same connection.
+  ///   - deadline: when the caller stops waiting, in `MonotonicClock` time. The connection attempt goes on, since other
+  ///     callers may be waiting for it.
   func dial(
     _ address: MemberAddress, orUse name: MemberName? = nil, until deadline: Duration? = nil
   ) async -> Result<PeerLink, LinkRefusal> {
@@ -140,8 +144,8 @@ actor PeerLinks {
     link.assumeIsolated { $0.start(rest) }
   }
 
-  /// Resolves a name conflict between a linked member and a new process. Whatever the newcomer's hello says, it takes
-  /// over only if the member responds on none of its links.
+  /// Resolves a name conflict between a linked member and a new process. The newcomer takes over the name only if the
+  /// member answers a ping on none of its links; the newcomer's `Hello.Standing` plays no part.
   private func arbitrate(_ newcomer: PeerLink, against member: PeerLink) async {
     var pinged = [member]
     while true {

@@ -2,7 +2,7 @@ import EventLoop
 import Gossip
 import Logging
 
-/// The first byte of a message on the push-pull channel.
+/// The kind of a request on the push-pull channel: the byte that follows the `LinkChannel` byte.
 private enum Mode {
   /// A push-pull: the receiver merges the state and responds with its own.
   static let pushPull: UInt8 = 1
@@ -96,7 +96,7 @@ actor PushPull {
       case .failure(.sameName): continue
       // It may be paused, or unreachable only from here. Wait for the cluster's failure detector to decide.
       case .failure(.timedOut), .failure(.connection), .failure(.nameTaken), .failure(.closed):
-        return .failed("\(address): a member of this node's name does not answer, and has not failed yet")
+        return .failed("\(address): a member with this node's name does not answer, but is not yet declared failed")
       }
     }
     return nil

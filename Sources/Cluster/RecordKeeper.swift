@@ -17,10 +17,11 @@ public actor RecordKeeper {
   private let onChange: @Sendable (Record) -> Void
   private let onForget: @Sendable (Record) -> Void
   private let date: @Sendable () -> UInt64
+  /// The date by which records expire; see `dropExpired`.
   private var trusted: TrustedDate
   private var map: RecordMap
-  /// The rollback candidates of each subject that is being written: its previous record, and any that peers have sent
-  /// since. The winner among them is restored if the write fails.
+  /// The rollback candidates of each subject (a record's kind and name) that is being written: its previous record, and
+  /// any that peers have sent since. If the write fails, the one that wins by the conflict rule is restored.
   private var fallbacks: [Record.Subject: [Record]] = [:]
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
@@ -81,7 +82,8 @@ public actor RecordKeeper {
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
-    // No change builds on one that may still be rolled back.
+    // Wait while an earlier change of this subject is being written. It may still be rolled back, so `decide` must not
+    // see it yet.
     await writeWaiters.wait(while: { fallbacks[subject] != nil })
     let change: Change?
     do throws(Refusal) { change = try decide(map[subject], map) } catch { return .failure(error) }
@@ -113,7 +115,8 @@ public actor RecordKeeper {
       writeWaiters.resumeAll()
     }
     guard merge(record) else {
-      // The limit applies only to new subjects. An existing record can win by the conflict rule of its kind.
+      // `merge` rejects a new subject if the limit on the number of records is reached, and a known subject if its
+      // existing record wins by the conflict rule of its kind.
       throw RecordsUnwritable(
         reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
     }

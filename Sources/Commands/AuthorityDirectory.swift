@@ -5,7 +5,8 @@ import TLS
 import Terminal
 
 /// A certificate authority's directory: `ca.pem`, `ca.key`, `revoked.pem`, and `issued`, which has one line per
-/// certificate (serial number, expiry, name). Certificates are written as `NAME.pem` and `NAME.key`, here or elsewhere.
+/// certificate (serial number, expiry, name). An issued certificate is written as `NAME.pem` and `NAME.key` to a
+/// directory of the caller's choice, which may be this one.
 struct AuthorityDirectory {
   let path: String
   var certificatePath: String { "\(path)/ca.pem" }

@@ -52,7 +52,7 @@ struct ClusterCertsInit: ParsableCommand {
     completion: .directory)
   var out: String
 
-  @Option(help: ArgumentHelp("Its display name. (default: with random digits)"))
+  @Option(help: ArgumentHelp("Its display name. (default: Hero Supervisor authority, plus random digits)"))
   var name: String?
 
   @Option(help: ArgumentHelp("How long it is valid.")) var days = 3650

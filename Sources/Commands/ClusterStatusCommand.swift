@@ -9,7 +9,10 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     discussion: """
       "unreachable" names the members whose data is missing from lists. "health" is
       the node's local health score: 0 is healthy, and higher values lengthen its
-      probe timeouts.
+      probe timeouts. "handover" counts the jobs that wait to be transferred to the
+      new owner of their runner, and those "in doubt": jobs that another node may
+      have moved here, and has not confirmed yet. "alone" says why the node has
+      reached none of its peers.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -47,13 +50,15 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     return rows
   }
 
-  /// Describes a connectivity fault; its `missing` field names the transport that fails.
+  /// Describes a connectivity fault between two nodes. Its `missing` field says what fails: `link` for the peer link,
+  /// anything else for UDP datagrams.
   private static func link(_ link: JSON) -> String {
     let reason = link["reason"]?.stringValue.flatMap { $0.isEmpty ? nil : ": \($0)" } ?? ""
     let (from, to) = (link[cell: "from"], link[cell: "to"])
     return link["missing"] == "link" ? "none between \(to) and \(from)\(reason)" : "no UDP from \(from) to \(to)"
   }
 
+  /// Says whether each node has a store of its own or all share one, and in that case how long this node's lease lasts.
   private static func store(_ store: JSON?) -> String {
     guard let store, store["shared"] == .bool(true) else { return "of each node" }
     return "shared, lease for \(store[cell: "lease_remaining_seconds"]) s, schema \(store[cell: "schema"])"

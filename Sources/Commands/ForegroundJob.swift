@@ -33,6 +33,7 @@ struct ForegroundJob {
     }
   }
 
+  /// Prints the job's result, and throws the exit status if the job did not complete.
   /// - Parameters:
   ///   - signal: the signal that made this command stop the job, if any.
   ///   - isPrinted: whether the output has already been streamed.
@@ -70,6 +71,9 @@ struct ForegroundJob {
   }
 
   /// Prints, in chunks, output that is too long for one response.
+  ///
+  /// `refusal` is the node's error for the oversized response. It is thrown if the job did not complete, or if JSON is
+  /// wanted, which needs the whole result at once.
   private func printLongOutput(_ refusal: CommandFailure, isPrinted: Bool) async throws {
     let status = try await node.status(ofJob: id)
     guard status == "completed", !printsJSON else { throw refusal }
@@ -113,7 +117,7 @@ struct ForegroundJob {
     let start = clock.now
     var status = "starting"
     var lastPoll = start
-    // A job that ends at once needs no line.
+    // Show no progress line for a job that ends within 300 ms.
     try? await Task.sleep(for: .milliseconds(300))
     while !Task.isCancelled {
       if status == "starting" || lastPoll.duration(to: clock.now) > .seconds(1) {

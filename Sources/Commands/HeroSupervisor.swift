@@ -8,7 +8,8 @@ package struct HeroSupervisor: AsyncParsableCommand {
     abstract: "Runs jobs on runners, and survives the machines it runs on.",
     discussion: """
       `hero-supervisor node` starts a node. The other commands call a running node,
-      except `store`, `config`, `cluster keygen` and `cluster certs`, which use files.
+      except `store export`, `store import`, `config`, `cluster keygen` and `cluster
+      certs`, which work on a store or on files directly.
 
       EXAMPLES
         hero-supervisor node

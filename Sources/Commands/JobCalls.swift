@@ -60,6 +60,7 @@ struct JobCalls {
     if let failure = tally.failure(action, last: lastRefusal) { throw failure }
   }
 
+  /// Calls `method` for each job, at most `maxConcurrent` at a time.
   /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
   ///   they would fail too.
   private func forEach(

@@ -15,6 +15,7 @@ struct JobLogCopy: Sendable {
   let printsJSON: Bool
   private let output = LogOutput()
 
+  /// Prints the selected streams of one job, concurrently.
   /// - Parameters:
   ///   - label: the prefix of each line when several jobs are followed.
   ///   - tail: the number of trailing lines to start with.
@@ -47,7 +48,8 @@ struct JobLogCopy: Sendable {
     _ stream: JobLogStream, by printer: LogPrinter, _ attempts: Attempts
   ) async throws(CommandFailure) {
     var (stream, printer) = (stream, printer)
-    // Read existing output without waiting; it gets no timestamps, because its times are unknown.
+    // With `--timestamps`, first read the existing output without waiting. It gets a dash in place of a timestamp,
+    // because it may have been written long before it was received.
     var isCatchingUp = showsTimes
     while !stream.isAtEnd {
       let bytes = try await stream.next(from: node, waits: follows && !isCatchingUp)
@@ -108,7 +110,8 @@ struct JobLogStream {
   private(set) var isAtEnd = false
   /// The attempt whose output is being read; 0 until the node has reported one.
   private(set) var attempt: Int64 = 0
-  /// The number of bytes that the node dropped just before the latest chunk.
+  /// The number of bytes missing between the previous chunk and the latest one. The node dropped them because the
+  /// output exceeds `jobs.max_output_bytes`.
   private(set) var gap: Int64 = 0
   /// The total number of dropped bytes so far.
   private(set) var missing: Int64 = 0

@@ -71,7 +71,8 @@ extension JobFields {
     let (id, job) = try job()
     _ = try await node.call("jobs.create", ["job": job])
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
-      // Resubmitting a job that has already ended is not an error.
+      // With `--id`, the job may exist from an earlier submission and have ended. `job.start` refuses such a job, but
+      // submitting it again is not an error.
       guard let endedAt = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !endedAt.isNull
       else {
         throw error

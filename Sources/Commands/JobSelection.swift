@@ -47,6 +47,7 @@ struct JobSelection: ParsableArguments {
       }
       try await calls.apply(action, to: jobs.map { $0[cell: "id"] }, isFromFilter: true)
     }
+    // Fail if a member was unreachable, because its matching jobs were left out.
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 

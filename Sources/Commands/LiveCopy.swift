@@ -36,8 +36,9 @@ struct LiveCopy {
   func finish() async throws(CommandFailure) -> Bool {
     task.cancel()
     guard var log = await task.value else { return false }
-    // Ask through `node`, which tries first the endpoint that reported the job's end; the one that streamed may hang. A
-    // long poll would delay a failover by its length, so make one only after an empty response.
+    // Use `node`, not `node.silent` as the task did. Each of the two clients first tries the endpoint that answered it
+    // last: for `node` that is the one that just reported the job's end, while the one that streamed may hang by now.
+    // A long poll would delay a failover by its length, so make one only after an empty response.
     var waits = false
     while !log.isAtEnd {
       let bytes = try await log.next(from: node, waits: waits)

@@ -6,6 +6,7 @@ import Terminal
 struct ManualPage {
   /// The page's name, such as `hero-supervisor-job`.
   let name: String
+  /// The command's entry in the JSON that `--experimental-dump-help` prints.
   private let command: JSON
   /// The command as it is typed, such as `hero-supervisor job`.
   private let path: String
@@ -141,7 +142,7 @@ struct ManualPage {
   }
 
   /// Renders a discussion: uppercase lines become headings, indented lines verbatim blocks, and the rest paragraphs.
-  /// - Parameter heading: the macro for headings; `nil` for bold words.
+  /// - Parameter heading: the roff macro for headings, such as `.SH`; `nil` prints a heading as bold text instead.
   private static func prose(_ command: JSON, heading: String?) -> String {
     var text = heading == nil && command["discussion"]?.stringValue != nil ? ".PP\n" : ""
     var (isCode, followsBlankLine) = (false, false)

@@ -12,7 +12,7 @@ struct NodeCommand: AsyncParsableCommand {
       SIGTERM or Ctrl-C shuts it down: running jobs get jobs.drain_seconds to finish,
       then it exits with 0. docs/configuration.md explains every setting; flags
       override HERO_… variables, which override the file. SIGHUP reloads the files of
-      cluster.keys and api.tls without downtime.
+      cluster.keys, cluster.tls and api.tls without downtime.
 
       EXAMPLES
         hero-supervisor node

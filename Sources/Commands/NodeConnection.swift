@@ -95,7 +95,7 @@ struct NodeConnection: Sendable {
     }
   }
 
-  /// SIG_IGN (signal(7)), which is a number in place of a function.
+  /// The value of `SIG_IGN` (signal(7)), which C defines as the number 1 cast to a function pointer.
   private static let ignoreHandler = 1
 }
 

@@ -22,6 +22,7 @@ struct RunnerLogs {
   func latest() async throws(CommandFailure) {
     let lines = Int64(min(max(tail ?? 100, 1), 1000))
     let answer = try await copy.node.call("get_runner_logs", ["actor_id": .string(runner), "lines": .int(lines)])
+    // No job is followed here; the object only assigns the line prefixes.
     let labels = FollowedJobs(maxConcurrent: 1)
     for line in answer.elements where tail != 0 {
       let job = line["job_id"]?.cell ?? ""
@@ -110,9 +111,9 @@ struct RunnerLogs {
 /// Which jobs of a runner are followed, and which wait for their turn.
 final class FollowedJobs: Sendable {
   private struct Job {
-    /// The last attempt that is known to have started.
+    /// The last attempt that is known to have started, from an event or from a query.
     var attempt: Int64
-    /// The last attempt reported by an event.
+    /// The last attempt whose `job.started` event has arrived; 0 if only a query has found the job so far.
     var reported: Int64
   }
 

@@ -15,7 +15,7 @@ struct StoreImport: AsyncParsableCommand {
       again. Nothing after a damaged line is imported.
 
       An SQLite store must not be in use: stop its node, import, start it again.
-      A PostgreSQL store may be; its nodes run the jobs at once.
+      A PostgreSQL store may be in use; its nodes start on the imported backlog.
 
       EXAMPLES
         hero-supervisor store import jobs.jsonl
@@ -23,9 +23,9 @@ struct StoreImport: AsyncParsableCommand {
         zstd -dc jobs.zst | hero-supervisor store import -
 
       EXIT STATUS
-        0 complete; 1 the export is damaged, the store refused, or something
-        else has the id of a job or the name of a runner; 2 wrong usage or
-        configuration.
+        0 complete; 1 the export is damaged, the store refused, or the store has a
+        different job with the same id, or a runner with the same name and another
+        queue; 2 wrong usage or configuration.
       """)
 
   @OptionGroup var store: StoreOptions

@@ -21,7 +21,7 @@ actor WorkLoop {
   private let executors: [ExecutorName]
   private let logger: Logger
   private var leases: [WorkLease: Lease] = [:]
-  /// How often `stop` was called: 1 lets running jobs finish, 2 kills them.
+  /// How many times `stop` was called: the first call lets running jobs finish, the second kills them.
   private var stopRequests = 0
   /// Whether a job could not start for lack of resources, which pauses fetching briefly.
   private var lacksResources = false
@@ -34,7 +34,7 @@ actor WorkLoop {
     var requestedAt: ContinuousClock.Instant
     var isLost = false
 
-    /// The deadline after which the job must not run.
+    /// When this worker treats the lease as lost and kills the job: after 90% of its length, as a safety margin.
     var end: ContinuousClock.Instant { requestedAt + length * 0.9 }
     /// When the guard process kills the job, if this process has not.
     var guardDeadline: ContinuousClock.Instant { requestedAt + length * 0.97 }
@@ -145,7 +145,8 @@ actor WorkLoop {
   }
 
   private func execute(_ job: Job, _ lease: WorkLease) async {
-    // The fetch took so long that the lease must be renewed before the job starts.
+    // The lease is timed from when the fetch was sent, so a long wait for the response may have used it up here. In
+    // that case, renew it before the job starts.
     if leases[lease]!.end <= .now { await renew(lease) }
     guard let held = leases[lease], !held.isLost else { return }
     if stopRequests > 0 { return await report("work.release", lease, [:]) }
@@ -155,9 +156,10 @@ actor WorkLoop {
         (pieces) async throws(JobStoreError) in try await self.send(pieces, of: lease)
       }
       guard let outcome else {
-        // Report nothing: the lease expires, as it would for a lost worker.
+        // This process stalled, so the guard may have killed the job, and its failure may not be its own. Report
+        // nothing: the lease expires, as it would for a lost worker.
         leases[lease]!.isLost = true
-        return logger.warning("a job was killed because this worker stalled", metadata: ["job": "\(job.id)"])
+        return logger.warning("a job may have been killed while this worker stalled", metadata: ["job": "\(job.id)"])
       }
       // The second stop request killed the job, so release it to run again instead of reporting a failure.
       if case .error = outcome.result, stopRequests > 1 { return await report("work.release", lease, [:]) }

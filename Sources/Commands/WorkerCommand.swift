@@ -50,8 +50,8 @@ struct WorkerCommand: AsyncParsableCommand {
   func run() async throws {
     let runner: RunnerName = try Self.parsed("--runner", self.runner)
     let worker: WorkerName = try Self.parsed("--name", name ?? "\(hostName() ?? "worker"):\(getpid())")
-    // Use a temporary directory, not the data directory: a node on this machine removes the workspaces that it does not
-    // know from its data directory.
+    // Keep the jobs' workspaces in a temporary directory. In the data directory, a node on this machine would take them
+    // for orphans of its own and remove them.
     let directory = try Self.makeDirectory()
     // Workspaces that could not be removed have been logged, and are left in place.
     defer {

@@ -32,7 +32,8 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     var authorities: TrustedAuthorities
     var revocations: RevocationLists?
 
-    /// Why peers with the same files would reject this node, or `nil` if the files are consistent.
+    /// Why peers that trust the same authorities would reject this node's certificate, or `nil` if they would not.
+    /// Expiry and revocation do not count: the check is only whether the files belong together.
     var refusal: String? { authorities.with(revocations).refusal(of: identity) }
   }
 

@@ -55,7 +55,10 @@ struct EffectiveSetting: Sendable {
 
 /// Collects diagnostics and setting metadata while a configuration is read. All readers of a pass share one instance.
 final class ConfigurationFindings {
-  /// Whether this pass only collects the schema: every list gets one element, and the caller ignores problems.
+  /// Whether this pass only lists the known settings (`ConfigurationSchema.known`) instead of reading a configuration.
+  ///
+  /// The readers then pretend that each list of objects has one element, so that the keys of an element get recorded
+  /// too. The caller ignores the problems of such a pass.
   let describesSchema: Bool
   private(set) var problems: [ConfigurationProblem] = []
   private(set) var warnings: [ConfigurationProblem] = []

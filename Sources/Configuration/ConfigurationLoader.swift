@@ -123,7 +123,7 @@ package struct ConfigurationLoader {
     return executor
   }
 
-  /// The file, if one is named.
+  /// Reads the configuration file; returns `nil` if none is named.
   private func fileContents() throws(ConfigurationError) -> FileBytes? {
     guard let file else { return nil }
     do throws(FileBytes.Failure) { return try .read(file, limit: 16 << 20) } catch {
@@ -155,14 +155,17 @@ package struct ConfigurationLoader {
     }
     let names = known.map(\.name) + Self.otherVariables
     for name in environment.keys.sorted() where name.hasPrefix("HERO_") && !names.contains(name) {
-      // Compare without the `HERO_` prefix, which would make all names look alike.
+      // Warn only of a likely typo: an unknown variable whose name is close to that of a setting. Compare without the
+      // `HERO_` prefix, which would make all names look alike.
       guard let near = suggestion(for: String(name.dropFirst(5)), among: known.map { String($0.name.dropFirst(5)) })
       else { continue }
       findings.warning("", "sets nothing; did you mean HERO_\(near)?", .environment(name))
     }
   }
 
-  /// Known `HERO_…` variables that do not correspond to a configuration key.
+  /// Known `HERO_…` variables that do not correspond to a configuration key, and so are never reported as typos.
+  ///
+  /// The program itself does not read `HERO_ADMIN`; the example configuration refers to it as `env:HERO_ADMIN`.
   private static let otherVariables = [
     "HERO_CONFIG", "HERO_DATA_DIR", "HERO_NODE_NAME", "HERO_ENDPOINTS", "HERO_SECRET", "HERO_ADMIN",
     "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY",

@@ -261,7 +261,7 @@ extension SettingKind<AddressRange> {
 }
 
 extension SettingKind<NodeTerm> {
-  /// A label condition that a runner places on its node.
+  /// A condition on a node's labels, by which a runner requires or prefers some nodes as its owner.
   static let nodeTerm = simple(
     "a label, such as \"gpu\", \"!spot\", \"arch=arm64\" or \"zone!=east\"", show: { .string($0.text) },
     parse: { node in node.asString.flatMap { NodeTerm($0) } })

@@ -2,8 +2,11 @@ import Glibc
 
 /// Locates and prepares a node's state directory. The command line looks there for the local node's key.
 package enum DataDirectory {
-  /// `HERO_DATA_DIR`; else for root `/var/lib/hero-supervisor` (hier(7)), and for others
-  /// `$XDG_STATE_HOME/hero-supervisor` or `~/.local/state/hero-supervisor` (XDG Base Directory Specification).
+  /// Returns the data directory to use when no flag names one.
+  ///
+  /// It is `HERO_DATA_DIR`; else for root `/var/lib/hero-supervisor` (hier(7)), and for others
+  /// `$XDG_STATE_HOME/hero-supervisor` or `~/.local/state/hero-supervisor` (XDG Base Directory Specification). Without
+  /// a home directory, it is `/tmp/hero-supervisor-UID`.
   package static func standard(environment: [String: String], isRoot: Bool = geteuid() == 0) -> String {
     if let chosen = environment["HERO_DATA_DIR"], !chosen.isEmpty { return absolute(chosen) }
     if isRoot { return "/var/lib/hero-supervisor" }

@@ -52,6 +52,8 @@ struct ExecutorReading {
     if executorName == nil || command == nil { return nil }
   }
 
+  /// Reads an executor's `limits`. The keys with `max` in their name bound the job's control group, that is, all its
+  /// processes together; the others are limits of setrlimit(2).
   private static func limits(_ section: inout SettingReader) -> ResourceLimits {
     ResourceLimits(
       memoryBytes: section.optional("memory_bytes", .int((1 << 20)...(.max))),

@@ -54,7 +54,7 @@ package struct FileBytes {
     return FileBytes(bytes: try readAll(descriptor, named: path, limit: limit), mode: status.st_mode)
   }
 
-  /// Reads a descriptor (standard input) to its end.
+  /// Reads an open descriptor, such as standard input, to its end. `path` only names it in errors.
   package static func readAll(_ descriptor: Int32, named path: String, limit: Int = 64 << 20) throws(Failure) -> [UInt8]
   {
     var bytes: [UInt8] = []

@@ -34,7 +34,8 @@ package struct NodeConfiguration: Sendable {
   package var executors: [ExecutorConfiguration]
   /// Runners that exist from the start.
   package var runners: [RunnerSettings]
-  /// The configured owner of each queue that has one. Assigning a runner to a node assigns its whole queue.
+  /// The node that the configuration prefers as the owner of each queue, if any. The key `node` of one runner applies
+  /// to its whole queue, because all runners of a queue live on one node.
   package var preferredNodes: [QueueName: NodeName]
   /// Execution settings and per-caller limits.
   package var jobs: JobsConfiguration
@@ -109,7 +110,7 @@ package struct AuthConfiguration: Sendable {
   package var userSecrets: [Secret] = []
   /// Keys for registering runners.
   package var registerSecrets: [Secret] = []
-  /// Whether the API methods that have no `secret` parameter in the API contract may be called without a key.
+  /// Whether the API methods that have no `secret` parameter in `openrpc.json` may be called without a key.
   package var openMethods = OpenMethods.Setting.automatic
   /// The rate limit per key at this node, `nil` for none. Admin keys are exempt.
   package var maxCallsPerSecond: Int?

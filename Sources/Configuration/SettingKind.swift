@@ -74,7 +74,8 @@ extension SettingKind<String> {
     simple(expected, show: { .string($0) }, parse: { node in node.asString.flatMap { isValid($0) ? $0 : nil } })
   }
 
-  /// A string without control characters, with a bounded size because it may be sent in every packet.
+  /// A string without control characters, such as the name of the cluster or of a zone. Its size in bytes is bounded
+  /// because it may be sent in every gossip packet.
   static func label(_ bytes: ClosedRange<Int>) -> SettingKind {
     string("a string of \(bytes.lowerBound) to \(bytes.upperBound) bytes without control characters") { text in
       bytes.contains(text.utf8.count) && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F }

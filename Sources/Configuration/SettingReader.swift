@@ -50,7 +50,7 @@ struct SettingReader {
     return value
   }
 
-  /// The value of a key that must be there; `nil` after a problem was reported.
+  /// The value of a required key. If it is absent or invalid, reports the problem and returns `nil`.
   mutating func required<T>(_ key: String, _ kind: SettingKind<T>) -> T? {
     if node[key] == nil, case .object = node.value {
       findings.problem("\(path)", "needs the key \"\(key)\": \(kind.expected)", node.source)
@@ -71,7 +71,7 @@ struct SettingReader {
     return body(&reader)
   }
 
-  /// The objects of a list.
+  /// Returns a reader for each object in the list at `key`. `what` completes "a list of …" in error messages.
   mutating func elements(_ key: String, what: String) -> [SettingReader] {
     let node = structure(key, expected: "a list of \(what)", empty: .list([]), schema: { .list([$0]) })
     guard case .list(let elements) = node.value else {
@@ -84,7 +84,7 @@ struct SettingReader {
     }
   }
 
-  /// The members of an object whose keys the user chooses.
+  /// Returns a reader for each member of the object at `key`, whose names the user chooses, as in `executors`.
   mutating func entries(_ key: String, what: String) -> [(name: String, reader: SettingReader)] {
     let node = structure(key, expected: "an object of \(what)", empty: .object([]), schema: { .object([("*", $0)]) })
     guard case .object(let members) = node.value else {

@@ -62,7 +62,8 @@ package struct TLSFiles: Hashable, Sendable {
       if !matchesPrevious { revocations = previous.revocations }
       clients = previous.clients
     }
-    // Only building the context reveals that a certificate is too weak for TLS.
+    // Only building the context reveals that a certificate is too weak for TLS. If that fails, build it again with the
+    // previous certificate and key.
     let loaded =
       identity.flatMap { files.loaded($0, clients, revocations) }
       ?? files.loaded(previous.identity, clients, revocations)

@@ -1,5 +1,5 @@
 extension Actor {
-  /// Wraps `body` as a callback for a timer, a socket or another part on this actor's loop.
+  /// Wraps `body` as a callback for a timer, a socket or any other object that runs on this actor's loop.
   ///
   /// The callback runs `body` synchronously, so it must be called on the loop. It does not retain the actor, and does
   /// nothing once the actor is gone.

@@ -19,7 +19,8 @@ public final class Alarm<Deadline: Equatable> {
     guard let deadline else { return }
     let (timer, handler) = (Timer(on: loop), handler())
     pending = (deadline, timer)
-    // A zero timer that sets itself again would keep libuv from polling for I/O.
+    // Never pass a delay of zero: libuv runs such a timer before it polls for I/O, so a handler that kept setting an
+    // overdue alarm would starve I/O.
     timer.schedule(after: max(delay(deadline), .nanoseconds(1))) {
       self.clear()
       handler()

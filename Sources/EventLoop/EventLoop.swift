@@ -53,8 +53,9 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private var ready = Deque<Work>()
   /// Work that becomes ready in libuv's next turn.
   private var deferred: [Work] = []
-  /// The address of the running job. `hasReenqueuedItself` records whether that job has re-enqueued itself.
+  /// The address of the running job, by which `enqueue` recognizes a job that enqueues itself; see `run(_:)`.
   private var runningJobAddress: UInt?
+  /// Whether the running job has enqueued itself, in which case `run(_:)` continues it at once.
   private var hasReenqueuedItself = false
   /// Processes that `ChildProcess` started and has not reaped yet.
   var children: Set<Int32> = []

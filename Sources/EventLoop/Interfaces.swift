@@ -8,8 +8,8 @@ extension SocketAddress {
   /// Returns the address to advertise for a socket bound to this one.
   ///
   /// A specific address stays unchanged. A wildcard becomes the first interface address that is neither loopback nor
-  /// link-local (netdevice(7)), or loopback if there is none. A socket bound to `::` also accepts IPv4 (ipv6(7),
-  /// `IPV6_V6ONLY`).
+  /// link-local (netdevice(7)), or loopback if there is none. For `::` an IPv6 address is preferred, but an IPv4
+  /// address will do, because such a socket also accepts IPv4 (ipv6(7), `IPV6_V6ONLY`).
   public func reachable(on loop: EventLoop) -> SocketAddress {
     guard isUnspecified else { return self }
     let own = Self.ofInterfaces.filter { !$0.isLinkLocal }

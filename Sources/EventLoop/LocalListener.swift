@@ -1,7 +1,7 @@
 import CLibUV
 import Glibc
 
-/// Accepts connections on a unix socket that only its owner may connect to.
+/// Accepts connections on a unix socket that only the user of this process (and root) may connect to.
 ///
 /// Closing the listener removes the socket file. A stale file left by a killed process is replaced; a socket that is
 /// still in use is not.

@@ -1,7 +1,7 @@
 import CLibUV
 import Glibc
 
-/// A file in memory without a name (memfd_create(2)), for handing bytes to a child process and getting some back.
+/// A file in memory without a path (memfd_create(2)), for handing bytes to a child process and getting some back.
 ///
 ///     let file = try MemoryFile(bytes)
 ///     defer { file.close() }

@@ -18,7 +18,7 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
 
   /// The maximum number of connections to accept before yielding to the loop.
   private static let acceptsInARow = 64
-  /// How long it waits for descriptors or memory to become free.
+  /// How long to wait before accepting again after descriptors or memory ran out.
   private static let retryDelay = Duration.milliseconds(100)
 
   /// - Parameter descriptor: a listening socket, which the listener owns from now on.

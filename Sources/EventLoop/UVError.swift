@@ -5,7 +5,7 @@ import Glibc
 public struct UVError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The libuv error code: a negated errno(3) or one of libuv's own.
   public let code: Int32
-  /// What was attempted, e.g. `connect 127.0.0.1:8082`.
+  /// What was attempted, e.g. `connect to 127.0.0.1:8082`.
   public let operation: String
   /// A more specific message from a higher layer, such as TLS.
   public let reason: String?

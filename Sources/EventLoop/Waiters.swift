@@ -17,7 +17,7 @@ public final class Waiters: @unchecked Sendable {
     /// It is resumed exactly once, because the call that resumes it also removes the entry or makes it a tombstone. A
     /// checked continuation would cost an allocation per wait.
     let continuation: UnsafeContinuation<Void, Never>?
-    /// Closed with the resumption, so that a wait that has ended leaves no handle open.
+    /// The wait's timeout, if any. `resume` closes it, so that a wait that has ended leaves no handle open.
     let timer: Timer?
 
     func resume() {

@@ -1,8 +1,8 @@
 /// Detects members whose state differs and starts a push-pull with them.
 ///
-/// Acknowledgements carry an eight-byte digest of the whole state, so each member compares itself with a peer every
-/// second. If digests differ while no update is spreading, an update was lost. While they match, no member sends its
-/// full state, so idle traffic grows with neither the cluster nor its runners.
+/// Acknowledgements carry an eight-byte digest of the whole state, so each member compares itself with a peer whenever
+/// one of its probes is answered. If digests differ while no update is spreading, an update was lost. While they match,
+/// no member sends its full state, so idle traffic grows with neither the cluster nor its runners.
 struct AntiEntropy: Sendable {
   /// Seed addresses. A seed is contacted periodically unless a present (alive or suspected) member has its address.
   var seeds: [MemberAddress] = []
@@ -10,7 +10,8 @@ struct AntiEntropy: Sendable {
   private var agreedAt: Duration?
   /// The earliest time at which a digest mismatch may start another push-pull.
   private var nextPushPull: Duration
-  /// The minimum time between the next such push-pull and the one after it. It doubles until digests match again.
+  /// The backoff between push-pulls that a digest mismatch starts. It doubles with each of them, up to
+  /// `pushPullInterval`, and is reset when digests match again.
   private var delay: Duration
 
   init(at now: Duration, settings: GossipSettings) { (nextPushPull, delay) = (now, settings.probeInterval) }

@@ -43,7 +43,7 @@ struct BroadcastQueue<Item: GossipItem>: Sendable {
   /// Distributes items over packets, each at most once, and drops those that have been sent `limit` times.
   /// - Parameters:
   ///   - capacities: the free bytes in each packet; reduced by the items taken.
-  ///   - copies: to how many members these packets go.
+  ///   - copies: the number of members that will receive these packets; each counts as one transmission.
   mutating func take(into capacities: inout [Int], limit: Int, copies: Int = 1) -> [[Item]] {
     var packets = [[Item]](repeating: [], count: capacities.count)
     var packet = 0

@@ -4,8 +4,8 @@
 //
 // They grow by one at a time, and each step takes a packet, a disk write or an operator's action: far fewer than one
 // per millisecond. Revisions and versions start at the date in milliseconds, the others at 1. So no legitimate counter
-// exceeds the milliseconds since 1970. Because the bound keeps growing, any value accepted from a hostile member can be
-// overridden a millisecond later.
+// exceeds the milliseconds since 1970, and the bound is that number plus `clockTolerance`. Because the bound keeps
+// growing, any value accepted from a hostile member can be overridden a millisecond later.
 //
 // A bound relative to the counter's last known value would be tighter, but members know different values and would
 // disagree on what to accept.

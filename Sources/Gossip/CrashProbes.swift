@@ -21,7 +21,7 @@ struct CrashProbes: Sendable {
     var verdictDeadline: Duration { silentProxies.isEmpty ? directDeadline : proxyDeadline }
     var nextDeadline: Duration { pingTimes.first ?? verdictDeadline }
 
-    /// Coalesces overdue pings into one and gives the target a full interval to respond.
+    /// Records that a ping is sent now. It replaces all overdue pings, and the target gets a full interval to respond.
     mutating func pinged(at now: Duration) {
       pingTimes.removeAll { now >= $0 }
       directDeadline = max(directDeadline, now + interval)
@@ -68,7 +68,8 @@ struct CrashProbes: Sendable {
         context.send(Packet(.ping(number, target: probe.target)), to: member.profile.address)
       } else if context.now >= probe.verdictDeadline {
         inFlight[number] = nil
-        // Declare failure only if every proxy reported the target unreachable; otherwise just suspect it.
+        // Declare failure if every proxy reported the target unreachable, or there was no proxy to ask. If a proxy
+        // stayed silent, only suspect the target.
         return context.accusation(probe.silentProxies.isEmpty ? .failed : .suspect, of: probe.target)
       }
     }

@@ -23,7 +23,7 @@ struct Dissemination: Sendable {
   ///   - count: how many packets it may fill.
   ///   - bytes: how many bytes of the first packet are in use already.
   ///   - copies: to how many members the packets go.
-  ///   - limit: how often each item is sent before it is dropped.
+  ///   - limit: how many times each item is sent before it is dropped.
   mutating func packets(atMost count: Int, usedBytes bytes: Int = 0, copies: Int = 1, limit: Int) -> [Packet] {
     guard !isEmpty else { return [] }
     var free = [Int](repeating: maximumPacketBytes - Packet.headerBytes, count: count)
@@ -39,7 +39,7 @@ struct Dissemination: Sendable {
   /// Builds a packet for a message and piggybacks as many pending items as fit.
   /// - Parameters:
   ///   - first: an update that the packet must carry, ahead of all others.
-  ///   - limit: how often each item is sent before it is dropped.
+  ///   - limit: how many times each item is sent before it is dropped.
   mutating func packet(_ message: Message, first: MemberUpdate? = nil, digest: UInt64? = nil, limit: Int) -> Packet {
     let bytes = message.encodedSize + (first?.encodedSize ?? 0) + (digest == nil ? 0 : Packet.digestBytes)
     var packet = packets(atMost: 1, usedBytes: bytes, limit: limit).first ?? Packet()

@@ -1,5 +1,5 @@
-/// Detects failed peers through regular probes, probes as a proxy, crash probes and suspicion timeouts. It reports each
-/// result as an ordinary `MemberUpdate`, which `SWIM` applies.
+/// Detects failed peers through regular probes, crash probes (`CrashProbes`) and suspicion timeouts, and probes on
+/// behalf of other members. It reports each result as an ordinary `MemberUpdate`, which `SWIM` applies.
 struct FailureDetector: Sendable {
   private var probes = Probes()
   /// The probes that this member makes as a proxy for others.

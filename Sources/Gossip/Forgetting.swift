@@ -5,7 +5,8 @@ import ExactText
 // last incarnation. It can still rejoin: on seeing the record it raises its incarnation.
 
 extension RecordKind {
-  /// Members that are to be forgotten: the name is the member's, the body its incarnation in eight bytes.
+  /// A member that is to be forgotten. The record has the member's name; its body is the member's last incarnation, in
+  /// eight bytes.
   static let forgottenMember = RecordKind(rawValue: 1)
 }
 

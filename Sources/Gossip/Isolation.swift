@@ -5,7 +5,7 @@ import ExactText
 // that is still isolated publishes it again.
 
 extension RecordKind {
-  /// Members that no other member can call: the name is the member's, the body is empty.
+  /// A member to which no other member can open a peer link. The record has the member's name and an empty body.
   public static let isolatedMember = RecordKind(rawValue: 3)
 }
 

@@ -41,7 +41,8 @@ public enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
 public struct MemberProfile: Hashable, Sendable {
   /// The maximum length of `api` in UTF-8.
   public static let maximumAPIBytes = 255
-  /// The maximum length of `zone` and `version`, chosen so that one update and one claim fit into any packet.
+  /// The maximum length of `zone` and `version`, chosen so that the largest update and the largest claim fit into one
+  /// packet together.
   public static let maximumTextBytes = 64
 
   /// Where the member accepts gossip (UDP) and peer links (TCP).

@@ -30,7 +30,8 @@ struct MemberTable: Sendable {
   /// The number of alive and suspected members, including this one.
   var presentCount: Int { order.names.count + 1 }
 
-  /// Returns members that failed after `time`. Checks only recent departures, as a partition can cause thousands.
+  /// Returns members that failed after `time`. Checks only the last 64 entries of `gone`, as a partition can add
+  /// thousands.
   func failed(since time: Duration) -> [MemberName] {
     gone.suffix(64).filter { entries[$0]!.state == .failed && entries[$0]!.since > time }
   }
@@ -53,8 +54,8 @@ struct MemberTable: Sendable {
     // Only the member itself creates a new incarnation, so the profile is its own, whichever peer passed it on.
     if update.incarnation > before.incarnation { member.profile = update.profile }
     if update.state != before.state {
-      // The update's age backdates the change, unless it says that a member that was present until now has been gone
-      // for `reapAfter` or longer. That member would be reaped at once, and so never be sent the update to refute.
+      // Backdate the change by the update's age. The exception is an age of `reapAfter` or more for a member that was
+      // present until now: it would be reaped at once, so it would never be sent the update and could not refute it.
       let age = Duration.seconds(Int64(update.age))
       member.since = before.isPresent && age >= reapAfter ? now : now - age
     }

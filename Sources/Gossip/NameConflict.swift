@@ -23,6 +23,7 @@ struct NameConflict: Sendable {
     return pinged.other
   }
 
-  /// Whether this process received its own conflict ping, which means that the other address is also its own.
+  /// Returns whether an incoming ping is the one that `examine` sent, and ends that probe if so. The other address then
+  /// leads to this same process, so there is no conflict.
   mutating func consumeOwnPing(_ number: ProbeNumber) -> Bool { acknowledge(number) != nil }
 }

@@ -31,7 +31,7 @@ public struct Packet: Hashable, Sendable {
 public enum Message: Hashable, Sendable {
   /// Requests an `acknowledge` from `target`. It names the target because the address may have been reused.
   case ping(ProbeNumber, target: MemberName)
-  /// Asks a proxy to ping `target`. The proxy relays `acknowledge`, or sends `negative` after 80 % of the timeout.
+  /// Asks a proxy to ping `target`. The proxy relays `acknowledge`, or sends `negative` after 80 % of `probeTimeout`.
   case pingRequest(ProbeNumber, target: MemberName, address: MemberAddress)
   /// An urgent `pingRequest` after the sender's link to `target` broke. `negative` comes in a fraction of a second.
   case crashPingRequest(ProbeNumber, target: MemberName, address: MemberAddress)

@@ -37,8 +37,8 @@ struct ProtocolContext: Sendable {
 
   // MARK: Time
 
-  /// The local wall-clock time, in milliseconds since 1970. It expires records and bounds counters, but never resolves
-  /// a conflict between members.
+  /// The local wall-clock time, in milliseconds since 1970. It is used only to expire records and to bound counters,
+  /// never to decide which of two updates, claims or records wins.
   var date: UInt64 {
     let (seconds, attoseconds) = (now + dateAtZero).components
     return UInt64(clamping: seconds * 1000 + attoseconds / 1_000_000_000_000_000)

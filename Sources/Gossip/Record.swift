@@ -1,7 +1,7 @@
 import ExactText
 
-// Records are small facts that every node keeps, such as a key or a forgotten member. The module that defines a kind
-// gives it its meaning and its conflict rule (`RecordRule`); gossip only replicates and stores it.
+// Records are small facts that every node keeps, such as an API key or a forgotten member. The module that defines a
+// kind gives it its meaning and its conflict rule (`RecordRule`); gossip only replicates and stores it.
 
 /// The type tag of a record. Unknown kinds, from later program versions, are replicated too.
 public struct RecordKind: RawRepresentable, Hashable, Sendable {

@@ -1,6 +1,6 @@
 import ExactText
 
-/// The facts that every member keeps besides the members themselves: who owns which runner, and the records.
+/// The replicated state other than the member table: the claims, which say who owns which runner, and the records.
 struct ReplicatedFacts: Sendable {
   private(set) var claims = FactMap<RunnerClaim> { $0.overrides($1) }
   /// When each claim that is a tombstone was removed. Claims have no date, so they expire by the monotonic clock.

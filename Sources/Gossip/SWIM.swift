@@ -21,7 +21,7 @@ public struct SWIM: Sendable {
   /// The valid range of `maximumPacketBytes`. The minimum holds a probe with one update and one claim.
   public static let packetBytes = 1300...1400
 
-  /// The member table and the updates to be disseminated are in here, since all other parts work with them.
+  /// The state that all parts share, including the `MemberTable` and the `Dissemination`.
   private var context: ProtocolContext
   private var detector = FailureDetector()
   private var antiEntropy: AntiEntropy
@@ -206,7 +206,8 @@ public struct SWIM: Sendable {
     context.emit(.nameConflict(other))
     // Two live processes have this name, for example after a partition healed, and one must stop. The one with the
     // smaller address raises its incarnation: its update then overrides the other's, and so reaches the other process
-    // and shows it the conflict. Addresses break the tie because, unlike clocks, both compare them alike.
+    // and shows it the conflict. Addresses break the tie because both processes order them the same way, whereas their
+    // clocks may disagree.
     if me.profile.address < other.profile.address { raiseIncarnation(above: other.incarnation) }
   }
 
@@ -259,7 +260,8 @@ public struct SWIM: Sendable {
   public mutating func restore(_ records: [Record]) {
     for record in records {
       // If a record says that this member is to be forgotten, the member must raise its incarnation, or peers would
-      // ignore it. That holds even if the records file was copied from another node.
+      // ignore it. A node can find such a record about itself on disk, for example if its records file was copied from
+      // another node.
       if facts.restore(record, date: date), record.name.rawValue.isExactly(name.rawValue) { applyForgetRecord(record) }
     }
   }

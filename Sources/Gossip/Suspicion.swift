@@ -16,7 +16,7 @@ struct Suspicion: Hashable, Sendable {
   /// How many times the suspect is pinged before the deadline.
   private let finalPings: Int
   private var pingsSent = 0
-  /// The time added to the deadline for local pauses and for the final pings.
+  /// The time added to the deadline: for pauses of this process, to leave time for the final pings, and by `reprieve`.
   private var postponed = Duration.zero
 
   /// - Parameters:

@@ -6,7 +6,7 @@ public struct Verdicts: Hashable, Sendable {
   public private(set) var falseAlarms = 0
   /// Members that failed.
   public private(set) var failures = 0
-  /// How often this member refuted a report that it was suspected or had failed.
+  /// How many times this member refuted a report that it was suspected or had failed.
   public private(set) var refutations = 0
 
   /// Creates counters that are all zero.

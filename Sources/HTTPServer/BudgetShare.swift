@@ -22,7 +22,7 @@ final class SharedBudget: Sendable {
 public final class BudgetShare: Sendable {
   private let budget: SharedBudget
   /// The same client's share of the request budget, if this is its share of the response budget. A handler sees only
-  /// the latter, so `markAuthenticated` applies to both.
+  /// the response share, so `markAuthenticated` passes the mark on to the request share.
   private let companion: BudgetShare?
   private let holding = Mutex(ByteBudget.Holding.none)
   /// Whether the share is empty and unauthenticated. This lets most requests skip the lock.
@@ -41,7 +41,7 @@ public final class BudgetShare: Sendable {
   /// Bytes held now.
   public var bytes: Int { holding.withLock { $0.bytes } }
 
-  /// Whether its holder has shown a valid key.
+  /// Whether its holder has shown a valid API key.
   public var hasValidKey: Bool { holding.withLock { $0.hasValidKey } }
 
   /// Reserves `bytes` more bytes.

@@ -14,7 +14,7 @@ public struct ByteBudget: Sendable {
   struct Holding: Hashable, Sendable {
     /// The size of the reservation.
     var bytes = 0
-    /// Whether the holder has shown a valid key.
+    /// Whether the holder has shown a valid API key.
     var hasValidKey = false
 
     /// The empty, unauthenticated reservation that every holder starts with.

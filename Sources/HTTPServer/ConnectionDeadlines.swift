@@ -61,7 +61,8 @@ struct ConnectionDeadlines: Sendable {
     readDeadline = deadline
   }
 
-  /// Counts from the first byte of the head; further bytes do not move it (slow loris).
+  /// Sets the deadline for the request's head, counted from its first byte. Further bytes do not extend it, so a client
+  /// cannot hold the connection by sending the head slowly (a Slowloris attack).
   mutating func readingHead(now: UInt64, timeout: UInt64) {
     guard reading != .head else { return }
     reading = .head

@@ -6,8 +6,8 @@ import Logging
 ///     read handler ──▶ RequestReader ──▶ serve() ──handler──▶ ResponseWriter ──▶ one write
 ///
 /// The read handler runs on the loop, outside any task; `serve` is the connection's only task. Reading pauses when the
-/// queue is full, and handling pauses while the peer does not read its responses, so memory use is bounded. Buffers
-/// larger than a few KiB count against the server's budgets.
+/// queue of parsed requests (`RequestQueue`) is full, and handling pauses while the peer does not read its responses,
+/// so memory use is bounded. Buffers larger than a few KiB count against the server's memory budgets (`ByteBudget`).
 actor HTTPConnection: ServedConnection {
   private enum State {
     case open
@@ -210,7 +210,7 @@ actor HTTPConnection: ServedConnection {
   private func send(_ rest: HTTPResponse.Rest, after first: Int, _ framing: ResponseFraming) async {
     writer.beginStreaming()
     defer { writer.endPhase() }
-    // Count the first chunk as reserved only as far as the handler did reserve it.
+    // The handler may have reserved less than the size of the first chunk; count only what it did reserve.
     var reservedBytes = min(first, writer.share.bytes)
     do {
       while true {
@@ -251,7 +251,8 @@ actor HTTPConnection: ServedConnection {
     }
   }
 
-  /// Waits for the write queue to drain completely, since a partly written buffer is not freed.
+  /// Waits until the write queue is empty. A low-water mark would not bound memory, because a response's buffer is
+  /// freed only when its last byte is written.
   private func awaitDrain() async {
     guard writer.reserveQueuedBytes() else { return abort() }
     transport.armWriteTimeout(setup.timeouts.idle)

@@ -4,7 +4,7 @@ import EventLoop
 public enum HTTPPeer: Hashable, Sendable, CustomStringConvertible {
   /// A TCP client, or a proxy in front of this node.
   case address(SocketAddress)
-  /// A local process that runs as this user and connected over the unix socket.
+  /// A local process that connected over the unix socket, identified by its user ID.
   case user(uid: UInt32)
 
   /// Whether the sender is on this machine.

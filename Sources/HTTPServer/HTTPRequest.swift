@@ -1,6 +1,7 @@
 /// A complete request, including its body.
 ///
-/// It is a class because each call passes it on many times, and copying its fields would cost more than most uses.
+/// It is a class because a request passes through many functions, and copying all its fields each time would cost more
+/// than most of those functions do.
 public final class HTTPRequest: Sendable {
   /// The method. The server passes only GET, HEAD and POST to its handler.
   public let method: HTTPMethod

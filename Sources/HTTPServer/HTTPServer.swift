@@ -40,7 +40,7 @@ public actor HTTPServer {
   private var isSweeping = false
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
-  /// When a refused user may be logged again.
+  /// The earliest time of the next warning about a refused unix socket user, in loop milliseconds.
   private var nextRejectedUserLog: UInt64 = 0
   private let awaitingLastClose: Waiters
   /// The counters, without the traffic of connections that are still open.
@@ -236,7 +236,8 @@ public actor HTTPServer {
     sweeper.schedule(after: pause, repeating: pause) { [self] in assumeIsolated { $0.sweepAfterPoll() } }
   }
 
-  /// Reads pending input before it applies timeouts, so that clients are not blamed for a pause of this process.
+  /// Starts a sweep after the loop's next poll for I/O. Input that arrived while this process was paused is thus read
+  /// first, and its clients are not timed out.
   private func sweepAfterPoll() {
     guard !isSweeping else { return }
     isSweeping = true

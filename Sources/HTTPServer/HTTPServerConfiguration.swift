@@ -15,7 +15,8 @@ public struct HTTPServerConfiguration: Sendable {
   public var maxConnections = 10_000
   /// How many rejected connections may be receiving their error response at once; further ones are reset.
   public var maxRejections: Int { min(256, max(1, maxConnections / 8)) }
-  /// The size of each of the two budgets, for requests and responses in flight. Whatever does not fit gets 503.
+  /// The size of each of two memory budgets: one for the requests in flight, and one for the responses. All connections
+  /// share them, and a request or response that does not fit gets 503.
   public var maxBufferedBytes = 256 * 1024 * 1024
   /// The part of each budget that all unauthenticated clients share. The default is one maximum-size request plus 6
   /// MiB.
@@ -45,10 +46,12 @@ public struct HTTPServerConfiguration: Sendable {
   /// How long a handler may run after its client half-closes, before it is cancelled. A disconnected client looks the
   /// same as a half-closed one, and its handler might otherwise wait for hours.
   public var halfCloseGrace: Duration = .seconds(1)
-  /// How long the server keeps reading after its last response, so that the client can read it before a reset.
+  /// How long the server keeps reading after its last response. Closing a socket with unread input sends a TCP reset,
+  /// which could discard that response before the client has read it.
   public var lingerTimeout: Duration = .seconds(2)
   /// How much input from a rejected client is read and dropped: the largest request, plus its head and TLS framing.
-  /// Many clients read nothing until they have sent everything, and would otherwise report only the reset.
+  /// Many clients read nothing until they have sent everything. If the server closed earlier, they would report a
+  /// connection reset instead of the server's error response.
   var maxDiscardedBytes: Int { maxRequestBytes + 1024 * 1024 }
   /// The `Host` names to serve (`HostAuthority`), with or without a port; `*` allows all.
   ///

@@ -1,4 +1,4 @@
-/// Tells the server whether a request is authenticated. The application defines what a key is and where it appears.
+/// Tells the server whether a request has a valid API key. The application defines what a key is and where it appears.
 ///
 /// The server calls it on the loop, and only for messages large enough to count against a memory budget.
 /// It must not block.

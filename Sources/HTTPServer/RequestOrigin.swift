@@ -1,9 +1,9 @@
 /// Where a request comes from, judged by its connection and headers.
 ///
-/// A loopback address alone does not prove that a request is local: a remote site's page in a local browser has one,
-/// and so does a proxy on this machine. But a page that calls its own site's name (DNS rebinding) cannot change `Host`,
-/// and a proxy normally adds its own headers. A local proxy that adds none and sends a loopback name in `Host` is
-/// indistinguishable from a local client.
+/// A loopback peer address alone does not prove that a request is local: a remote site's page in a local browser also
+/// connects from loopback, and so does a proxy on this machine. The headers tell them apart. A page that reaches this
+/// server under its own site's name (DNS rebinding) sends that name in `Host`, and a proxy normally adds its own
+/// headers. A local proxy that adds none and sends a loopback name in `Host` is indistinguishable from a local client.
 public enum RequestOrigin: Hashable, Sendable {
   /// The peer has a loopback address, `Host` is a loopback name, and there is no proxy header.
   case thisMachine

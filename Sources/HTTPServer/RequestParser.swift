@@ -120,7 +120,7 @@ final class RequestParser {
   private func cache(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer) {
     cachedHead = nil
     guard keepsAlive, !offersUpgrade, case .length = head.framing, head.expectation == .none else { return }
-    // No budget counts the cache, which holds the head twice.
+    // The cache holds the head twice, as bytes and parsed, and no budget counts it, so only a small head is cached.
     guard 2 * bytes.count <= limits.uncountedBytes else { return }
     cachedHeadBytes.removeAll(keepingCapacity: true)
     cachedHeadBytes.append(contentsOf: bytes)

@@ -87,8 +87,8 @@ final class RequestReader {
 
   // MARK: Parsing
 
-  /// Parses input. After the last request it drops input, up to a limit, so that the peer can finish sending and read
-  /// the response.
+  /// Parses input, or drops it once the connection accepts no further requests. Input is dropped up to
+  /// `maxDiscardedBytes`, so that the peer can finish sending and read the response.
   func read(_ bytes: UnsafeRawBufferPointer) {
     guard case .stopped(let discardedBytes) = state else {
       // The previous read may have ended with the request that filled the queue.

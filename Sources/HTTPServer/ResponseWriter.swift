@@ -33,7 +33,7 @@ final class ResponseWriter {
 
   func beginHandling(requestBytes: Int, hasValidKey: Bool) {
     phase = .handling(requestBytes: requestBytes)
-    // Reserving zero bytes cannot fail.
+    // This only records whether the client is authenticated; reserving zero bytes cannot fail.
     _ = share.hold(0, hasValidKey: hasValidKey || setup.trustsAllClients)
   }
 

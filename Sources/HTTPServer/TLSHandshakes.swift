@@ -105,8 +105,8 @@ final class TLSHandshakes {
     failed(error)
   }
 
-  /// Half-closes and keeps reading, so that the peer receives the alert or response. Closing at once would send a
-  /// reset if the peer is still sending, and the reset could discard it.
+  /// Half-closes after a failed handshake and keeps reading, so that the peer receives the TLS alert or HTTP error.
+  /// Closing at once would send a reset if the peer is still sending, and the reset could discard that message.
   private func linger(_ id: UInt64, _ error: TLSError) {
     switch error {
     case .transport, .truncated: return remove(id)

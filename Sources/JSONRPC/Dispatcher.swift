@@ -9,8 +9,10 @@ public struct Dispatcher<Context: Sendable>: Sendable {
 
   private let methods: [ExactText: Method<Context>]
   private let maximumBatch: Int
-  /// Returns the limit on JSON values in a body: 50 per call of a full batch, and at least 50,000. A large body may
-  /// instead have one per 12 bytes, so that memory stays proportional to size, up to 250,000. For scale, ten thousand
+  /// Returns the limit on the number of JSON values in a body.
+  ///
+  /// Every body may have 50 values per call of a full batch, and at least 50,000. If that allows more, a body may have
+  /// one value per 12 of its bytes, up to 250,000, so that memory stays proportional to size. For scale, ten thousand
   /// jobs with all their fields have 120,000 values.
   private func maximumValues(of body: [UInt8]) -> Int {
     max(50 * max(maximumBatch, 1000), min(body.count / 12, 250_000))

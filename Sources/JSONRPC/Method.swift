@@ -27,8 +27,8 @@ public struct Method<Context: Sendable>: Sendable {
   /// Whether the method's only parameter is an object that is itself named `params`. A client may then pass that
   /// object's fields directly, without the wrapper.
   private let wrapsObject: Bool
-  /// All accepted names: `parameters` plus our optional extensions, which are by name only because the API contract
-  /// (`openrpc.json`) fixes the positions.
+  /// All accepted names: `parameters` plus the optional ones that this server adds (`byName`). The latter cannot be
+  /// passed by position, because the API contract (`openrpc.json`) fixes the positions.
   private let names: [String]
   /// The field that receives a bare string passed instead of the `params` object.
   private let shorthandField: String?

@@ -19,7 +19,7 @@ public struct SecretScan: Sendable {
 
   /// The outcome; `.none` if the body has no key at all.
   public private(set) var finding = Finding.none
-  /// The `id` of a single call; `nil` if it is missing, too long or invalid.
+  /// The `id` of a single call; `nil` if it is missing, too long or invalid, or if the scan stopped before reaching it.
   public private(set) var id: RequestID?
   /// Whether the body is a single call without an `id`.
   public private(set) var isNotification = false

@@ -35,7 +35,7 @@ public enum JobColumns {
   ///   - table: the name of the jobs table in the query, including the trailing dot.
   ///   - bytes: the database's binary type.
   public static func list(_ parts: JobParts = .all, table: String = "", bytes: String) -> String {
-    // The part that selects each column; those with `[]` are always fetched.
+    // For each binary column, the member of `parts` that requests it; those with `[]` are always fetched.
     let binaryColumns: [String: JobParts] = [
       "caller_id": [], "context_id": [], "payload": .payload, "environment": .environment, "result": .result,
     ]
@@ -73,7 +73,7 @@ public enum JobColumns {
 }
 
 extension ExportPosition {
-  /// Returns the columns by which this position's part of an export is sorted.
+  /// Returns the columns by which jobs are sorted in the phase of an export (`part`) that this position is in.
   /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
     // `place` holds the last exported job's value for each of these columns, or nothing at the start of a part.

@@ -3,7 +3,7 @@ import Supervisor
 
 /// The calls that wait for jobs to end. They do not poll: the store reports each end that it commits or is notified of.
 ///
-/// Belongs to one actor on the loop.
+/// It is not thread-safe: only the store that owns it may use it, on the event loop.
 public final class JobEnds {
   /// The job's final record, or the reason why the wait failed.
   public typealias End = Result<JobRecord, JobStoreError>

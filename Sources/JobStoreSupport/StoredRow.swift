@@ -117,7 +117,7 @@ extension JobOutput {
     )
   }
 
-  /// Concatenates output pieces, which must be sorted by piece number.
+  /// Concatenates the stored chunks of an attempt's output, which must be sorted by `OutputPiece.number`.
   public init(pieces: some Sequence<JobOutput>) {
     self.init()
     for piece in pieces {
@@ -137,8 +137,10 @@ extension JobOutput {
   }
 }
 
-/// Packs two counts into one column: the bytes dropped from a stream (low 44 bits), and the bytes kept after the gap
-/// (high bits). The second is 0 if only the beginning was kept, as in earlier versions.
+/// The gap in a job's stdout or stderr that was too long to keep in full, packed into one integer column.
+///
+/// The low 44 bits count the dropped bytes, and the high bits count the bytes kept after the gap. The latter are 0 if
+/// only the beginning of the stream was kept, as in rows that earlier versions of this program wrote.
 struct StoredGap {
   var dropped: Int
   /// The number of bytes kept after the dropped ones.

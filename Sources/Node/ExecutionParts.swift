@@ -18,7 +18,8 @@ package struct ExecutionParts: Sendable {
 
   /// Builds the components and checks that every configured sandbox works on this machine.
   /// - Parameters:
-  ///   - instance: the identity with which every job process is tagged.
+  ///   - instance: the random ID of this node or worker. Every job process is tagged with it, so that processes which
+  ///     outlive a crash can be found and killed.
   ///   - directory: holds the jobs' workspaces; must not be shared.
   /// - Throws: `CommandFailure` if the launcher, the directory, a sandbox or required control groups are unusable.
   package init(

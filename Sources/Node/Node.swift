@@ -110,7 +110,7 @@ package actor Node {
     _ system: ClusterSystem?
   ) async throws {
     do {
-      // Start webhooks before any job can finish.
+      // Start webhooks before the API listens and the node joins: a new webhook misses the jobs that ended earlier.
       try await startWebhooks(store, registry)
       let (server, address) = try await listen(registry, store, records.keeper, auth)
       try watchSignals()
@@ -240,8 +240,10 @@ package actor Node {
     }
   }
 
-  /// Listens on the Unix socket that the command line uses. This node holds the data directory's lock, so an existing
-  /// listener is a foreign process, which is an error. A file system without sockets causes only a warning.
+  /// Listens on the Unix socket that the command line uses.
+  ///
+  /// This node holds the data directory's lock, so a process that already listens there cannot be another node, and the
+  /// start fails. A file system that does not support sockets causes only a warning.
   private func listenLocally(_ server: HTTPServer) async throws(CommandFailure) {
     let socket = DataDirectory.socket(in: configuration.dataDirectory)
     do throws(UVError) {

@@ -21,7 +21,7 @@ actor NodeCluster {
   /// The peer links' current certificates and the problems found in the last reload; `nil` without `cluster.tls`.
   private(set) var linkFiles: (loaded: ClusterTLSFiles.Loaded, problems: [TLSFileProblem])?
 
-  /// Returns `nil` for a standalone node.
+  /// Creates the layer without opening a port. Returns `nil` for a standalone node.
   init?(_ settings: ClusterConfiguration, name: NodeName, on loop: EventLoop, logger: Logger) {
     guard settings.isConfigured else { return nil }
     self.settings = settings

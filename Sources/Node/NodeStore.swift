@@ -49,7 +49,8 @@ enum NodeStore: Sendable {
     }
   }
 
-  /// The identity of this node in its store, with which every child process is tagged.
+  /// The identity of this node in its store, which stays the same across restarts. Every job process is tagged with it,
+  /// so that processes which outlive the node can be found and killed.
   var instance: String {
     switch self {
     case .sqlite(let store): store.instance
@@ -132,7 +133,8 @@ enum NodeStore: Sendable {
 }
 
 extension PostgresConfiguration {
-  /// Reads the connection string again, for each connection that is made: a password in a file may have changed.
+  /// A function that reads the connection string from its file again; `nil` if it does not come from a file. The store
+  /// calls it for each new connection, since the password may have changed.
   fileprivate var freshURL: (@Sendable () throws -> String)? {
     guard case .file = source else { return nil }
     return { [source] in

@@ -3,9 +3,9 @@ import Supervisor
 
 /// Fetches the jobs that other nodes enqueued for this node's runners.
 ///
-/// A node that reaches the database but not a runner's owner enqueues jobs directly in the store. The owner learns of
-/// them from its next transaction or a notification or, if that is lost, from its next read of the runners' rows
-/// (`ownedRunners`).
+/// A node that reaches the database but not a runner's owner enqueues jobs directly in the store; such jobs are called
+/// arrivals. The owner learns of them from its next transaction or from a notification. If the notification is lost,
+/// the owner's next read of the runners' rows (`ownedRunners`) finds them.
 final class ArrivalReader {
   var onEvent: (SharedStoreEvent) -> Void = { _ in }
 

@@ -1,6 +1,8 @@
 import Supervisor
 
-/// Tracks unread jobs that other nodes enqueued for this node's runners because they could not reach it.
+/// Tracks the jobs that other nodes enqueued for this node's runners, until this node has read them from the store.
+///
+/// Another node enqueues a job itself if it reaches the database but not the runner's owner.
 ///
 /// The enqueuing node locks the runner's row, which excludes concurrent steps of the owner, and raises the row's
 /// `last_arrival` to at least the job's position. The owner reads that row in each transaction for the runner's jobs,

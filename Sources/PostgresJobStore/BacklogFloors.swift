@@ -8,8 +8,9 @@ import Supervisor
 /// New jobs get ever higher positions, so only a requeued job, which keeps its position, can wait below the floor.
 /// Requeues are reported through `rewind`. Because such a notification can be lost, a full scan runs periodically.
 ///
-/// The search for running jobs of dead nodes avoids the index too. Only a runner's owner starts its jobs, so other
-/// processes can run only those that they already ran when this process read the backlog. Their IDs are kept here.
+/// The search for running jobs of dead nodes avoids that index too. Only a runner's owner starts its jobs. So once this
+/// process owns a runner and has read its backlog, other processes can be running only the jobs that this read showed
+/// as theirs. The IDs of those jobs are kept here, and the search looks them up by primary key.
 struct BacklogFloors {
   private struct Entry {
     /// No job waits below this position.
@@ -55,7 +56,7 @@ struct BacklogFloors {
   /// Records a position that this process has committed.
   mutating func assigned(_ position: Int64?) { lastPosition = max(lastPosition, position ?? 0) }
 
-  /// Records a consistent snapshot of these runners' running jobs and first waiting jobs.
+  /// Sets these runners' floors, and notes which jobs other processes run, from a consistent read of their backlogs.
   /// - Parameter rewinds: the value of `rewinds` when the read began.
   mutating func read(_ runners: [RunnerName], _ backlog: SharedBacklog, since rewinds: Int) {
     let heads = Dictionary(backlog.waiting.map { ($0.runner, $0.position) }, uniquingKeysWith: { first, _ in first })

@@ -6,7 +6,7 @@ struct WriterIdentity: Sendable {
   /// The random ID of this process in `hero_nodes`.
   let session: Int64
   let node: String
-  /// Identifies the writer connection; increases with each reconnect.
+  /// Identifies the connection on which this process writes (`hero_nodes.writer`); increases with each reconnect.
   var number: Int64
   /// Whether creations skip the check of the runner's owner.
   let skipsOwnerCheck: Bool
@@ -16,14 +16,17 @@ struct WriterIdentity: Sendable {
 
 /// One transaction for the steps of many jobs, with at most one step per job.
 ///
-/// It runs a fence, then one statement per kind of step, which `StepStatements` builds. Each statement returns the rows
-/// that it changed. A step without a returned row either failed its statement's WHERE clause or was applied by an
-/// earlier attempt; `StepResolution` decides which.
+/// It runs a fence (a check that aborts the transaction if this connection may no longer write), then one statement per
+/// kind of step, which `StepStatements` builds. Each statement returns the rows that it changed. A step without a
+/// returned row either failed its statement's WHERE clause or was applied by an earlier transaction whose response was
+/// lost; `StepResolution` decides which.
 ///
 /// The fence checks that this process's row in `hero_nodes` has the number of the current connection, so a delayed
-/// request from an older connection cannot commit. It also rejects a process that is too old for the schema. No other
-/// process may own the job's runner: runner rows are locked (FOR SHARE), which serializes the transaction with a change
-/// of owner. A running job belongs to the process that runs it for as long as that process has a lease.
+/// request from an older connection cannot commit. It also rejects a process whose version is too old for the schema.
+///
+/// The statements of the steps check ownership. No other process may own the job's runner: runner rows are locked (FOR
+/// SHARE), which serializes the transaction with a change of owner. A running job belongs to the process that runs it
+/// for as long as that process has a lease.
 struct Batch {
   let steps: [PendingStep]
   private let writer: WriterIdentity

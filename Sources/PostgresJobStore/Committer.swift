@@ -5,8 +5,9 @@ import Supervisor
 
 /// Writes steps in group commits: they accumulate while the previous transaction is in flight.
 ///
-/// Steps that changed no row are diagnosed afterwards. If the connection ends during a transaction, its steps are in
-/// doubt: they are resent, and those already applied are recognized by their tokens.
+/// If a step changed no row, a further query finds out why (`resolve`). If the connection ends during a transaction,
+/// its steps are in doubt: they may or may not have committed. They are resent, and those already applied are
+/// recognized by the random token that each step stores in its job's row.
 final class Committer {
   /// Called after each commit with the `last_arrival` of its runners, before `onApplied`.
   var onArrivals: ([(runner: RunnerName, last: Int64)]) -> Void = { _ in }
@@ -137,7 +138,8 @@ final class Committer {
       steps.begin(upTo: batchCount)
       let batch = Batch(steps.inFlight, by: pool.writerIdentity)
       let start = ContinuousClock.now
-      // No timeout: never abandon a session while the server is still working on it.
+      // No timeout: the server may still be working on the transaction, and would keep its locks if we gave up on it.
+      // `StallDetector` fails the callers that cannot wait.
       let answer = await connection.run(batch.statements, within: nil)
       statistics.noteCommit(start.duration(to: .now))
       switch answer {
@@ -282,7 +284,7 @@ final class Committer {
     putBack(toResend)
   }
 
-  /// Handles a step that the server rejected on its own.
+  /// Handles a step that the server rejected although it was the only one in its transaction.
   /// - Returns: the step to resend, or `nil` if the caller has received an error.
   private func refused(_ step: PendingStep, _ error: PostgresError) async -> PendingStep? {
     context.logger.error("the database refused a step", metadata: ["job": "\(step.id)", "reason": "\(error)"])

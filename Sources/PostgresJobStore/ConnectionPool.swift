@@ -3,7 +3,7 @@ import JobStoreSupport
 import Logging
 import Supervisor
 
-/// A store's connections: one writes, the control connection renews the lease and listens, and the others read.
+/// A store's connections: the writer, the readers, and a control connection for lease renewals and notifications.
 ///
 /// The pool keeps all of them on the server that accepts the writes. A connection ends itself when its server becomes
 /// read-only (`PostgresConnection.refusesWrites`). When the writer reconnects to another server, the pool reconnects
@@ -82,7 +82,8 @@ final class ConnectionPool {
   private var followers: [Connector] { [control] + readers }
   private var all: [Connector] { [writer] + followers }
 
-  /// Connects all but the writer, which needs a lease, and waits up to 10 seconds for them.
+  /// Connects the control connection and the readers, and waits up to 10 seconds for them. The writer is started later,
+  /// because it cannot be set up until this node has a lease.
   func start() async {
     for connector in followers { connector.start() }
     context.spawnBackground { await self.watchForDeadSessions() }
@@ -202,7 +203,8 @@ final class ConnectionPool {
     let nextWriterNumber = Statement(
       sql: "UPDATE hero_nodes SET writer = writer + 1 WHERE session = $1 RETURNING writer",
       parameters: [.int(context.session)])
-    // Do not wait for the standby: the writer number matters only for connections to this server.
+    // `localCommit` does not wait for replication to a standby: the writer number matters only for connections to this
+    // server.
     let results = try await connection.run([.begin, .localCommit, lockFence, nextWriterNumber, .commit]).get()
     guard let number = results[3].first?.int(0) else { throw .notConnected("this node has no lease yet") }
     writerIdentity.number = number
@@ -340,8 +342,11 @@ final class ConnectionPool {
     }
   }
 
-  /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond. A
-  /// connection that waits for a lock or a standby is kept, because dropping it would orphan its session.
+  /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond.
+  ///
+  /// A connection that waits for a lock or a standby is kept, because its session would go on running at the server
+  /// without a client. If the database does not report the session's process ID, there is nothing to look up, and the
+  /// connection is failed after 60 seconds without a response.
   private func watchForDeadSessions() async {
     while (try? await context.loop.sleep(for: .seconds(5))) != nil {
       for connector in [writer!] + readers {

@@ -6,7 +6,8 @@
 struct DatabaseServer: Sendable {
   /// Host and port that libpq chose from the connection string, for logs.
   let name: String
-  /// The start time in microseconds since 2000; `nil` if not reported (CockroachDB, whose nodes are one database).
+  /// The start time in microseconds since 2000; `nil` if the database does not report it. CockroachDB does not, and
+  /// needs no such identity, because all its nodes serve the same data.
   let started: Int64?
   /// The process ID of the connection's backend; `nil` if the database does not report it.
   let session: Int64?

@@ -13,7 +13,8 @@ final class HostAddresses: Sendable {
   private let lookUp: LookUp
   private let known = Mutex<[ExactText: [String]]>([:])
 
-  /// The lookup timeout. A healthy name server answers sooner; the resolver's retry of a lost query is not awaited.
+  /// The lookup timeout. A healthy name server answers sooner. If a query is lost, the cached addresses are used
+  /// instead of waiting for the system's resolver to repeat it.
   private static var timeout: Duration { .seconds(2) }
 
   init(

@@ -17,6 +17,8 @@ extension JobColumns {
   }
 
   /// Returns a new record with the position and timestamps that the database assigned.
+  ///
+  /// `row` is what the INSERT of `StepStatements` returned for the job.
   static func created(_ record: JobRecord, _ row: QueryResult.Row) -> JobRecord {
     func time(_ column: Int) -> Timestamp? { row.time(column).map(Timestamp.init(milliseconds:)) }
     return JobRecord(

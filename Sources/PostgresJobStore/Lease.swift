@@ -14,9 +14,11 @@ struct Lease: Sendable {
   private(set) var state = State.none
   /// How long other processes treat a renewal as valid.
   let length: Duration
-  /// When this process last confirmed to a peer that the lease is lost. The peer then ends the lease if the row still
-  /// has the `LeaseWatch.Row.beat` that it read earlier. A renewal sent before this instant may have written that very
-  /// beat, so its response must not restore the lease.
+  /// When this process last confirmed to a peer that the lease is lost.
+  ///
+  /// The peer then ends the lease in the database, provided that it has not been renewed since the peer last read it
+  /// (`LeaseWatch.Row.beat`). The peer may already have seen a renewal that was sent before this instant, and would end
+  /// the lease despite it. So a late response to such a renewal must not restore the lease.
   private var declaredOver: ContinuousClock.Instant?
 
   init(length: Duration) { self.length = length }
@@ -68,7 +70,7 @@ struct LeaseWatch: Sendable {
   /// The last beat of each session, and when it was first read.
   private var seen: [Int64: (beat: Int64, since: ContinuousClock.Instant)] = [:]
   private var connected: ContinuousClock.Instant?
-  /// Grows with each connection.
+  /// The number of the current control connection, which grows with each reconnect.
   private(set) var connection = 0
 
   /// Restarts all measurements, because a new connection may lead to another server with older rows.

@@ -60,7 +60,8 @@ final class LeaseKeeper {
       }
       var outage = pool.control.outage ?? .notConnected("not connected")
       if case .failure(let error) = answer { outage = error }
-      // A transaction of this node's previous process may still be running.
+      // Retry after a lock conflict too: a transaction of this node's previous process may still be running on the
+      // server, and hold a lock on the row of its lease.
       guard ContinuousClock.now < deadline, outage.isOutage || outage.isConflict || outage.isShortage else {
         throw .database(outage)
       }
@@ -74,7 +75,9 @@ final class LeaseKeeper {
     await pool.waitForWriter(atMost: .seconds(10) - begun.duration(to: .now))
   }
 
-  /// A random value for each renewal, so that none repeats even after failover to a server that missed the last one.
+  /// A new value for the column `beat`, whose change shows other nodes that the lease was renewed.
+  ///
+  /// It is random because a counter could repeat a value after a failover to a server that missed the last renewal.
   private static var newBeat: Parameter { .int(.random(in: 0 ... .max)) }
 
   private var insertLease: Statement {
@@ -156,7 +159,8 @@ final class LeaseKeeper {
       parameters: [.int(context.session), Self.newBeat])
     if try await connection.run([revive], within: limit).get()[0].affected == 1 { return renewed(revived) }
     if pool.isClosed { return true }
-    // Another node deleted the row at startup. Insert it again, unless another process now has this node's identity.
+    // Another node deleted the ended lease's row when that node started (`begin`). Insert it again, unless another
+    // process now has this node's identity.
     let others = Statement(
       sql: "SELECT 1 FROM hero_nodes WHERE instance = $1", parameters: [.text(context.options.instance)])
     guard try await connection.run([others], within: limit).get()[0].count == 0 else {

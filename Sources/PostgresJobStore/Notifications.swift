@@ -27,8 +27,8 @@ struct Notifications {
     hasUnlistedEnds = true
   }
 
-  /// Encodes NOTIFY payloads: the sender's session, then one line per item. `e` precedes an ended job, `q` precedes a
-  /// runner with new jobs, and `*` means that too many jobs ended to list.
+  /// Encodes NOTIFY payloads: the sender's `StoreContext.session`, then one line per item. `e` precedes an ended job,
+  /// `q` precedes a runner with new jobs, and `*` means that jobs may have ended which are not listed.
   func payloads(from session: Int64) -> [String] {
     var payloads = ["\(session)"]
     for line in (hasUnlistedEnds ? ["*"] : []) + ended.map({ "e\($0.rawValue)" }) + queued.map({ "q\($0.rawValue)" }) {

@@ -101,7 +101,7 @@ struct Statement: Sendable {
   /// block the renewals of that lease. This is safe: writes that depend on this one come later in the WAL, so they
   /// cannot reach a standby first.
   static let localCommit = Statement(name: "local", sql: "SET LOCAL synchronous_commit = local")
-  /// The prefix of a fence's error message, which also appears in the database's log.
+  /// The prefix of the error message with which a `fence` statement fails. It also appears in the database's log.
   static let fenceName = "hero-supervisor fence"
 
   /// Returns a statement that aborts its transaction if `query` finds no row, with SQLSTATE 22P02 and a message that

@@ -24,8 +24,10 @@ struct PendingStep: QueuedStep {
 
   func refuse(_ error: JobStoreError) { caller.resume(returning: .failure(error)) }
 
-  /// Whether the step is retried until the database accepts it: a job's end must not be lost, and a job that may have
-  /// been marked as running must run.
+  /// Whether the step is retried until the database accepts it.
+  ///
+  /// A job's end must not be lost. A start is retried too: if it were reported as failed although it had committed, the
+  /// job would be marked as running while nothing runs it.
   var isEssential: Bool {
     switch kind {
     case .transition(.start): true
@@ -62,7 +64,8 @@ struct PendingStep: QueuedStep {
   }
 }
 
-/// The caller waiting for a step. It is resumed once, on the loop, possibly before the database responds.
+/// The caller waiting for a step. It is resumed once, on the loop. After a timeout or at shutdown, that happens before
+/// the database responds, and the later result is ignored.
 final class StepCaller: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
   private var continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?

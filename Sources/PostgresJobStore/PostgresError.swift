@@ -36,8 +36,10 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     state == SQLState.serializationFailure || state == SQLState.deadlockDetected || state == SQLState.lockNotAvailable
   }
 
-  /// Whether the server, and not the statement, is at fault, so that it may succeed later or elsewhere: it is shutting
-  /// down, starting, out of connections, or takes no writes (a standby).
+  /// Whether the connection or the server is at fault, so that the statement may succeed later or on another server.
+  ///
+  /// For example, the connection is missing or lost, or the server is shutting down, starting, out of connections, or
+  /// read-only (a standby). A timeout does not count.
   var isOutage: Bool {
     guard let state else { return !isUnanswered }
     return [
@@ -81,7 +83,8 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
       .contains(state ?? "")
   }
 
-  /// Whether a fence failed: this connection may no longer write (`Batch`), or another node migrated first.
+  /// Whether a `Statement.fence` aborted the transaction: this connection may no longer write (`Batch`), or another
+  /// node applied a schema migration first.
   var isFenced: Bool {
     if case .refused(SQLState.invalidTextRepresentation, let message) = self {
       message.contains(Statement.fenceName)

@@ -1,8 +1,8 @@
 import EventLoop
 import Supervisor
 
-// An import runs while nodes use the store. It may create jobs for runners that they own (`Options.skipsOwnerCheck`),
-// and notifies the owners afterwards.
+// An import runs while nodes use the store. It may create jobs for runners that those nodes own
+// (`Options.skipsOwnerCheck`), and notifies the owners afterwards.
 
 extension PostgresJobStore {
   /// Stores jobs exported from another store. Queued jobs enter the backlog in the given order.

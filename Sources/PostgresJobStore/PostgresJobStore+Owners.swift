@@ -89,7 +89,7 @@ extension PostgresJobStore {
     }
   }
 
-  /// Forgets a runner of this process, or one without a live owner.
+  /// Deletes a runner's registration, if this process owns the runner or its owner has no lease.
   public func forget(_ runner: RunnerName) async throws(JobStoreError) {
     backlogs.forget([runner])
     arrivals.forget(runner)
@@ -161,7 +161,8 @@ extension PostgresJobStore {
     _ runners: [RunnerSettings], abandoned: [RunningJob]
   ) async throws(JobStoreError) {
     let names = Parameter.texts(runners.map(\.name.rawValue))
-    // Requeue the jobs that the policy and the attempt limit allow; fail the rest.
+    // A lost job is requeued if its runner's `onNodeLoss` says so and it has attempts left; the others fail. `attempts`
+    // holds each runner's attempt limit, or 0 if the runner never requeues.
     let attempts = Parameter.ints(runners.map { $0.onNodeLoss == .requeue ? Int64($0.maxAttempts) : 0 })
     let maxima = Parameter.ints(runners.map { Int64($0.maxAttempts) })
     // Each write to a job stores a random token in the column `step`, which identifies that write.
@@ -227,7 +228,8 @@ extension PostgresJobStore {
     ]
     var isInDoubt = false
     defer {
-      // A lost response takes the IDs of the failed jobs with it: a second attempt finds nothing left to fail.
+      // If the transaction committed but its response was lost, the IDs of the jobs that it failed are unknown, because
+      // a repeated transaction no longer finds them running. So make all nodes recheck every job that they wait for.
       if isInDoubt {
         ends.notified(of: [], hasUnlistedEnds: true)
         notifier.announceUnknownEnds()

@@ -29,8 +29,9 @@ extension PostgresJobStore {
     ])
     guard let row = results[0].first else { throw .notFound(id) }
     let status = JobStatus(number: row.int(0)!)
-    // The row holds the last attempt's complete output, unless a remote worker finished with only a result.
-    // Column 3 is `stderr`, 6 is whether the latest attempt is wanted, and 7 whether a remote worker leased the job.
+    // The job's row holds the last attempt's complete output if its `stderr` is not NULL. Otherwise the result of a
+    // completed job is its output, unless a remote worker has sent the output in pieces (`hero_pieces`). Column 3 is
+    // `stderr`, 6 is whether the latest attempt is wanted, and 7 whether a remote worker leased the job.
     let isWhole = row.data(3) != nil || status == .completed && (!row.bool(7)! || results[1].first == nil)
     if status.isFinal, row.bool(6)!, isWhole {
       return JobOutput(row, at: 2, result: row.encodedText(1).flatMap { JobResult($0, of: status) })
@@ -82,7 +83,8 @@ extension PostgresJobStore {
   private static func rowLimit(_ query: JobQuery) -> Int { min(query.limit, 1000) + 1 }
 
   /// Builds the listing query, unprepared so that the planner sees its values. Each status has a subquery that reads an
-  /// index in sort order, and the server merges them. Each subquery can use only the most selective index (`Schema`).
+  /// index in sort order, and the server merges them. The conditions are written so that the planner cannot choose a
+  /// less selective index than the intended one (`Schema`).
   static func statement(_ query: JobQuery) throws(JobStoreError) -> Statement {
     var conditions: [String] = []
     var parameters: [Parameter] = []
@@ -99,7 +101,8 @@ extension PostgresJobStore {
     } else {
       add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .names($0) })
     }
-    // For an API key limited to some runners, avoid the caller and context indexes, which cover other runners' jobs.
+    // For an API key limited to some runners, `|| ''` keeps the planner off the caller and context indexes, which would
+    // scan other runners' jobs too.
     func filterColumn(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
     add({ "\(filterColumn("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
     add({ "\(filterColumn("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })

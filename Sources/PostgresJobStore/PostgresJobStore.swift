@@ -23,7 +23,8 @@ public actor PostgresJobStore: SharedJobStore {
     /// Returns the current connection string if it can change, as with a password file. Called for each new connection,
     /// on a thread that may block.
     public var freshURL: (@Sendable () throws -> String)?
-    /// How many connections to the database there are: 3 or more.
+    /// The number of connections to the database, at least 3: one for writes, one for leases and notifications (the
+    /// control connection), and the rest for reads.
     public var connections = 4
     /// The length of the lease. The node stops its jobs once 80 % of it has passed without a renewal.
     public var lease = Duration.seconds(15)
@@ -35,7 +36,7 @@ public actor PostgresJobStore: SharedJobStore {
     public var skipsOwnerCheck = false
     /// Whether opening fails if the schema is too new to be written to; otherwise the store then only reads.
     public var requiresWritableSchema = false
-    /// Whether jobs keep the times that callers give, as those of an import do; else they get the database's.
+    /// Whether to store the timestamps that callers pass, as an import needs. Otherwise the database's clock sets them.
     public var keepsTimes = false
     /// The DNS cache that all connections share.
     let addresses = HostAddresses()

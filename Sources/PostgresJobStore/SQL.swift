@@ -2,10 +2,10 @@ import JobStoreSupport
 
 /// SQL fragments that several statements share.
 enum SQL {
-  /// The database's time, truncated to milliseconds to match cursors.
+  /// The database's time, truncated to milliseconds, the precision of the times in the cursors of job listings.
   static let now = "date_trunc('milliseconds', now())"
-  /// The first position that this transaction may assign, once it has drawn a sequence number.
-  /// Each number reserves a block of 2^20 positions.
+  /// The first queue position that this transaction may assign, once it has drawn a number from the sequence
+  /// `hero_order`. Each number reserves a block of 2^20 positions.
   static let base = "currval('hero_order') * 1048576"
 
   // Placeholders for an event's timestamp and attempt number, which the database fills in. An event's reason never

@@ -16,7 +16,9 @@ import Supervisor
 /// covers all jobs by time, and a query must opt in to the status index by writing `status + 0`.
 ///
 /// `status` is a `JobStatus.number`, `session` the random ID of a node's process, `step` the token of a job's last step
-/// (`PendingStep.token`), and `beat` a random value that changes with each renewal of a lease.
+/// (`PendingStep.token`), and `beat` a random value that changes with each renewal of a lease. A row of `hero_nodes` is
+/// the lease of one process: `instance` identifies the node's data directory, `length` is the lease's duration in
+/// seconds, and `writer` is the number of the only connection that may write steps for the process (`Batch`).
 enum Schema {
   struct Migration {
     let statements: [String]
@@ -87,7 +89,8 @@ enum Schema {
         "CREATE INDEX IF NOT EXISTS hero_jobs_by_caller ON hero_jobs (caller_id, status, created_at, seq)",
         "CREATE INDEX IF NOT EXISTS hero_jobs_by_context ON hero_jobs (context_id, status, created_at, seq)",
       ], allowsOlderWriters: false),
-    // Leases without a clock (docs/decisions/0016).
+    // Leases no longer expire by the database's clock; another node ends them by setting `is_over`
+    // (docs/decisions/0016).
     Migration(
       statements: [
         "ALTER TABLE hero_nodes ADD COLUMN IF NOT EXISTS beat BIGINT NOT NULL DEFAULT 0",
@@ -104,7 +107,8 @@ enum Schema {
         """,
         "DROP INDEX IF EXISTS hero_jobs_unfinished",
       ], allowsOlderWriters: true),
-    // Jobs enqueued by nodes other than the owner (`Arrivals`). An older owner learns of them by notification.
+    // Jobs enqueued by nodes other than the owner (`Arrivals`). An owner that runs an older version learns of them by
+    // notification.
     Migration(
       statements: ["ALTER TABLE hero_runners ADD COLUMN IF NOT EXISTS last_arrival BIGINT NOT NULL DEFAULT 0"],
       allowsOlderWriters: true),
@@ -126,14 +130,14 @@ enum Schema {
         )
         """,
       ], allowsOlderWriters: true),
-    // Scheduling and retry options (`JobOptions`). An older owner would start a job too early.
+    // Scheduling and retry options (`JobOptions`). An owner that runs an older version would start a job too early.
     Migration(
       statements: [
         "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS not_before TIMESTAMPTZ",
         "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS options TEXT",
       ], allowsOlderWriters: false),
-    // The lease of the remote worker that executes a job, or did last (`JobLease`). An older node that takes a runner
-    // over would start the job a second time.
+    // The lease of the remote worker that executes a job, or did last (`JobLease`). A node of an older version that
+    // takes a runner over would start the job a second time.
     Migration(
       statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS lease TEXT"], allowsOlderWriters: false),
     // Indexes jobs by `UniqueKey`, which is the first word of their options.
@@ -197,7 +201,7 @@ enum Schema {
     }
     if case .failure(.refused(let state, _)) = await transaction([]) {
       guard state == SQLState.undefinedFunction || state == SQLState.featureNotSupported else {
-        throw .refused(state: state, message: "cannot lock")
+        throw .refused(state: state, message: "cannot take the advisory lock for migrating the schema")
       }
       locks = []
     }

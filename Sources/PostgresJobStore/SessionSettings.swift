@@ -26,16 +26,17 @@ enum SessionSettings: Sendable {
     switch self {
     // The writer has no statement timeout, because a COMMIT may have to wait long for a synchronous standby.
     case .writer: return common + Self.nestedLoopsOnly + [("lock_timeout", "3s"), ("statement_timeout", "0")]
-    // A reader connection writes only to this node's lease, in place of the control connection, so it commits locally
-    // too.
+    // A reader connection writes only to renew or release this node's lease when the control connection cannot. Like
+    // that connection, it therefore commits without waiting for a standby.
     case .reader:
       let time = "\(SessionSettings.readTimeout.components.seconds)s"
       return common + Self.indexScansOnly + [
         ("lock_timeout", "2s"), ("statement_timeout", time), ("synchronous_commit", "local"),
       ]
     case .migration: return common + [("lock_timeout", "0"), ("statement_timeout", "0")]
-    // Leases and notifications need not reach the standby: after a failover, nodes restart their lease measurements and
-    // poll for changes. So a lost standby does not end any lease.
+    // Leases and notifications need not reach the standby: after a failover, nodes start afresh to measure how long
+    // each lease has gone unrenewed, and poll for changes. Renewals therefore do not wait for the standby, and losing
+    // the standby does not end any lease.
     case .control:
       return common + [("lock_timeout", "1s"), ("statement_timeout", "0"), ("synchronous_commit", "local")]
     }

@@ -11,7 +11,7 @@ enum StepResolution {
 
   /// - Parameters:
   ///   - found: the row as it is now, and the token of its last step; `nil` when there is none.
-  ///   - isOurs: whether nobody else owns the job's runner, or runs the job.
+  ///   - isOurs: whether this process may change the job, because no other process owns its runner or runs it.
   init(_ step: PendingStep, found: (record: JobRecord, token: Int64)?, isOurs: Bool) {
     guard let found else {
       switch step.kind {

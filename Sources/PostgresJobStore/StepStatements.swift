@@ -3,8 +3,8 @@ import Supervisor
 
 /// The statements that apply the steps of a `Batch`: one per kind of step, with one array parameter per column.
 ///
-/// Timestamps come from the database, truncated to milliseconds to match cursors, because the nodes' clocks may differ
-/// and retention uses the database's clock. Only imported jobs keep their original timestamps.
+/// Timestamps come from the database, truncated to milliseconds (`SQL.now`), because the nodes' clocks may differ and
+/// retention uses the database's clock. Only imported jobs keep their original timestamps.
 ///
 /// In the SQL, `j` is the job's row, `x` the step's parameters, and the column `step` holds `PendingStep.token`.
 /// Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
@@ -68,7 +68,10 @@ struct StepStatements {
     return all
   }
 
-  /// SQL condition for enqueuing: no other process owns the runner or, on behalf of an owner, the runner exists.
+  /// Returns the SQL condition under which a job may be enqueued for a runner.
+  ///
+  /// Normally no other process may own the runner. If the steps enqueue on behalf of another node that owns it
+  /// (`areForOwners`), the runner only has to exist.
   private func mayQueue(_ runner: String) -> String {
     areForOwners ? "EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = \(runner))" : Self.isOurs(runner, "$1")
   }
@@ -316,6 +319,8 @@ struct StepStatements {
         """, parameters: [Self.ids(ended), Self.tokens(ended)])
   }
 
+  /// Deletes jobs that are not running, and logs their deletion.
+  ///
   /// Deleting a waiting job does not require owning its runner: the owner notices when it tries to start the job.
   /// `changed` is the table of events that `SQL.logEvents` reads.
   private var deletion: Statement {

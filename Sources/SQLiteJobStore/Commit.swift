@@ -16,7 +16,8 @@ struct PendingStep: QueuedStep {
   }
   let id: JobID
   let kind: Kind
-  /// The queue position, if the step enqueues a job. Assigned in request order, even if the record must be read first.
+  /// The queue position, if the step enqueues a job. It is reserved when the step is submitted, so jobs keep their
+  /// request order even if this step must first wait for its job's record to be read from disk.
   let position: Int64?
   /// The API key that requested the step; empty for a node's own action.
   let who = JobEvent.caller

@@ -21,7 +21,8 @@ final class Connections: Sendable {
 
   /// Whether the store is closing or closed, so that no new work may start.
   var isClosed: Bool { closed.load(ordering: .relaxed) }
-  /// The uses of the file that are under way besides commits and retention.
+  /// The number of operations in progress, such as reads, that `SQLiteJobStore.close` must wait for. Each is bracketed
+  /// by `beginUse` and `endUse`. Commits and retention passes are tracked separately.
   var uses: Int { useCount.load(ordering: .relaxed) }
 
   func markClosed() { closed.store(true, ordering: .relaxed) }

@@ -2,7 +2,7 @@ import Supervisor
 
 /// Pending reads of single records, and their waiters. A job's steps wait until its read completes.
 ///
-/// A creation skips the read, because its insert reveals whether the job exists. It takes `lock` instead, and other
+/// A creation skips the read, because its insert reveals whether the job exists. It calls `lock` instead, and other
 /// callers wait for the creation as they would for a read.
 struct RecordReads {
   typealias Answer = Result<JobRecord?, JobStoreError>

@@ -101,7 +101,7 @@ final class RecordTable {
   /// Marks a step as committed, and returns the record on disk.
   func end(_ step: PendingStep) -> JobRecord? { unwritten.end(step) }
 
-  /// Discards all uncommitted steps, and returns the state before.
+  /// Discards all uncommitted steps, and returns `unwritten` as it was until then.
   func rollBack() -> UnwrittenJobs {
     defer { unwritten = UnwrittenJobs() }
     return unwritten

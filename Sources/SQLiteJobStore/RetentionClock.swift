@@ -1,7 +1,8 @@
 import Logging
 import Synchronization
 
-/// Drives a `StoreClock` from the machine's clocks, logs its events and saves it in the file. Use it on the loop.
+/// Drives a `StoreClock` from the machine's clocks, logs jumps of the wall clock, and saves the `StoreClock` in the
+/// database file. Use it on the loop.
 final class RetentionClock: Sendable {
   private let clock: Mutex<StoreClock>
   private let connections: Connections

@@ -114,7 +114,7 @@ final class RetentionSweeper {
     }
   }
 
-  /// Deletes the oldest events, a few thousand at a time.
+  /// Deletes the oldest events beyond the count limit, a few thousand at a time.
   private func truncateLog() async {
     let limit = Int64(clamping: policy.events)
     while !connections.isClosed {

@@ -25,7 +25,7 @@ extension SQLiteJobStore {
         try Schema.check(database)
         return try database.text("SELECT value FROM meta WHERE key = 'instance'")
       }
-      // The queue counter, clock and boot ID are placeholders: only writes need them.
+      // The position counter, clock and boot ID are placeholders: only writes need them.
       return OpenedDatabase(
         pool: pool, lock: nil, instance: instance ?? "", nextOrder: 1, clock: StoreClock(at: 0), bootID: "")
     } catch {

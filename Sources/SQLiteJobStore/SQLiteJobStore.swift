@@ -6,7 +6,7 @@ import Supervisor
 /// The embedded job store: one SQLite file (WAL, synchronous=FULL) in the data directory.
 ///
 /// Each step is validated against the newest state in memory and then queued. Steps accumulate while a transaction is
-/// being written, so callers share one fsync (group commit), and no write returns before it.
+/// being written, so callers share one fsync (group commit), and no write returns before that fsync is done.
 ///
 /// A job without pending steps occupies no memory outside the cache.
 public actor SQLiteJobStore: JobStore {
@@ -257,7 +257,8 @@ public actor SQLiteJobStore: JobStore {
     }
   }
 
-  /// Reserves a queue position if the step enqueues a job: the generation in the high bits, a counter in the low.
+  /// Reserves a queue position if the step enqueues a job: the queue's generation, which grows when the queue changes
+  /// owner, in the high bits, and a counter in the low bits (`QueuePosition`).
   private func position(of kind: PendingStep.Kind) -> Int64? {
     switch kind {
     case .create(let record, _) where record.status == .queued:

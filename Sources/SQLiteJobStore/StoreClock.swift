@@ -6,14 +6,15 @@ import Supervisor
 ///
 /// The wall clock is unreliable: it can be set, or a board can boot in 1970, so a job that just ended may look days
 /// old. The store therefore counts time itself and saves it in the file. It uses the boot clock, which cannot be set,
-/// and bridges a reboot with the wall clock if the gap is at most an hour.
+/// and takes the time that passed across a reboot from the wall clock, if that is at most an hour. A longer gap counts
+/// as no time at all.
 ///
 /// This is a pure value that takes clock readings as arguments. Its time never goes back. It can run ahead of real time
 /// only if the wall clock is wrong across a reboot, and then by at most `tolerance` for each reboot.
 struct StoreClock: Hashable, Sendable {
   /// The clocks of a machine at one instant, in milliseconds.
   struct Reading: Hashable, Sendable {
-    /// Since 1970: `CLOCK_REALTIME`.
+    /// The wall clock, also called the date here: the time since 1970 (`CLOCK_REALTIME`).
     var date: Int64
     /// Since the boot, with the time that the machine slept: `CLOCK_BOOTTIME` (clock_gettime(2)).
     var sinceBoot: Int64
@@ -25,7 +26,7 @@ struct StoreClock: Hashable, Sendable {
   struct Jump: Hashable, Sendable {
     /// By how much the date is ahead of where it was expected; negative when it is behind.
     var milliseconds: Int64
-    /// The store's time since which the date has been steady.
+    /// When the wall clock last jumped, in the store's time.
     var since: Int64
   }
 

@@ -4,7 +4,7 @@ import Terminal
 /// The destination of an export: a file that only its owner can access, or standard output.
 ///
 /// An interrupted export is truncated to its last checkpoint and resumed, which yields the same lines as an
-/// uninterrupted one.
+/// uninterrupted one if the store has not changed meanwhile.
 package struct ExportFile {
   /// `nil` for standard output.
   let path: String?
@@ -17,7 +17,8 @@ package struct ExportFile {
   package struct Beginning {
     let header: ExportHeader
     let checkpoint: ExportCheckpoint
-    /// The seal's state just after the checkpoint.
+    /// The running checksum of the file up to and including the checkpoint's line, from which a resumed export
+    /// continues.
     let seal: ExportSeal
     fileprivate let byteCount: Int
     /// Whether the file already has its `end` line, so that nothing remains to export.

@@ -32,7 +32,7 @@ final class RunningChecksum {
   /// 64 hexadecimal digits, as sha256sum(1) prints them.
   var text: String { hexadecimal(firstBytes: 32) }
 
-  /// The first 16 digits of `text`.
+  /// The first 16 digits of `text`, which `ExportSeal` writes at the end of each line of an export.
   var mark: String { hexadecimal(firstBytes: 8) }
 
   private func hexadecimal(firstBytes count: Int) -> String {

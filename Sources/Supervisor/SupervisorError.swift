@@ -18,11 +18,12 @@ public enum SupervisorError: Error, Hashable, Sendable {
   case nodeNotReached(NodeName, String)
   /// Outcome unknown: the node was lost or timed out while the call was in flight.
   case callLost(NodeName, String)
-  /// The runner's owner, or the nodes that may hold the job, are unreachable. The string describes the request.
+  /// The runner's owner, or the nodes that may hold the job, are unreachable. The string gives the reason.
   case ownerUnreachable([NodeName], String)
   /// The job is being transferred to the given node, its runner's new owner.
   case moving(JobID, to: NodeName)
-  /// The cluster has no such node, or none that could take over. The string gives the reason.
+  /// The named node is unknown, is not a live member or cannot do what is asked. Without a node, the cluster's state
+  /// forbids the call, as when no node could take over. The string gives the reason.
   case nodeUnavailable(NodeName?, String)
   /// The job is outside the call's `JobScope`; to the caller, it does not exist.
   case outOfScope(JobID)

@@ -89,7 +89,8 @@ extension JSONRPCError {
 }
 
 extension SupervisorAPI {
-  /// Runs `body` with the name of the caller's key as its origin, so that job events record who caused them.
+  /// Runs `body` on behalf of the caller's key, so that job events record who caused them. The key's name travels in
+  /// the task-local `ClusterSystem.origin`.
   func attributed<Value>(to grant: Grant, _ body: () async -> Value) async -> Value {
     let name = grant.label.map { audit?.name(of: $0) ?? "a key" } ?? "no key"
     return await ClusterSystem.$origin.withValue(name) { await body() }

@@ -42,7 +42,7 @@ public struct AuditEntry: Hashable, Sendable {
   }
 }
 
-/// Reports every mutating call, and every call whose key was rejected, to the audit log.
+/// Reports mutating calls (`subjectsByMethod`), and every call whose key was rejected, to the audit log.
 public struct AuditTrail: Sendable {
   private let hasOnlyLocalKey: Bool
   /// Returns whether to record a method's changes.

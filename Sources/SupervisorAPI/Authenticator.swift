@@ -116,7 +116,8 @@ public struct Authenticator: Sendable {
     if !keyState.isValid { throw .unauthorized(keyState.message) }
   }
 
-  /// Authorizes `GET /metrics` like an open method. A key must have read access to all runners.
+  /// Authorizes `GET /metrics`, which needs a key unless `openMethods` allows the caller. A key that is presented must
+  /// have read access to all runners.
   func admitToMetrics(_ call: APICall) throws(JSONRPCError) {
     try admit(.reading, secret: nil, call).requireAllRunners()
   }

@@ -18,7 +18,7 @@ extension SupervisorAPI {
     }
     if let found { return found }
     let job = try await summary(id, grant)
-    // The job has ended; only its result missed the timeout.
+    // The job ended just after the timeout, or fetching its result took too long. Either way the result exists now.
     if job.status.isFinal { return try await result() }
     throw .notFinished(
       "Job \"\(id)\" has not ended within \(seconds) s",

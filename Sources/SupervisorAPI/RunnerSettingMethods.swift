@@ -145,6 +145,8 @@ extension RunnerOverrides {
 }
 
 extension JSON {
+  /// Encodes the response of `runner.get`. Despite its type, `settings` holds the runner's effective settings, not only
+  /// the overridden ones.
   fileprivate static func runnerSettings(_ settings: RunnerOverrides, of name: RunnerName) -> JSON {
     var members: [(key: String, value: JSON)] = [
       ("name", .string(name.rawValue)), ("paused", .bool(settings.isPaused)),

@@ -69,7 +69,7 @@ extension ClientError {
     }
   }
 
-  /// Whether the error is a response from a node.
+  /// Whether the endpoint responded, with a JSON-RPC error or with an HTTP status other than 502 and 504 (`isLoss`).
   var isAnswer: Bool {
     switch self {
     case .rpc, .httpStatus: !isLoss

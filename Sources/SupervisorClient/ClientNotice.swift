@@ -3,7 +3,7 @@ public enum ClientNotice: Hashable, Sendable, CustomStringConvertible {
   /// An endpoint has not responded for a while.
   /// - Parameter next: the endpoint that is now tried in parallel, if any.
   case silent(Endpoint, after: Duration, next: Endpoint?)
-  /// The node handling a wait stopped responding; the client now asks for the job by id.
+  /// The node at which the client waited for a job's result stopped responding; the client now asks for it by job id.
   case waitResumed(job: String, reason: String)
   /// The job is on unreachable nodes; the client waits for them to return.
   case jobUnreachable(job: String, reason: String)

@@ -4,6 +4,9 @@ import JSONRPC
 ///
 /// It asks any reachable node for the job by id. It resubmits the job only if every node that could have the job
 /// reports it missing, and no earlier response has shown that it exists.
+///
+/// A *round* is one request, which `NodeTransport` tries at the endpoints in turn. A round is *silent* if it ends
+/// without a response from a node.
 struct JobWait: Sendable {
   enum Step: Hashable, Sendable {
     /// Ask again, by this method, after a pause.
@@ -30,7 +33,7 @@ struct JobWait: Sendable {
   /// Whether a response has shown that the job exists. If it is missing later, it was deleted or purged and must not
   /// run again.
   private var hasSeenJob = false
-  /// The error that rejected `job.run`, reported if no node turns out to have the job.
+  /// The "unavailable" error with which a node rejected `job.run`, reported if no node turns out to have the job.
   private var refusal: ClientError?
   /// How often a rejected `job.run` proved to have created no job. The wait fails when this reaches `endpoints`.
   private var refusals = 0
@@ -91,7 +94,8 @@ struct JobWait: Sendable {
       }
       return mayHaveBegun ? askForResult(after: Self.pause) : .fail(error)
     case .rpc(code: ErrorCode.notFound, _, _) where method == Self.result && createsJob && !hasSeenJob:
-      // No reachable node has the job, and no unreachable node can have it.
+      // A node answers "not found" only if no reachable node has the job and no unreachable node can have it. The job
+      // was therefore not created, and it is safe to submit it again.
       if let refusal {
         refusals += 1
         guard refusals < endpoints else { return .fail(refusal) }
@@ -124,7 +128,8 @@ struct JobWait: Sendable {
 }
 
 extension JobWait {
-  /// Returns the job that a call waits for and the call's key; `nil` for other methods or if no job is named.
+  /// Returns the id of the job that a `job.run` or `job.result` call waits for, and the API key in its parameters.
+  /// - Returns: `nil` for other methods, or if the call names no job.
   static func subject(of method: String, _ params: JSON) -> (job: String, secret: String?)? {
     guard method == run || method == result else { return nil }
     let fields = params.callFields

@@ -132,7 +132,7 @@ actor NodeTransport {
           inFlight -= 1
           failures.add(error)
           if !error.allowsFailover(isSafe: request.isSafe) || error.isLoss && request.tracker != nil {
-            // The monitoring caller will retry, so point it at the next endpoint.
+            // A caller with a tracker retries by itself, so make its next request start at the next endpoint.
             if request.tracker != nil, error.isEndpointDown {
               preferred = (order[position] + 1) % endpoints.count
             } else if error.isAnswer, request.only == nil {
@@ -163,14 +163,15 @@ actor NodeTransport {
   }
 
   private enum Event<Answer: Sendable>: Sendable {
-    /// The attempt at this position in the endpoint order has ended.
+    /// The request to the endpoint at this position in the endpoint order has ended.
     case ended(Int, Result<Answer, ClientError>)
+    /// The endpoint at this position in the endpoint order is silent (see `isSilent`).
     case silent(Int)
     /// The check for silence ended without finding any.
     case responsive
   }
 
-  /// The connection of an attempt, once there is one.
+  /// Holds the connection that carries a request to one endpoint, so that other tasks can see whether bytes move.
   fileprivate final class Progress: Sendable {
     private let connection = Mutex<HTTPClientConnection?>(nil)
     var isConnected: Bool { connection.withLock { $0 != nil } }

@@ -34,7 +34,7 @@ enum RPCAnswer {
     let json = try json(answer, from: endpoint)
     guard let answers = json.arrayValue else {
       _ = try outcome(json, id: nil, status: answer.status, from: endpoint).get()
-      throw .invalidAnswer(endpoint: endpoint, reason: "a batch was answered by a single answer")
+      throw .invalidAnswer(endpoint: endpoint, reason: "its answer to a batch is not an array")
     }
     var byID: [Int64: JSON] = [:]
     for answer in answers {

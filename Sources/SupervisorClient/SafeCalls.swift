@@ -68,17 +68,17 @@ enum SafeCalls {
     // expire.
     "work.fetch": .idempotent, "work.renew": .idempotent, "work.finish": .idempotent,
     "work.release": .idempotent,
-    // Pieces are numbered, so duplicates are detected.
+    // A worker numbers the pieces of a job's output, so the node detects a piece that is sent twice.
     "work.output": .idempotent,
-    // A retry is rejected, and the secret in the first response is lost.
+    // A retry is rejected because the key exists by then, and only the lost first response held the key's secret.
     "key.create": .notIdempotent,
-    // Over HTTP they are refused.
+    // Subscriptions need a WebSocket. Over plain HTTP requests, which this client sends, a node refuses them.
     "events.subscribe": .notIdempotent, "events.unsubscribe": .notIdempotent, "job.subscribe": .notIdempotent,
     "job.unsubscribe": .notIdempotent,
     "cluster.subscribe": .notIdempotent, "cluster.unsubscribe": .notIdempotent,
     // Another key may have reused the name.
     "key.revoke": .notIdempotent,
-    // It applies only to the node that receives it.
+    // It applies only to the node that receives it, so a retry at the next endpoint would act on the wrong node.
     "store.confirm_clock": .notIdempotent,
   ]
 

@@ -111,7 +111,8 @@ extension SupervisorClient {
         if !hasNotified { onNotice(.silent(transport.endpoint(index), after: limits.checkTime, next: nil)) }
         hasNotified = true
         if transport.endpointCount > 1 { pause = min(pause, limits.recheck) }
-      // Only the call's node is silent, or the job has ended, so the response is due. Fail over unless it is arriving.
+      // Either the call's node is silent while another node answers, or the job has ended and the call should have
+      // returned. Fail over in both cases, unless bytes of the call's response are still arriving.
       case (.silent, _), (.ended, _), (_, .ended):
         // If no bytes arrived during a check that took a second or more, `isStalled` need not wait another second.
         if ownResult == .silent, .now - start >= .seconds(1), tracker.current == index,

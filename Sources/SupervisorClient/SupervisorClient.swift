@@ -17,7 +17,7 @@ public actor SupervisorClient {
     /// The maximum size of a response body, in bytes.
     public var maxAnswerBytes = 64 * 1024 * 1024
     /// The timeout for resolving and connecting, after which the next endpoint is tried. Longer than `hedgeDelay`, so
-    /// that the silent endpoint is reported first.
+    /// that the caller gets the notice `ClientNotice.silent` before the connection attempt fails.
     public var connectTimeout: Duration = .seconds(6)
     /// How long an endpoint may be silent before an idempotent call is also sent to the next one. Longer than the three
     /// seconds that nodes need to find a runner's new owner.
@@ -27,7 +27,8 @@ public actor SupervisorClient {
     public var idleTimeout: Duration = .seconds(15)
     /// The interval between status checks while waiting for a job.
     public var waitCheck: Duration = .seconds(10)
-    /// The shorter interval after a check that no node answered, since another node may only have been slow.
+    /// The shorter interval after a status check that no node answered. A wait leaves a silent node only once another
+    /// node answers, and that other node may only have been slow.
     public var recheck: Duration = .seconds(2)
     /// The timeout of a status check, after which the node counts as silent.
     public var checkTime: Duration = .milliseconds(1500)
@@ -80,8 +81,8 @@ public actor SupervisorClient {
   /// unavailable (JSON-RPC -32005, -32009, HTTP 503), or a proxy fails (502, 504). They also go to the next endpoint
   /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once.
   ///
-  /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`). A `wait_seconds`
-  /// parameter extends the idle timeout by that much.
+  /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`), and have no idle
+  /// timeout. In a long poll such as `events.list`, the `wait_seconds` parameter extends the idle timeout by that much.
   /// - Parameters:
   ///   - params: an array or an object; `.null` sends none.
   ///   - timeout: the limit from sending to the complete response. With `nil`, only `Limits.idleTimeout` applies, and

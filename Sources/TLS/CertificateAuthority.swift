@@ -104,7 +104,7 @@ public struct CertificateAuthority: Sendable {
       entries.append((NID_subject_alt_name, all.joined(separator: ",")))
     }
     guard Self.add(entries, to: certificate, issuer: self.certificate) else {
-      throw Refusal(description: "OpenSSL does not take one of its names or addresses")
+      throw Refusal(description: "one of its DNS names or IP addresses is invalid")
     }
     Self.sign(certificate, by: self.key)
     return Issued(

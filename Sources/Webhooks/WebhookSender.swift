@@ -85,6 +85,7 @@ actor WebhookSender {
         try? await loop.sleep(for: .seconds(1))
         continue
       }
+      // `oldest` is set if retention has deleted events after `place`. Reading then resumes at what the log still has.
       if let oldest = page.oldest {
         logger.error(
           "events were deleted before their delivery to a webhook; raise retention.events")

@@ -385,7 +385,10 @@ public actor WebSocketConnection: ServedConnection {
     senders.resumeAll()
   }
 
-  /// The server closes first (RFC 6455, section 7.1.1), and reads on so that no reset overtakes the close frame.
+  /// Shuts down the sending side after the close frame, then waits for the peer to close.
+  ///
+  /// The server closes first (RFC 6455, section 7.1.1). It keeps reading, because closing a socket with unread input
+  /// sends a reset, which could discard the close frame before the peer has read it.
   private func finishClosing() async {
     if input == .paused { startReading() }
     transport.armWriteTimeout(setup.timeouts.idle)

@@ -4,6 +4,7 @@ import Gossip
 public struct ClusterChange: Hashable, Sendable {
   /// The types of change; the raw values are the event names.
   public enum Kind: String, Hashable, Sendable, CaseIterable {
+    /// The node became a live member that takes runners: it joined, came back, or its drain was undone.
     case nodeJoined = "node.joined"
     case nodeFailed = "node.failed"
     case nodeLeft = "node.left"

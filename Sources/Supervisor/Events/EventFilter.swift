@@ -8,7 +8,8 @@ public struct LogRequest: Hashable, Sendable {
   public var place: LogPlace
   /// Selects the events to return.
   public var filter: EventFilter
-  /// The maximum number of steps to read; one step may have several events.
+  /// The maximum number of log positions to read. Each holds one step (a store's write of one job), which may have
+  /// several events, so the page may contain more events than this.
   public var limit: Int
   /// For how long to wait for an event that matches, in milliseconds.
   public var waitMilliseconds: Int

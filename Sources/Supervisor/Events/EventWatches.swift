@@ -21,7 +21,7 @@ actor EventWatches {
   private struct Watch {
     /// The encoded request: this watch's key in `joinable`.
     let key: [UInt8]
-    /// No matching event lies before these positions.
+    /// How far the poll has read the logs. It found no matching event between its start and these positions.
     var positions: ClusterCursor
     var waiterCount = 0
     let ended: Waiters

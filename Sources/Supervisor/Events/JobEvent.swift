@@ -13,7 +13,7 @@ public struct JobEvent: Hashable, Sendable {
     /// The start was rolled back, since nothing of the job had run.
     case unstarted
     case completed, failed, timeout
-    /// It came from another node, with its runner.
+    /// The job was transferred from another node's store, because its runner changed owner.
     case moved
     case deleted
 

@@ -42,7 +42,7 @@ public struct LogPage: Hashable, Sendable {
   public let events: [LoggedEvent]
   /// The last position scanned; the next read continues after it.
   public let last: Int64
-  /// Whether more events may follow this page.
+  /// Whether the read stopped at its limit, so that more events may follow this page.
   public let isFull: Bool
   /// Where the log now begins, if some of the requested events have been pruned; otherwise `nil`.
   public let oldest: Int64?

@@ -4,7 +4,7 @@ import Synchronization
 /// How long the jobs of a node wait and run, and how often they are started, all runners together: for `GET /metrics`
 /// and `node.history`.
 public final class JobMeasurements: Sendable {
-  /// From a job's creation to its first start.
+  /// From a job's creation to its first start, including any scheduled delay (`runAt`).
   public let waiting = Histogram(.long)
   /// From the last start of a job to its end.
   public let running = Histogram(.long)
@@ -51,7 +51,7 @@ public final class JobMeasurements: Sendable {
     }
     waiting.add(record.startedAt.map { record.createdAt.duration(to: $0) } ?? .zero)
     guard let start = record.startedAt else { return }
-    // A scheduled delay (`runAt`) does not count as waiting time.
+    // Unlike the `waiting` histogram, the hourly statistics do not count a scheduled delay (`runAt`) as waiting time.
     let ready = max(record.createdAt, record.job.options?.runAt ?? record.createdAt)
     history.withLock { $0.started(at: start, waited: start.milliseconds - ready.milliseconds) }
   }

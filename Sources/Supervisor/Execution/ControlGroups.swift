@@ -63,7 +63,8 @@ public final class ControlGroups: Sendable {
   /// Creates the parent group of all jobs inside this process's group and kills any orphans that a previous run of the
   /// node left there. Blocks while they exit.
   /// - Parameters:
-  ///   - instance: identity of the data directory, which tells nodes in one group apart.
+  ///   - instance: the ID of the node's data directory. It becomes part of the new group's name, so that several nodes
+  ///     in the same control group do not share one.
   ///   - controllers: those that the executors' limits need; `pids` is added where available. To enable any, the node
   ///     moves into a sibling of the jobs' group, since a group with processes cannot delegate controllers.
   /// - Throws: `ControlGroupsUnavailable`.
@@ -215,7 +216,7 @@ public final class ControlGroups: Sendable {
     let path = "\(self.path)/\(name)"
     guard mkdirat(directory, name.bytes, 0o755) == 0 else { throw UVError(errno: errno, operation: "mkdir \(path)") }
     for (file, value) in limits.bounded(boundsProcesses).settings where !Self.write(value, to: "\(path)/\(file)") {
-      // Without swap there is nothing to forbid.
+      // The file is missing if the kernel does not account for swap; the job then runs without this setting.
       if file == "memory.swap.max" && errno == ENOENT { continue }
       let error = UVError(errno: errno, operation: "write \(path)/\(file)")
       rmdir(path)

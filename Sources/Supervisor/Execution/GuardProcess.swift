@@ -6,7 +6,8 @@ import Glibc
 /// A child that the node is spawning holds a copy of the write end until it calls exec. EOF therefore means that the
 /// node is gone and that no launcher is still about to start.
 public enum GuardProcess {
-  /// The command-line flag that runs the binary as the guard; the instance ID follows it.
+  /// The command-line flag that runs the binary as the guard. It is followed by the instance ID, which identifies the
+  /// node's data directory and marks the processes of its jobs (see `Orphans`).
   public static let argument = "--guard-process"
 
   /// Runs until standard input ends, then kills what the node left, and returns.
@@ -31,7 +32,7 @@ public enum GuardProcess {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
-          // The node may have stalled between spawning a launcher and reporting it.
+          // Include all children of the node: it may have stalled between spawning a launcher and reporting it.
           Orphans.kill(instance: instance, launchers: launchers.union(ProcessTable.children(of: node)))
           killDeadline = nil
           continue

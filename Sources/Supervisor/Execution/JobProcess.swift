@@ -42,7 +42,7 @@ actor JobProcess {
   private let killGrace: Duration
   private var stdout: OutputCapture
   private var stderr: OutputCapture
-  /// Why it was told to end, if it was.
+  /// Why the job was told to end (timeout or stop request); `nil` if it was not.
   private var cause: JobEnding?
   private let timer: Timer
   private var openStreams = 0
@@ -182,7 +182,7 @@ actor JobProcess {
     timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
   }
 
-  /// What it wrote so far.
+  /// The job's output so far.
   var output: JobOutput {
     var output = JobOutput(
       stdout: stdout.bytes, stderr: stderr.bytes, stdoutDropped: stdout.dropped, stderrDropped: stderr.dropped,

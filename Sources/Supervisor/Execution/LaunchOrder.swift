@@ -35,11 +35,11 @@ struct LaunchOrder: Sendable {
   /// `oom_score_adj` of a job, unless the node's is higher, so that the OOM killer picks jobs first.
   static let oomScore: UInt64 = 500
 
-  /// What the launcher builds around a job.
+  /// The description from which the launcher builds a job's sandbox.
   struct Sandbox: Sendable {
     /// Each entry is a type letter (see launcher.h) and an absolute path. Excludes the job's directory.
     var mounts: [String]
-    /// `struct sock_filter`, 8 bytes each.
+    /// The compiled seccomp filter (`SystemCallFilter`): an array of `struct sock_filter`, 8 bytes each.
     var filter: [UInt8]
     var hasNetwork: Bool
     /// Whether the node is not root and so needs a user namespace to build the sandbox.
@@ -56,7 +56,8 @@ struct LaunchOrder: Sendable {
     return flags
   }
 
-  /// The bytes of the memory file, with room for the report.
+  /// Returns the contents of the in-memory file that the launcher reads. Its header has zeroed fields into which the
+  /// launcher writes its `LaunchReport`.
   /// - Parameter directory: where the job starts, which its sandbox contains.
   /// - Throws: `UVError.invalid` if a string contains a NUL byte, which would split it in two.
   func encoded(in directory: String) throws(UVError) -> [UInt8] {

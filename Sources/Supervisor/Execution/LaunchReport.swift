@@ -3,7 +3,8 @@ import Glibc
 
 /// What a launcher wrote about its job before it ended.
 enum LaunchReport: Hashable, Sendable {
-  /// The job's main process ended by itself or by a signal.
+  /// The job's main process exited or was ended by a signal. `hasSurvivors` is set if the launcher could not kill all
+  /// other processes of the job.
   case ended(ExitStatus, hasSurvivors: Bool)
   /// The command could not be started.
   case failed(UVError)
@@ -37,7 +38,7 @@ enum LaunchReport: Hashable, Sendable {
     }
   }
 
-  /// `enum step` of launcher.h.
+  /// Describes the step at which the launcher failed, for an error message. The numbers are `enum step` of launcher.h.
   private static func operation(_ step: UInt64, _ command: String) -> String {
     switch step {
     case 1: "read the launch order"

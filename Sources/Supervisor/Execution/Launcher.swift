@@ -86,7 +86,7 @@ public final class Launcher: Sendable {
 }
 
 extension Launcher {
-  /// Builds the sandbox of an executor once, with `/bin/true` in it.
+  /// Tests whether an executor's sandbox works on this machine, by running `/bin/true` in it.
   /// - Parameter directory: the working directory of the trial job.
   /// - Throws: which step failed, and why.
   public func trySandbox(of executor: ProcessExecutor, in directory: String, on loop: EventLoop) async throws(UVError) {

@@ -13,7 +13,7 @@ public enum Orphans {
   ///
   /// Blocking; returns within about two seconds even if a process cannot be killed (uninterruptible sleep).
   /// - Parameters:
-  ///   - instance: identity of the data directory.
+  ///   - instance: the ID of the node's data directory, which its jobs have as the value of `HERO_INSTANCE`.
   ///   - recorded: the launchers that the store lists for running jobs. One whose PID now belongs to another process is
   ///     ignored.
   ///   - hadJobs: whether jobs may have been running. If so, a first scan that finds no process is repeated, since a

@@ -7,6 +7,7 @@ struct OutputCapture {
   private var tailBuffer: [UInt8] = []
   /// The total number of bytes written, including dropped ones.
   private(set) var count = 0
+  /// The maximum number of bytes kept, head and tail together.
   private let limit: Int
   private let tailLimit: Int
 

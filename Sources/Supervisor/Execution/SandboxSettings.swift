@@ -3,7 +3,7 @@
 public struct SandboxSettings: Hashable, Sendable {
   /// Whether jobs share the node's network. Otherwise each job gets an isolated network namespace.
   public var hasNetwork: Bool
-  /// Absolute paths that its jobs may read beside the system's.
+  /// Absolute paths that jobs may read in addition to the host's programs and libraries (`Sandbox.systemPaths`).
   public var readablePaths: [String]
   /// The combined size limit of a job's `/tmp` and `/dev/shm`, in bytes.
   public var memoryBytes: Int

@@ -57,7 +57,7 @@ enum SystemCallFilter {
 
   private static let low32: UInt64 = 0xFFFF_FFFF
 
-  /// The unknown call numbers: from just after those of Linux 6.6 (the last is `futex_requeue`) to a generous bound.
+  /// The call numbers that are denied as unknown: from the one after `futex_requeue` (456) to a generous bound.
   private static let firstUnknown: Int32 = 457
   private static let lastUnknown: Int32 = 1023
 

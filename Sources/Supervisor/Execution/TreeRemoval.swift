@@ -131,7 +131,7 @@ struct TreeRemoval: ~Copyable {
     if errno != 0 { recordFailure(errno, relativePath) }
   }
 
-  /// Renames a directory into the root, where it is pending.
+  /// Renames a non-empty directory into the tree's root and adds it to `pending`, to be emptied later.
   /// - Returns: 0 on success, otherwise the `errno` value.
   private mutating func moveToRoot(_ name: UnsafePointer<CChar>, from directory: Int32) -> Int32 {
     let newName = FileName.random()
@@ -144,7 +144,7 @@ struct TreeRemoval: ~Copyable {
     return 0
   }
 
-  /// Opens a directory in order to empty it. When running as root, also takes ownership of it.
+  /// Opens a directory in order to empty it. When running as the root user, also takes ownership of it.
   /// - Returns: a descriptor, or -1. A failure is recorded in `outcome`, unless the directory no longer exists.
   private mutating func open(_ name: [CChar], in parent: Int32, _ relativePath: [FileName]) -> Int32 {
     var descriptor = hero_open_directory(parent, name)
@@ -170,8 +170,8 @@ struct TreeRemoval: ~Copyable {
       recordFailure(code == 0 ? EBUSY : code, relativePath)
       return -1
     }
-    // Once root owns the directory, the job's surviving processes cannot refill it, and a sticky bit does not require
-    // CAP_FOWNER.
+    // Once the root user owns the directory, the job's surviving processes cannot refill it, and removing its entries
+    // does not require CAP_FOWNER even if its sticky bit is set.
     let tookOwnership = geteuid() == 0 && file.owner != 0 && fchown(descriptor, 0, getegid()) == 0
     if tookOwnership || file.mode & 0o700 != 0o700 { fchmod(descriptor, 0o700) }
     return descriptor

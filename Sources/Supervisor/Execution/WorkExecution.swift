@@ -46,7 +46,8 @@ public actor WorkExecution {
 
   /// Runs a job, and returns after cleaning up its processes and workspace.
   /// - Parameters:
-  ///   - end: the job's deadline, unless `extend` moves it. The guard process enforces it if this process stalls.
+  ///   - end: when the guard process kills the job, unless `extend` moves that time. The caller normally kills a job
+  ///     whose lease runs out before then; this deadline covers the case that this process stalls.
   ///   - keep: receives the job's output every second, and at the end any output that the result does not contain.
   /// - Returns: the outcome; `nil` if it is unknown because the guard process may have killed the job.
   /// - Throws: on a resource shortage, in which case the job has not run.

@@ -26,7 +26,7 @@ struct Workspace: Sendable {
   private var passesFile: Bool { executor.configuration.payload == .file }
   /// The payload's file, beside the directory and not in it.
   private var payloadName: FileName { FileName("\(name).payload") }
-  /// Its entries in the work directory. `Workspaces.remove` expects the directory last.
+  /// The workspace's entries in the work directory. `Workspaces.remove` expects the job's own directory last.
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
   /// Creates the directory, the payload's file and the control group. Call `remove` afterwards, even on failure.

@@ -26,7 +26,8 @@ public actor Workspaces {
   private var lastSweepEnd: ContinuousClock.Instant?
   private var isClosed = false
 
-  /// The longest that one removal may occupy a pool thread, which other work, including the store's, needs too.
+  /// The longest that a removal may occupy a thread of the pool at a stretch. A large tree is removed in several such
+  /// slices, because other work, including the store's, needs those threads too.
   private static var slice: Duration { .milliseconds(100) }
   /// Whether a slice of a removal is under way. Only one runs at a time.
   private var isRemoving = false
@@ -53,7 +54,7 @@ public actor Workspaces {
 
   nonisolated var path: String { directory.path }
 
-  /// How many workspaces and payload files are left over at present.
+  /// The number of workspaces and payload files whose removal failed and is still to be retried.
   public var notRemoved: Int { stuck.count }
 
   /// Protects a job's entries from the sweep. Call it before creating them.

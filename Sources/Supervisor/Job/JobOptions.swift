@@ -290,7 +290,7 @@ extension RetryCondition {
 
 // MARK: In a queue
 
-/// What decides when a waiting job may start, beside its position.
+/// The constraints that decide when a waiting job may start, apart from its position in the queue.
 public struct JobTiming: Hashable, Sendable {
   /// Jobs with a higher priority start first.
   public var priority = 0
@@ -304,7 +304,8 @@ public struct JobTiming: Hashable, Sendable {
   public var onFailure = DependencyPolicy.fail
   /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
-  /// Whether the job stays in memory however long the backlog is, because its deadline or its dependencies are watched.
+  /// Whether the job's queue must keep it in memory, even if the backlog is so long that most of it is only in the
+  /// store. That holds for a job with a start deadline or dependencies, which must be watched while it waits.
   public let isResident: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.

@@ -114,9 +114,11 @@ public struct JobRecord: Hashable, Sendable {
   public var result: JobResult?
   /// Present while running, once the child exists.
   public var process: ProcessIdentity?
-  /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards. To
-  /// create a job that is already queued, set it to `QueuePosition.first(of: generation)` with the queue's generation;
-  /// the store then adds the job's order within that generation.
+  /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards.
+  ///
+  /// To create a job that is already queued, set it to `QueuePosition.first(of: generation)`, where the generation is
+  /// the queue's number that grows with each change of owner. The store then fills in the lower bits, which give the
+  /// job's order within that generation.
   public var position: Int64?
   /// The earliest start time of a waiting job.
   public var notBefore: Timestamp?

@@ -1,13 +1,13 @@
 /// A step in a job's life. `apply(to:)` is the only place that says which steps are legal; every store follows it.
 public enum JobTransition: Hashable, Sendable {
-  /// `created → queued`, at the end of the queue. `generation` is the queue's, and becomes the upper bits of the job's
-  /// position (`QueuePosition`).
+  /// `created → queued`, at the end of the queue. `generation` is a number that grows when the queue changes owner; it
+  /// becomes the upper bits of the job's position (`QueuePosition`).
   case enqueue(at: Timestamp, generation: UInt64 = 0)
   /// `queued → running`, one attempt more; by a remote worker if there is a lease.
   case start(at: Timestamp, lease: JobLease? = nil)
   /// Still `running`; the child now exists.
   case spawned(ProcessIdentity, at: Timestamp)
-  /// `running → queued`: its node died or gave it back, or its worker was lost.
+  /// `running → queued`: its node died or interrupted it to shut down, or its remote worker was lost.
   case requeue(at: Timestamp, reason: String = "its node stopped while it ran")
   /// `running → queued`: nothing has run, so the start does not count as an attempt.
   case putBack(at: Timestamp)

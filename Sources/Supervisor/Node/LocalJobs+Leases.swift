@@ -45,8 +45,10 @@ extension LocalJobs {
     await context.held.holder(of: lease.job)?.running[lease.job]?.lease
   }
 
-  /// Throws a retryable error if the store has a lease that no local runner holds: the next owner is about to resume
-  /// it.
+  /// Throws a retryable error if the store shows the job as still running under this lease.
+  ///
+  /// Callers use it when no local runner holds the lease. The job's runner is then changing owner, and the next owner
+  /// will resume the lease, so the worker must not be told that it is over.
   private func refuseIfAwaitingOwner(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
     guard record.status == .running, record.lease?.number == lease.number else { return }
     throw .store(.unavailable("job \(lease.job) waits for the next owner of its runner", retryAfterMilliseconds: 500))

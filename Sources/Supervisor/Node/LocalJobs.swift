@@ -60,7 +60,7 @@ actor LocalJobs: NodeActor {
     try await runner(ofJob: id, scope).start(id)
   }
 
-  /// Starts a job that waits for its time, or for its next attempt.
+  /// Like `start`, but also cancels the wait for the job's scheduled time (`runAt`) or for the end of a backoff.
   func startNow(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     try context.lifecycle.refuseIfStopping()
     try await runner(ofJob: id, scope).startNow(id)
@@ -137,7 +137,8 @@ actor LocalJobs: NodeActor {
       try scope.check(record.job)
       let wanted = request.wanted ?? record.attempt
       let (output, signal, seen) = try await output(of: record, attempt: wanted)
-      // An attempt requested by number is over even if its job awaits another attempt.
+      // The attempt can write no more if a later one has started, or if it was requested by number and no longer runs,
+      // even though its job may await another attempt.
       let isOver = wanted < record.attempt || request.wanted == record.attempt && record.status != .running
       let part = request.part(
         of: output, attempt: min(wanted, record.attempt), isFinal: record.status.isFinal || isOver)
@@ -152,8 +153,9 @@ actor LocalJobs: NodeActor {
     }
   }
 
-  /// Returns an attempt's output, the signal for more output and that signal's count. The signal is `nil` if the
-  /// attempt does not run here; the caller then waits for the job's next transition.
+  /// Returns an attempt's output and the signal that announces more. `seen` is the signal's count from before the
+  /// output was read, to be passed to `wait(after:)`. The signal is `nil` if the attempt does not run here; the caller
+  /// then waits for the job's next transition.
   private func output(
     of record: JobRecord, attempt: Int
   ) async throws(SupervisorError) -> (output: JobOutput, signal: ChangeSignal?, seen: UInt64) {

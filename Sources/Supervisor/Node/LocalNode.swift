@@ -81,7 +81,7 @@ actor LocalNode {
     settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.node])
     if settings.isMisplaced {
       context.logger.warning(
-        "this node lacks what a runner requires, and starts none of its jobs",
+        "this node's labels do not meet a runner's requirements, so it starts none of that runner's jobs",
         metadata: ["runner": "\(settings.name)", "requires": "\(settings.nodes.text)"])
     }
     return settings
@@ -125,7 +125,7 @@ actor LocalNode {
 
   /// Hosts a runner.
   /// - Parameters:
-  ///   - isOpen: whether it takes jobs at once, unless it is stopped.
+  ///   - isOpen: whether it may start jobs at once; ignored for a stopped runner.
   ///   - isLoaded: whether its backlog is loaded; if not, its queue starts no job yet.
   @discardableResult
   func add(
@@ -234,12 +234,12 @@ actor LocalNode {
     await context.workspaces.startSweep()
   }
 
-  /// Opens all runners that are not stopped: the node knows now what it owns.
+  /// Lets all runners that are not stopped start jobs. Called once the node knows which runners it owns.
   func open() async {
     for runner in runners.values where await runner.state == .running { await runner.startRunner() }
   }
 
-  /// Sets whether these runners take jobs; stopped runners stay stopped.
+  /// Sets whether these runners may start jobs from their queues; stopped runners stay stopped.
   func setOpen(_ names: [RunnerName], _ isOpen: Bool) async {
     for name in names {
       guard let runner = runners[name], await runner.state == .running else { continue }
@@ -275,7 +275,7 @@ actor LocalNode {
     return entry
   }
 
-  /// Stops starting jobs and gives the running ones `time` to finish.
+  /// Stops starting jobs for the node's shutdown, gives the running ones `time` to finish, and then kills the rest.
   func drain(for time: Duration) async {
     context.lifecycle.enter(.stopping)
     for queue in queues.values { await queue.close() }

@@ -17,7 +17,7 @@ final class NodeLifecycle: Sendable {
   private let state = Mutex<(phase: Phase, opened: ContinuousClock.Instant?, suspension: String?)>((.joining, nil, nil))
 
   var phase: Phase { state.withLock { $0.phase } }
-  /// When the node began to take calls; `nil` if it never has.
+  /// When the node entered the `open` phase, in which it takes calls from clients; `nil` if it never has.
   var opened: ContinuousClock.Instant? { state.withLock { $0.opened } }
   /// Whether the node may not run jobs at present, as after losing its lease on a shared store.
   var isSuspended: Bool { state.withLock { $0.suspension != nil } }

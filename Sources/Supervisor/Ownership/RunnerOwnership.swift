@@ -26,10 +26,11 @@ protocol RunnerOwnership: Sendable {
   func failovers() async -> [PlacementAction]
   /// Whether `failovers` must be asked again soon, even without an event.
   var hasPendingFailovers: Bool { get }
-  /// The nodes that are able to acquire a runner; `nil` for all members.
+  /// The nodes that are able to acquire a runner, which with a shared store are those that hold a lease; `nil` for all
+  /// members.
   func candidates() async -> Set<NodeName>?
   /// Records this node as the owner of runners, and hosts them.
-  /// - Parameter former: their present owner, if it consents.
+  /// - Parameter former: their present owner, if it is releasing them to this node; otherwise `nil`.
   /// - Returns: the runners that this node now owns. Other nodes may have been first for the rest.
   func acquire(_ entries: [RegisteredRunner], from former: NodeName?) async throws(SupervisorError)
     -> [RegisteredRunner]
@@ -48,7 +49,8 @@ protocol RunnerOwnership: Sendable {
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
   /// Requeues a finished job whose runner this node does not host.
   func retryForOwner(_ job: Job) async throws(SupervisorError)
-  /// Makes sure that a wait for this job's end will not last forever because the job ran elsewhere.
+  /// Call this before waiting for a job's end. If this node has an unstarted copy of a job that another node has
+  /// started, the copy is deleted, because a wait for it would never end (`DuplicateJobs`).
   func prepareWait(for id: JobID) async
 
   // MARK: Status
@@ -63,7 +65,7 @@ protocol RunnerOwnership: Sendable {
 struct OwnershipStatus {
   /// The waiting jobs of released runners that are still in this store.
   var jobsToTransfer = 0
-  /// The jobs staged here that await their giver's decision.
+  /// The jobs that this node has received in a transfer which their giver has not confirmed or withdrawn yet.
   var jobsInDoubt = 0
   var sharedStore: SharedStoreStatus?
 }

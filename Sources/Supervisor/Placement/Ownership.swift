@@ -131,7 +131,8 @@ struct Ownership: Sendable {
   }
 
   /// Whether this node, when isolated, should release its runners: at least two peers are not isolated, and one of them
-  /// accepts runners. If every node is isolated, no owner is better than another.
+  /// accepts runners. Peers that can call each other show that the fault is at this node. In a cluster of two, or if
+  /// every node is isolated, no owner is better than another.
   var hasCallableSuccessors: Bool {
     let others = members.values.filter { $0.isPresent && $0.name != me && !isolated.contains($0.name) }
     return others.count >= 2 && others.contains { !$0.profile.isDraining }
@@ -160,7 +161,7 @@ struct Ownership: Sendable {
     queueDemands[queue]?.values.reduce(into: NodeDemand()) { $0.add($1) }
   }
 
-  /// Returns the nodes that meet a queue's requirements and, among those, match the most preferences.
+  /// Returns the nodes that satisfy a queue's required label terms and, among those, the most of its preferred ones.
   private func fitting(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
     guard let demand = demand(of: queue) else { return nodes }
     let suitable = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
@@ -169,7 +170,7 @@ struct Ownership: Sendable {
     return suitable.filter { $0.1 == bestScore }.map(\.0)
   }
 
-  /// Local queues whose requirements this node does not meet, each with a node that does.
+  /// Local queues whose required label terms this node does not satisfy, each with a node that does.
   var misplacedQueues: [(queue: QueueName, place: NodeName)] {
     queueDemands.keys.compactMap { queue in
       guard runnerCounts[queue]?[me] != nil, let demand = demand(of: queue),

@@ -20,8 +20,8 @@ enum PlacementAction: Hashable, Sendable {
     case missing
     /// Their owner is gone.
     case adopted
-    /// In the shared store, they belong either to a process without a lease, or to this process, which does not host
-    /// them. `adopted` counts those of the first kind.
+    /// The shared store lists them as owned either by a process that has no lease, or by this process although it does
+    /// not host them. `adopted` counts those of the first kind.
     case vacant(adopted: Int)
     /// They are configured and have no owner.
     case configured
@@ -42,7 +42,7 @@ struct PlacementState: Sendable {
   var configured: [RunnerName: QueueName] = [:]
   /// Members that joined soon after this node. They get their share of the configured runners despite starting later.
   var newcomers: Set<MemberName> = []
-  /// Queues that an operator has moved here, of which newcomers get none.
+  /// Queues that an operator has moved to this node. They are not passed on to `newcomers`.
   var pinned: Set<QueueName> = []
 }
 
@@ -69,8 +69,8 @@ extension Ownership {
     }
     for (queue, keeper) in splits { actions.append(.move(queue, to: keeper)) }
     for (queue, place) in misplacedQueues { actions.append(.move(queue, to: place)) }
-    let shared = state.newcomers.isEmpty ? [] : Set(state.configured.values).subtracting(state.pinned)
-    for queue in shared where owner(of: queue)?.member == me {
+    let rebalanced = state.newcomers.isEmpty ? [] : Set(state.configured.values).subtracting(state.pinned)
+    for queue in rebalanced where owner(of: queue)?.member == me {
       guard let place = place(queue), place.member != me, state.newcomers.contains(place.member) else { continue }
       actions.append(.move(queue, to: place))
     }
@@ -110,15 +110,16 @@ extension Ownership {
 }
 
 extension Ownership {
-  /// Returns the runners that this node should claim in a shared store: those of this process that it does not host, as
-  /// after a lost lease, and its share of those whose owner has no lease. The latter include the runners of this node's
-  /// previous run.
+  /// Returns the runners that this node should claim in a shared store, each with its next epoch.
+  ///
+  /// They are the runners that the store lists as this process's although it does not host them, as after a lost lease,
+  /// and this node's share of those whose owner has no lease. The latter include the runners of its previous run.
   func due(_ all: [OwnedRunner], _ state: PlacementState) -> [RegisteredRunner] {
     let mine = all.filter {
       $0.isMine && state.hosted[$0.runner.name] == nil && !state.removing.contains($0.runner.name)
     }
     let orphans = isDrained ? [] : all.filter { !$0.isAlive && !$0.isMine }
-    // A queue stays together.
+    // Keep a queue together: an orphan goes to the node that owns the other runners of its queue.
     let owners = Dictionary(
       all.filter { $0.isAlive && $0.owner.member != me || $0.isMine }.map { ($0.runner.queue, $0.owner) },
       uniquingKeysWith: { min($0, $1) })

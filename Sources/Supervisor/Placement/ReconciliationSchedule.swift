@@ -1,7 +1,7 @@
 import EventLoop
 import Synchronization
 
-/// Carries requests for a reconciliation up to the `PlacementLoop`, and coalesces them. Use it on the loop.
+/// Passes requests for a reconciliation to the `PlacementLoop`, and coalesces them. Use it on the event loop.
 final class ReconciliationSchedule: Sendable {
   private enum Request: Comparable { case none, throttled, urgent }
   private let pending = Mutex(Request.none)

@@ -32,7 +32,7 @@ extension Backlog {
   struct Start: Hashable, Sendable {
     let ticket: Ticket
     let runner: RunnerName
-    /// The `Fetcher.number` of the remote worker that executes it; `nil` for the node.
+    /// The `Fetcher.number` of the remote worker that executes the job; `nil` if this node executes it.
     var fetcher: UInt64?
   }
 

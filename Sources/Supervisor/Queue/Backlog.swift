@@ -150,7 +150,7 @@ struct Backlog: Sendable {
 
   mutating func removeFetcher(_ number: UInt64) { fetchers.removeAll { $0.number == number } }
 
-  /// Gives a slot to a job that a worker leased before this queue existed here, until `release` or `drop`.
+  /// Gives a slot to a job that a remote worker leased before this node hosted the runner, until `release` or `drop`.
   mutating func resume(_ ticket: Ticket, on runner: RunnerName, at now: ContinuousClock.Instant) {
     let id = ticket.id
     withdraw(id)
@@ -263,7 +263,7 @@ struct Backlog: Sendable {
   /// Ends a job's delay ahead of time.
   /// - Parameter ticket: the job as the store has it now, without the delay.
   mutating func endDelay(_ ticket: Ticket) {
-    // A page in flight may still have the job as delayed.
+    // A page that is being read may still list the job as delayed, so ignore the job in that page.
     window.noteRemoved(ticket.id)
     held[ticket.id]?.skipsDelay = true
     if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
@@ -402,8 +402,10 @@ struct Backlog: Sendable {
   /// - Returns: the arguments for `EmbeddedJobStore.backlog`.
   mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
     let all = window.horizons
-    // Unless few ready jobs are left or the window is blocked, read only beyond the horizons that kept `takeFirst` from
-    // choosing a job, and only their share of a page. Otherwise jobs that cannot start yet would pile up in memory.
+    // If few ready jobs are left or the window is blocked, let the window read for all runners that need it. Otherwise
+    // memory has enough jobs, but `takeFirst` lacked a particular one that is only in the store. Then read only beyond
+    // the horizon that hides that job, and only one horizon's share of a page, or else jobs that cannot start yet would
+    // pile up in memory.
     let obstacles = [
       ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil,
       ready.lacksOldest ? window.oldestHorizon : nil,
@@ -422,7 +424,7 @@ struct Backlog: Sendable {
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
     insert(window.endReading(pages, at: now))
-    // Raise the capacity so that the jobs just read are not evicted. They were needed to find a job that can start, and
+    // Raise `capacity` so that the jobs just read are not evicted. They were needed to find a job that can start, and
     // would be read again at once.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }
   }

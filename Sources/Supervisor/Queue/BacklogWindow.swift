@@ -25,6 +25,7 @@ struct BacklogWindow: Sendable {
       case unread
       /// Delayed jobs are due that are only in the store.
       case overdue
+      /// The horizons are valid, so the runner does not keep the queue from choosing its next job.
       case current
     }
     var state = State.current
@@ -151,7 +152,8 @@ struct BacklogWindow: Sendable {
     extents.flatMap { runner, extent in extent.positions.map { Horizon(runner: runner, priority: $0, position: $1) } }
   }
 
-  /// Begins a page read: of the runners that block the queue if there are any, and otherwise beyond `horizons`.
+  /// Begins a page read and returns the query for each runner. If the window `isBlocked`, it reads for the runners that
+  /// block it; otherwise it reads the jobs beyond `horizons`.
   /// - Parameter started: jobs that run, or are about to.
   mutating func beginReading(
     beyond horizons: [Horizon], started: Set<JobID>, at now: Timestamp

@@ -21,8 +21,9 @@ public struct CallerLoad: Hashable, Sendable {
 
 /// A cache of each caller's load, because counting in the store for every new job gets slower as the backlog grows.
 ///
-/// The last count plus the jobs accepted since is an upper bound, except for concurrent writes and jobs that other
-/// nodes accept. The store is therefore queried only when the estimate reaches the limit or the entry expires.
+/// The store's last count plus the jobs accepted since is an upper bound on a caller's load, except for concurrent
+/// writes and jobs that other nodes accept. The store is therefore queried only when this estimate reaches the limit or
+/// the entry expires.
 struct CallerLoads: Sendable {
   private struct Entry {
     var load: CallerLoad

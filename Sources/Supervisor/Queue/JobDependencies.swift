@@ -42,12 +42,13 @@ actor JobDependencies {
   /// The watch on one dependency.
   private struct Watch {
     enum State {
-      /// No task runs for it until this instant.
+      /// The dependency is not looked up before this instant.
       case paused(until: ContinuousClock.Instant)
       /// A task asks for the job, and waits for its end if it exists.
       case asking(Task<Void, Never>)
     }
-    /// The runners whose jobs have named it. The first of their pacers to reach it begins the lookup.
+    /// The runners whose jobs wait for this dependency. The lookup is scheduled with the `LookupPacer` of each, and the
+    /// first pacer that gets to it begins it.
     var runners: Set<RunnerName> = []
     var state: State
     /// The delay before the next lookup; zero when the job was created during the current lookup.

@@ -38,8 +38,8 @@ public actor JobQueue {
   private var lastFetchNumber: UInt64 = 0
   /// Runners whose jobs remote workers may execute.
   private var leasing: Set<RunnerName> = []
-  /// Runners whose requirements this node does not meet. Any one pauses the whole queue, since its runners execute each
-  /// other's jobs.
+  /// Runners whose required node labels this node does not satisfy. Any one of them keeps the whole queue from starting
+  /// jobs, since its runners execute each other's jobs.
   private(set) var misplaced: Set<RunnerName> = []
 
   private struct Fetch {
@@ -60,10 +60,11 @@ public actor JobQueue {
       perCaller: settings.maxRunningPerCaller)
   }
 
-  /// How many jobs are read from the store at a time. Even the shortest jobs take a tenth of a second to use them up.
+  /// How many jobs are read from the store at a time. Even very short jobs need a tenth of a second to use up a page,
+  /// which leaves time to read the next one.
   static var page: Int { 1000 }
 
-  /// Jobs waiting.
+  /// The number of waiting jobs, including those that are only in the store.
   var count: Int {
     get async {
       guard !backlog.isWhole, let store else { return backlog.count }
@@ -199,7 +200,7 @@ public actor JobQueue {
     let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
     if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
     if runner.settings.workers.includesRemote { leasing.insert(runner.name) } else { leasing.remove(runner.name) }
-    // All runners are affected when either set has become empty or non-empty.
+    // `setSlots` depends on whether `leasing` and `misplaced` are empty, so if that has changed, update all runners.
     let concernsAll = leasing.isEmpty == hadLeasing || misplaced.isEmpty == hadMisplaced
     for other in concernsAll ? Array(runners.values) : [runner] { setSlots(of: other) }
     pump()
@@ -209,7 +210,8 @@ public actor JobQueue {
     let settings = runner.settings
     backlog.adjust(
       runner.name, concurrency: settings.concurrency,
-      // With remote workers, jobs may name executors that this node lacks, so local slots get an explicit list.
+      // With remote workers, jobs may name executors that this node lacks. Local slots must not take those jobs, so
+      // they get a list of executors even where `allowedExecutors` is `nil`, which would allow all.
       executors: leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
       isPaused: context.overrides[runner.name].isPaused || !misplaced.isEmpty, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)

@@ -69,8 +69,10 @@ struct KeyedLimits: Sendable {
     return false
   }
 
-  /// Returns those of a job's keys that have both held-back jobs and the capacity to start one now. Call it for a job
-  /// that leaves the head of its lane without starting, since no end of that job will readmit them.
+  /// Returns those of a job's keys that have both held-back jobs and the capacity to start one now.
+  ///
+  /// Call it for a job that leaves the head of its lane without starting. Held-back jobs are normally readmitted when a
+  /// job with the same key ends, and a job that does not start causes no such end.
   func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
     bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
   }
@@ -150,7 +152,7 @@ struct KeyedLimits: Sendable {
 
   private static let evictionThreshold = 1000
 
-  /// Evicts keys with expired rate windows. It scans only when the dictionary is full, to amortize the cost.
+  /// Evicts keys with expired rate windows. It scans only when the dictionary would have to grow, to amortize the cost.
   private mutating func evictExpired(at now: ContinuousClock.Instant) {
     guard recentStarts.count >= Self.evictionThreshold, recentStarts.count == recentStarts.capacity else { return }
     recentStarts = recentStarts.filter { $0.value.end! > now }

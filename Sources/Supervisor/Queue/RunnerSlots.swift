@@ -3,7 +3,7 @@ struct RunnerSlots {
   var concurrency: Int
   /// The executors that the runner may use locally; `nil` for all.
   var executors: Set<ExecutorName>?
-  /// `false` while the runner is stopped, or the node is joining or releasing it.
+  /// `false` while the runner is stopped or is being released to another node, or while this node joins its cluster.
   var isOpen: Bool
   var isPaused = false
   var workers = RunnerWorkers.local

@@ -110,7 +110,7 @@ public actor StartGate {
         queues.removeValue(forKey: name)?.assumeIsolated { $0.endHold() }
       case .tryOne(let name):
         trials[name] = queues[name].flatMap { queue in queue.assumeIsolated { $0.tryOne() } }
-        // It may have nothing to start by now.
+        // The queue may have no job to start by now, which ends its trial at once.
         if trials[name] == nil { rest += holds.idle(name) }
       }
     }

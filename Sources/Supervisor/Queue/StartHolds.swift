@@ -11,7 +11,8 @@ struct StartHolds: Sendable {
   enum Cause: Hashable, Sendable {
     /// The store takes no writes at present.
     case store
-    /// A system call failed with this error number. `user` is set if the job runs as a user other than the node's.
+    /// A system call failed with this error number. `user` is set if the job runs as a user other than the node's,
+    /// since a limit on processes or disk space may affect that user alone.
     case machine(code: Int32, user: UInt32?)
   }
 
@@ -49,8 +50,8 @@ struct StartHolds: Sendable {
   /// quickly, long enough that failed starts add no real load.
   static let firstPause: Duration = .milliseconds(250)
   static let longestPause: Duration = .seconds(5)
-  /// The minimum delay after a failure before freed resources trigger a trial, as other queues' jobs may end
-  /// constantly.
+  /// The minimum delay between a failed start and a trial that `capacityFreed` brings forward. Without it, every job
+  /// that ends in another queue could cause one more failed start.
   static let shortestPause: Duration = .milliseconds(100)
 
   private(set) var holds: [QueueName: Hold] = [:]

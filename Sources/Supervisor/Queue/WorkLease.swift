@@ -70,8 +70,8 @@ public struct WorkLease: Hashable, Sendable {
     self.number = number
   }
 
-  /// The encoding for workers: `NUMBER:BYTES:RUNNERJOB`. BYTES is the length of the runner's name, which may itself
-  /// contain a colon.
+  /// The encoding for workers: `NUMBER:BYTES:RUNNERJOB`. The job's id follows the runner's name without a separator;
+  /// BYTES is the length of that name, which may itself contain a colon.
   public var text: String { "\(String(number, radix: 16)):\(runner.rawValue.utf8.count):\(runner)\(job)" }
 
   /// Parses `text`; returns `nil` if it is malformed.
@@ -127,7 +127,7 @@ public struct WorkOutcome: Hashable, Sendable {
   }
 }
 
-/// The owner's state machine for one job leased to a remote worker. The first ending wins.
+/// The owner's state machine for one job leased to a remote worker. Once it has an `Ending`, later ones are ignored.
 struct LeaseHold: Hashable, Sendable {
   enum Ending: Hashable, Sendable {
     case finished(WorkOutcome)
@@ -182,7 +182,7 @@ struct LeaseHold: Hashable, Sendable {
   /// - Parameters:
   ///   - record: the job with the attempt that the lease is about.
   ///   - settings: the settings of the job's runner.
-  ///   - fraction: random, from 0 up to 1, for the jitter of a pause.
+  ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
   ///   - now: the current time on the store's clock.
   func step(for record: JobRecord, _ settings: RunnerSettings, fraction: Double, at now: Timestamp) -> JobTransition? {
     guard let ending, ending != .detached else { return nil }

@@ -61,7 +61,7 @@ actor RunnerHosting: NodeActor {
   }
 
   /// Takes ownership of runners and announces the claims.
-  /// - Parameter former: the current owner, if it consents to the transfer.
+  /// - Parameter former: the current owner, if it is releasing the runners to this node; otherwise `nil`.
   func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
     guard !entries.isEmpty else { return }
@@ -75,8 +75,9 @@ actor RunnerHosting: NodeActor {
 
   /// Records this node as the owner of runners, and returns those that it now owns.
   ///
-  /// `moveAll` waits for acquisitions to end and then reads the claims. On the shared event loop it cannot resume until
-  /// `host` suspends, so it sees the claims that `host` announces right after this call.
+  /// `moveAll` waits for acquisitions to end and then reads the claims to find the runners that it must move. Although
+  /// the acquisition ends here, before `host` announces the new claims, `moveAll` does not miss them: both run on one
+  /// event loop, so it cannot resume until `host` suspends.
   private func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {

@@ -20,7 +20,7 @@ public struct ClusterMember: Sendable {
   public let runners: Int
   /// When the state began.
   public let since: Timestamp
-  /// Whether it is releasing its runners to peers.
+  /// Whether it is drained or shutting down: it accepts no runners, and releases those that it has to peers.
   public let isDraining: Bool
   /// Short descriptions of its connectivity problems, such as `no link from n3` or `no UDP`.
   public let problems: [String]

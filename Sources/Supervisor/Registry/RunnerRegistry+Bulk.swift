@@ -22,7 +22,8 @@ extension RunnerRegistry {
     await carryOut(starts ? .createAndStart : .create, with: jobs)
   }
 
-  /// Lets the loop serve other clients after each batch's worth of a long list.
+  /// Yields the event loop once every `batchJobs` elements, so that working through a long list does not hold up other
+  /// clients.
   /// - Parameter index: the position of the element that the caller is about to handle.
   public nonisolated func yieldBetweenBatches(at index: Int) async {
     if index > 0, index.isMultiple(of: Self.batchJobs) { try? await context.loop.sleep(for: .zero) }

@@ -62,7 +62,8 @@ extension RunnerRegistry {
   /// Where to read the log of a node.
   private func place(of node: NodeName, _ positions: ClusterCursor, isFirstPage: Bool) -> LogPlace {
     if let text = positions[node], let position = Int64(text) { return .after(position) }
-    // The node was unreachable when the cursor was created, so read everything it has logged since then.
+    // The cursor has no position for this node, which was unreachable or not yet a member when the cursor was created.
+    // Read everything that it has logged since then.
     if !isFirstPage, let start = positions.start { return .since(start) }
     return .end
   }
@@ -129,7 +130,7 @@ extension RunnerRegistry {
         group.addTask {
           let limit = Self.pollTimeout + ClusterSystem.defaultLimit
           guard let page = try? await self.router.ask(node, within: limit, "events", { try await $0.log(asked) }) else {
-            // The node may be back soon. Meanwhile, let the polls of the other nodes continue.
+            // Do not return at once: the first task that returns ends the polls of all other nodes.
             try? await self.context.loop.sleep(for: Self.pollTimeout)
             return EventWatches.Update(node: node, events: [], positions: start)
           }

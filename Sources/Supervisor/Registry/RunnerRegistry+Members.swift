@@ -8,7 +8,7 @@ extension RunnerRegistry {
   /// The advertised API addresses of all known members, whatever their state.
   public var apiAddresses: [String] { view.ownership.members.values.map(\.profile.api).filter { !$0.utf8.isEmpty } }
 
-  /// Returns all members by name; a node without a cluster returns only itself.
+  /// Returns all members, sorted by name; a node without a cluster returns only itself.
   public func members() async -> [ClusterMember] {
     let counts = Dictionary(grouping: view.ownership.claims.values, by: \.owner).mapValues(\.count)
     guard let cluster = view.cluster else {

@@ -53,8 +53,8 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
     try view.requirePresent(target)
-    // Keep the target from passing the queue on to a member that joins. Errors are ignored: an older node does not know
-    // `pin`, and an unreachable one fails the move below.
+    // Keep the target from passing the queue on to a member that joins. Errors are ignored: a node of an older version
+    // does not know `pin`, and an unreachable one fails the move below.
     try? await router.ask(target, within: .seconds(2), "runner \(name)") { try await $0.pin(claim.queueName) }
     try await router.askOwner(of: name, within: nil) { try await $0.move(claim.queueName, to: target) }
   }

@@ -1,6 +1,6 @@
 import Cluster
 
-// Collects webhook statuses from all nodes. The domain knows nothing else about webhooks.
+// Collects webhook statuses from all nodes. The messages themselves are sent outside of this target.
 
 /// One node's delivery statistics for a webhook, an endpoint that is notified when jobs end.
 public struct WebhookStatus: Hashable, Sendable {
@@ -39,7 +39,7 @@ extension RunnerRegistry {
     await supervisor.whenLocal { $0.provideWebhooks(by: statuses) }
   }
 
-  /// The webhooks of all nodes, by name and node.
+  /// The webhooks of all nodes, sorted by name and node.
   /// - Returns: the statuses, and the nodes that did not respond.
   public func webhooks() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
     let answers = await router.askAll([node] + view.ownership.peers) { try await $0.webhooks() }

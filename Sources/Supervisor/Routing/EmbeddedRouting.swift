@@ -82,8 +82,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     try await router.askOwner(of: job.runner, waits: false, body)
   }
 
-  /// A job stays on the node where it ended, so all nodes are asked. A short timeout keeps an unresponsive node from
-  /// holding up a status request.
+  /// Counts the runners' ended jobs on nodes other than their owners. A job stays on the node where it ended, so all
+  /// nodes are asked. A short timeout keeps an unresponsive node from holding up a status request.
   func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
     // A runner that never changed owner has no ended jobs elsewhere.
     let names = statuses.filter { $0.epoch > 1 || $0.state == .unavailable }.map(\.name)
@@ -129,7 +129,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         }
         if holder != node { locations[id] = holder }
       } catch .nodeNotReached(let gone, let reason) {
-        // The node may have transferred the job before it went away. If not, the error names that node.
+        // The unreachable node may have transferred the job before it went away, so search the others. If the search
+        // fails, report the unreachable node as the one that has the job.
         locations[id] = nil
         do throws(SupervisorError) { holder = try await find(id, besides: gone) } catch {
           // A forgotten node is not expected to return, so do not report it as unreachable.

@@ -30,7 +30,7 @@ actor LeasedWork {
 
   // MARK: The runner
 
-  /// Waits until the worker reports an outcome or the lease expires.
+  /// Waits until the lease has ended in one of the ways of `LeaseHold.Ending`.
   func ended() async -> LeaseHold {
     while true {
       hold.elapse(at: .now)

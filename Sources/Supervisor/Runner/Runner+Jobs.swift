@@ -1,4 +1,4 @@
-// Calls of clients about a runner's jobs. Each writes to the store first, and to the queue second.
+// Calls of clients about a runner's jobs. A job is written to the store before it is added to the queue.
 
 extension Runner {
   /// Records a job for this runner without queueing it.

@@ -69,7 +69,7 @@ extension Runner {
     await queue.resume(ticket, on: name)
     watchLease(ticket, record, lease)
     context.logger.info(
-      "a job is still leased",
+      "resumed the lease of a job that a remote worker fetched earlier",
       metadata: [
         "job": "\(ticket.id)", "runner": "\(name)", "worker": "\(lease.worker)", "seconds": "\(lease.seconds)",
       ])

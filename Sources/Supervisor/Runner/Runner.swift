@@ -26,7 +26,7 @@ public actor Runner: QueueConsumer {
     var process: JobProcess?
     /// Set when it is to be stopped.
     var stopReason: String?
-    /// The name of the caller that asked to stop it (`ClusterSystem.origin`), for the job's history.
+    /// The name of the API key that asked to stop it (`ClusterSystem.origin`), for the job's history.
     var stoppedBy: String?
     /// Its end is about to be written: too late to stop it.
     var isEnding = false
@@ -97,8 +97,8 @@ public actor Runner: QueueConsumer {
 
   // MARK: Jobs
 
-  /// Runs `body` unless another job holds this job's unique key. Calls for the same key are serialized, so the second
-  /// finds the first one's job in the store.
+  /// Runs `body`, or throws if another job holds this job's unique key. Calls for the same key are serialized, so the
+  /// second finds the first one's job in the store.
   func unlessDuplicate<Value>(
     _ job: Job, isRetry: Bool = false, _ body: () async throws(SupervisorError) -> Value
   ) async throws(SupervisorError) -> Value {
@@ -124,8 +124,9 @@ public actor Runner: QueueConsumer {
     observer?()
   }
 
-  /// Sets the observer of `activity`, replacing any earlier one.
-  /// - Parameter observer: called on the loop whenever a job that may have to be transferred has come or gone.
+  /// Sets the observer of `activity`, replacing any earlier one. The transfer of a released runner's jobs uses it.
+  /// - Parameter observer: called on the loop when a call has finished writing a job, when a job's start is stored, and
+  ///   when a job leaves `running`.
   func observe(_ observer: @escaping @Sendable () -> Void) { self.observer = observer }
 
   /// The running jobs, and whether in-flight writes may add to the backlog.
@@ -348,8 +349,8 @@ public actor Runner: QueueConsumer {
     }
   }
 
-  /// Returns a callback that frees the job's slot once the store has accepted its end into the write order. The next
-  /// job's start is therefore committed with that end or after it.
+  /// Returns a callback that frees the job's slot once the store has queued the job's end for writing. The store writes
+  /// in order, so the next job's start is committed with that end or after it.
   func slotReleaseCallback(_ id: JobID) -> @Sendable () -> Void {
     let ending = endingCallback(id)
     return { [self] in
@@ -364,8 +365,11 @@ public actor Runner: QueueConsumer {
     { [self] in assumeIsolated { $0.running[id]?.isEnding = true } }
   }
 
-  /// Whether a newer runner instance on this node holds the job: a peer recovered it and the runner then moved back.
-  /// The earlier attempt must write nothing more, because the store could not tell it from the later one.
+  /// Whether a newer instance of this runner on this node holds the job.
+  ///
+  /// That happens if a peer adopted the runner and requeued the job, and the runner then moved back here and started
+  /// the job again. The earlier attempt must write nothing more, because the store could not tell it from the later
+  /// one.
   func isSuperseded(_ id: JobID) -> Bool {
     let isSuperseded = context.held.assumeIsolated { $0.holder(of: id) } !== self
     if isSuperseded {

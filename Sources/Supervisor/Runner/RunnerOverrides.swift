@@ -31,7 +31,7 @@ public struct RunnerOverrides: Hashable, Sendable {
   /// Creates a value that overrides nothing.
   public init() {}
 
-  /// Captures a runner's effective settings.
+  /// Copies a runner's effective settings, whether overridden or not, so that the API can report them (`runner.get`).
   public init(_ settings: RunnerSettings, isPaused: Bool) {
     concurrency = settings.concurrency
     executors = settings.executors
@@ -111,14 +111,15 @@ extension RunnerOverrides {
 public final class RunnerDirectory: Sendable {
   /// The kind of the override records; there is at most one record per runner.
   public static let kind = RecordKind(rawValue: 4)
-  /// Keeps tombstones for 30 days.
+  /// Keeps the tombstone of a removed record for 30 days. A record's `version` serves as the time of its last change,
+  /// in milliseconds since 1970.
   public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   private struct State {
     var overrides: [RunnerName: RunnerOverrides] = [:]
     var observer: (@Sendable (RunnerName) -> Void)?
   }
-  // A lock, because records are first read outside of the loop.
+  // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
 
   /// Creates an empty directory.

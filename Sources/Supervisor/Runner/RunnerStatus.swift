@@ -26,7 +26,8 @@ public struct RunnerStatus: Hashable, Sendable {
   public let queued: Int
   /// The number of jobs in progress, including those leased to remote workers.
   public let running: Int
-  /// Counts of its ended jobs that the stores still retain.
+  /// Counts of its ended jobs, normally those that the stores still retain. For metrics, or if the store fails, they
+  /// count the jobs that ended since the runner came to its present owner.
   public let ended: EndedJobs
   /// The creation time of the job at the head of its queue; `nil` if the backlog is empty.
   public var waitingSince: Timestamp?

@@ -28,7 +28,7 @@ public struct Schedule: Hashable, Sendable {
     case replace
   }
 
-  /// How to handle firings that were missed while the runner had no live owner.
+  /// How to handle firings that were missed, as when the runner had no live owner or the schedule was paused.
   public enum CatchUp: String, Hashable, Sendable, CaseIterable {
     case none
     /// Runs the latest missed firing, unless another one is due on time.
@@ -126,7 +126,8 @@ extension Schedule {
   public static let kind = RecordKind(rawValue: 5)
   /// The kind of the record that holds a schedule's latest `Firing`.
   public static let firingKind = RecordKind(rawValue: 6)
-  /// Keeps tombstones for 30 days.
+  /// Keeps the tombstone of a removed record for 30 days. A record's `version` serves as the time of its last change,
+  /// in milliseconds since 1970.
   public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
   /// The version of the record body's encoding.
@@ -187,7 +188,8 @@ public struct Firing: Hashable, Sendable {
   public var time: Int64
   /// Whether the job was created or deliberately skipped.
   public var isDone: Bool
-  /// Earlier firings that other nodes announced but never confirmed. Each node creates its own jobs when it returns.
+  /// Earlier firings that a node announced (recorded with `isDone` false) but had not completed when another node
+  /// recorded a later firing. The announcing node creates their jobs when it returns.
   public var owed: [Owed] = []
   /// The time of the last firing with a job, if this one has none (skipped, missed, refused or only announced).
   private var formerJobTime: Int64?
@@ -264,8 +266,9 @@ extension Schedule {
 
   /// Returns what is due at `now`; `nil` if the schedule is paused or no firing time has passed since the last one.
   ///
-  /// `firings` has the times to run, in order; it is empty if the catch-up policy drops them all. `last` is the latest
-  /// firing time that has passed. The caller records it, so that dropped firings are not considered again.
+  /// In the result, `firings` has the times to run, in order; it is empty if the catch-up policy drops them all. The
+  /// result's `last` is the latest firing time that has passed. The caller records it, so that dropped firings are not
+  /// considered again.
   /// - Parameter last: the firing before, if there was one.
   func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64)? {
     guard !isPaused, let first = next(after: max(last?.time ?? createdAt, createdAt)), first <= now else { return nil }

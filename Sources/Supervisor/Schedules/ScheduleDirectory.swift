@@ -18,7 +18,7 @@ public final class ScheduleDirectory: Sendable {
     var firings: [ScheduleName: (firing: Firing, author: MemberName)] = [:]
     var observer: (@Sendable () -> Void)?
   }
-  // A lock, because records are first read outside of the loop.
+  // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
 
   /// Creates an empty directory.

@@ -19,7 +19,8 @@ public actor Scheduler {
   private var task: Task<Void, Never>?
   /// The schedules with a firing in progress.
   private var firingTasks: [ScheduleName: Task<Void, Never>] = [:]
-  /// Caches each schedule's next due time, because most wake-ups have nothing to do with schedules.
+  /// Caches each schedule's next due time, which is valid while its entry is unchanged. The scheduler wakes on every
+  /// change of the cluster view, and most of those do not concern schedules.
   private var nextDue: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
 
   /// Bounds each sleep, because the wall clock can jump.
@@ -226,7 +227,8 @@ public enum FiringOutcome: String, CaseIterable, Sendable {
   case fired
   /// The job before had not ended (`Schedule.Overlap.skip`).
   case skipped
-  /// The runner had no live owner, and the catch-up policy dropped the firing. Several in a row count as one.
+  /// The firing was overdue and the catch-up policy dropped it; several in a row count as one. Also counts the reset of
+  /// a firing that a wrong clock recorded in the future.
   case missed
   /// The runner does not accept its job.
   case refused

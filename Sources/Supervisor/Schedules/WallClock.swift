@@ -24,10 +24,13 @@ struct WallClock: Sendable {
   /// When an expression fires next, in seconds since 1970 UTC.
   ///
   /// A time that the clock skips fires at the first instant after the jump. A time that repeats fires only the first
-  /// time. Expressions that match every hour are exempt from both rules.
+  /// time. Expressions that match every hour are exempt from both rules: for them, a skipped time does not fire, and a
+  /// repeated time fires twice.
   func next(_ cron: CronExpression, after time: Int64) -> Int64? {
     // The UTC offsets a day earlier and a day later differ if the clock changes nearby.
     let (before, after) = (offset(at: time - 86_400), offset(at: time + 86_400))
+    // Search in local time, from the earliest local time that `time` can have under these offsets. Near a clock change,
+    // a later local time may be an earlier instant, so go on until no further match can precede `best`.
     var wall = time + min(before, after, offset(at: time)) - 1
     var best: Int64?
     while let next = cron.next(after: wall) {

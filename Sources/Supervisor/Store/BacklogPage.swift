@@ -3,7 +3,8 @@ public enum BacklogQuery: Hashable, Sendable {
   /// The beginning: all jobs that must stay in memory (`JobTiming.isResident`), the first jobs of each priority, and
   /// the delayed jobs that are due next after `now`.
   case first(now: Timestamp)
-  /// For each priority, the jobs after a position. Leaves out those that are delayed until `delayedFrom` or later.
+  /// The next jobs of some priorities; `after` maps each priority to the position after which to read. Leaves out jobs
+  /// that are delayed until `delayedFrom` or later.
   case next(after: [Int: Int64], delayedFrom: Timestamp?)
   /// The delayed jobs that are due at this time or next after it.
   case delayed(from: Timestamp)

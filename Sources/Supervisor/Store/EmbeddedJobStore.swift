@@ -1,16 +1,17 @@
 /// A store that belongs to a single node. When a runner changes owner, its jobs move from one such store to another
 /// (`JobTransfer.swift`).
 public protocol EmbeddedJobStore: JobStore {
-  /// Stores jobs that a giver has offered as staged: no list, read or count shows them until `admit`.
+  /// Stages jobs that a giver has offered: they are stored, but no list, read or count shows them until `admit`.
   /// - Throws: `unavailable`; then none is kept.
   func keep(_ jobs: [IncomingJob]) async throws(JobStoreError)
 
-  /// Deletes a job and records its receiver, in one transaction.
+  /// Commits a transfer on the giver: deletes the job and records which node receives it, in one transaction.
   ///
   /// - Parameters:
   ///   - status: the status that the job must have.
   ///   - attempt: the attempt count that the job must have.
-  /// - Throws: `wrongState` or `notFound` when it is not as it was offered, `unavailable`; then nothing was written.
+  /// - Throws: `wrongState` or `notFound` if the job has changed or was deleted since it was offered; `unavailable`. In
+  ///   each case nothing was written.
   func move(_ job: MovedJob, from status: JobStatus, attempt: Int) async throws(JobStoreError)
 
   /// Turns a staged job into one of the node's own, with its offered state and position, in one transaction.
@@ -52,7 +53,7 @@ public protocol EmbeddedJobStore: JobStore {
     _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
 
-  /// Deletes the registration of a runner that has another owner, unless it has returned meanwhile.
+  /// Deletes the registration of a released runner. Does nothing if this node has become its owner again meanwhile.
   func forgetReleased(_ runner: RunnerName) async throws(JobStoreError)
 
   /// Returns the unresolved transfers: staged incoming jobs and unacknowledged moves.

@@ -27,7 +27,10 @@ public struct FileLock: Sendable {
     write(descriptor, holder, holder.count)
   }
 
-  /// Unlocks before it closes: a child between fork(2) and execve(2) holds a copy of the descriptor for a moment.
+  /// Releases the lock.
+  ///
+  /// Closing the descriptor would not be enough: a child process holds a copy of it between fork(2) and execve(2), and
+  /// the lock would last until that copy is closed too.
   public func release() {
     flock(descriptor, LOCK_UN)
     close(descriptor)

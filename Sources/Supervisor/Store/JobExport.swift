@@ -11,7 +11,8 @@ import ExactText
 public enum ExportPart: String, CaseIterable, Sendable {
   /// Created and never queued, oldest first.
   case created
-  /// Queued or running, in the order of the queues. The raw value is an earlier name, which export checkpoints store.
+  /// Queued or running, in the order of the queues. The raw value is a former name of this case; it stays because saved
+  /// export positions contain it.
   case queuedOrRunning = "in-line"
   /// Ended, oldest first.
   case ended

@@ -95,7 +95,8 @@ public protocol JobStore: Sendable {
 
   /// Counts the finished jobs still stored for each runner; a runner without any may be omitted.
   ///
-  /// Counting adds no per-job overhead. With very many jobs, the counts may be a few seconds stale.
+  /// No counter is stored, so counting adds no writes to the database. A store may cache the counts: with very many
+  /// jobs, they may be a few seconds stale.
   /// - Throws: `unavailable`.
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs]
 

@@ -15,8 +15,9 @@ public protocol SharedJobStore: JobStore {
   nonisolated var session: Int64 { get }
   /// Returns why this node must not run jobs now, or `nil` if it may.
   func leaseLoss() async -> String?
-  /// Returns whether this process has lost its lease. If so, a renewal that is already in flight no longer restores the
-  /// lease, so the caller may tell a peer that it is over.
+  /// Returns whether this process has lost its lease, and if so, discards the renewals that are already in flight.
+  ///
+  /// None of them can then restore the lease, so the caller may safely tell a peer that the lease is over.
   func declareLeaseOver() async -> Bool
 
   /// Records that this node listens at `address`. From now on, a refused connection there means its process is gone.
@@ -79,7 +80,7 @@ public protocol SharedJobStore: JobStore {
   /// - Throws: `notFound`, `unavailable`.
   func place(_ id: JobID) async throws(JobStoreError) -> JobPlace
 
-  /// Stops waiting for pending writes, during shutdown.
+  /// Fails the pending steps, so that the node can shut down while the database is unreachable.
   func abandonWrites() async
 
   /// The state of lease and connections, for operators.
@@ -89,13 +90,14 @@ public protocol SharedJobStore: JobStore {
 /// A notification from a shared store to its node.
 public enum SharedStoreEvent: Sendable {
   /// The lease was renewed.
-  /// - Parameter end: when this node's jobs must be gone, unless it is renewed again.
+  /// - Parameter end: the deadline at which this node's jobs are killed, unless the lease is renewed before then.
   case leaseHeld(end: ContinuousClock.Instant)
   /// The lease is about to expire, for the given reason. All local jobs must be killed immediately.
   case leaseLost(String)
   /// There is a lease again.
   case leaseRegained
-  /// Jobs of these runners were queued by a node other than their owner.
+  /// Jobs of these runners were queued by another node, or went back to the queue after a start. The owner must reload
+  /// their backlogs.
   case queued([RunnerName])
   /// Other nodes have enqueued jobs for a runner of this process. Jobs after the given position must not start until
   /// those are loaded; `arrived` follows.
@@ -187,7 +189,7 @@ public struct RunningJob: Hashable, Sendable {
   public let isMine: Bool
   /// Whether the process that has started it has no lease any more.
   public let isLost: Bool
-  /// Whether a remote worker executes it, which may go on without that process.
+  /// Whether a remote worker executes the job. Such a job can keep running after the process that started it is lost.
   public let isLeased: Bool
 
   /// Describes one start of a job, from this process's point of view.

@@ -203,7 +203,7 @@ extension JobQuery: WireValue {
     writer.add(cursor)
     writer.add(limit)
     writer.add(maximumBytes)
-    // Older members do not know this filter, so queries without it keep their old encoding.
+    // Older members do not know `minimumAttempts`. A flag announces it, so queries without it keep their old encoding.
     writer.addInteger(parts.rawValue | (minimumAttempts == nil ? 0 : Self.hasMinimumAttempts))
     if let minimumAttempts { writer.add(minimumAttempts) }
   }

@@ -66,7 +66,8 @@ struct ReleaseRequest: Hashable, Sendable {
   var acknowledged: [TransferID] = []
   /// Offered jobs that the receiver rejected, because it has a different job with the same id.
   var refused: [JobID] = []
-  /// The activity that the receiver saw last; `nil` in the first request.
+  /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
+  /// its activity differs from this; `nil` asks for an immediate response.
   var known: GiverActivity?
 }
 

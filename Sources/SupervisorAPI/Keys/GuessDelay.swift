@@ -9,7 +9,8 @@ import Synchronization
 public final class GuessDelay: Sendable {
   /// The time between two rejections for an address that has used up its burst.
   fileprivate static let interval = Duration.seconds(3)
-  /// The maximum delay, which a client that guesses on many connections at once incurs on each.
+  /// The longest that a response is delayed. A client reaches it by sending many guesses without awaiting the
+  /// responses.
   private static let maximumDelay = Duration.seconds(30)
   /// How many addresses are tracked, at a few dozen bytes each. Further addresses share one entry.
   static let maximumAddresses = 10_000

@@ -25,7 +25,7 @@ public final class KeyDirectory: Sendable {
     var hasRecords = false
   }
 
-  // Any task may look up a key, hence the lock. It is never contended on one loop.
+  // Any task may look up a key, hence the lock. Lookups normally run on the event loop, so it is rarely contended.
   private let keys = Mutex(Keys())
 
   /// Creates an empty directory, which `learn` fills.

@@ -9,7 +9,7 @@ struct CrashRecovery {
   let local: LocalNode
 
   /// - Parameter hostsConfigured: whether to host all configured runners; in a cluster, placement decides later.
-  /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
+  /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await runningJobs()
     await local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
@@ -81,7 +81,7 @@ struct CrashRecovery {
   }
 
   /// Restores the configured runners, then the registered ones; none takes jobs yet.
-  /// - Returns: the runners that this node lost before the restart, whose jobs may still be here.
+  /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
   private func restoreRunners(hostsConfigured: Bool) async throws(SupervisorError) -> [RunnerName: RegisteredRunner] {
     let registered = try await mappingStoreErrors(await store.registeredRunners())
     var released: [RunnerName: RegisteredRunner] = [:]

@@ -55,7 +55,8 @@ actor DuplicateJobs: NodeActor {
     }
   }
 
-  /// Checks in the background whether a job that is unstarted here was started elsewhere. Called before waiting for it.
+  /// Checks in the background whether a job that is unstarted here was started on another node, and deletes the local
+  /// copy if so. Called before a client's call waits for the job's result.
   func check(_ id: JobID) async {
     guard view.cluster != nil, let record = try? await store.record(id),
       record.status == .created

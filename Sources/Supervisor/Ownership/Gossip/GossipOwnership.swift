@@ -3,8 +3,8 @@ import EventLoop
 import Gossip
 import Logging
 
-/// Ownership with a store for each node. The highest claim in gossip wins, and waiting jobs follow their runner by the
-/// two-phase protocol of `JobTransfer.swift`.
+/// Decides who owns a runner when each node has its own store. Of the gossiped claims, the one with the highest epoch
+/// wins, and waiting jobs follow their runner by the two-phase protocol of `JobTransfer.swift`.
 final class GossipOwnership: NodeComponent, RunnerOwnership {
   let services: NodeServices
   private let store: any EmbeddedJobStore
@@ -72,7 +72,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
     // A runner may still be hosted here under an older epoch: it went to another node and is coming back before this
-    // node has applied that node's claim. Release the old instance first.
+    // node has applied that node's claim. Release the old `Runner` actor first.
     for entry in entries where await local.runners[entry.name]?.epoch ?? .max < entry.epoch {
       guard let owner = former ?? view.claim(of: entry.name)?.ownerName, owner != node else { continue }
       await release(entry.name, to: owner, epoch: entry.epoch - 1)

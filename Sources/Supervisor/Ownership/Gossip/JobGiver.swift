@@ -5,7 +5,8 @@ import Logging
 /// A runner that has another owner, and that may still have jobs on this node.
 struct ReleasedRunner: Sendable {
   var entry: RegisteredRunner
-  /// The instance whose jobs still run here; `nil` if the runner was lost while this node was down.
+  /// The `Runner` actor that this node hosted, whose running jobs finish here; `nil` if there is none, as after a
+  /// restart of this node.
   var runner: Runner?
   /// Whether `entry` has been committed to the store.
   var isRecorded = true
@@ -129,7 +130,7 @@ actor JobGiver: NodeActor {
 
   /// Prepares to pass on a job that arrives for a runner that is not hosted here, by recording the runner as released
   /// to its owner. Call it before storing the job: after a crash, recovery fails jobs whose runner is unknown.
-  /// - Returns: whether the runner was removed.
+  /// - Returns: `true` if the runner has been removed from the cluster, so that there is no owner to pass the job to.
   func expectJob(of name: RunnerName) async throws(SupervisorError) -> Bool {
     guard await local.runners[name] == nil, released[name] == nil else { return false }
     if view.isRemoved(name) { return true }
@@ -176,8 +177,8 @@ actor JobGiver: NodeActor {
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: former.entry.epoch, from: node)
         }
-        // `receive` returns when the new owner has finished pulling, so usually no job is left. A job that is left may
-        // stay for long, so pause before asking again.
+        // `receive` returns when the new owner has finished pulling, so usually no job is left. If one is, asking again
+        // at once would most likely fail to move it too, so pause first.
         try await context.loop.sleep(for: pause)
         pause = min(pause * 2, .seconds(2))
       } catch {
@@ -221,7 +222,7 @@ actor JobGiver: NodeActor {
       else { throw notReleased(request.runner) }
       let isWriting = await former.runner?.activity.isWriting == true
       let running = await context.held.jobs(of: request.runner)
-      // Sorted, for the comparison with `request.known`.
+      // Sorted, for the comparison with `request.known`, which is the activity that the receiver was told last.
       let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting)
       if !activity.hasBacklog {
         progress[request.runner]?.isIdle = true
@@ -278,6 +279,7 @@ actor JobGiver: NodeActor {
     return records
   }
 
+  /// Fails those of the given jobs that belong to `runner` and are neither running nor finished.
   private func fail(_ ids: [JobID], of runner: RunnerName, _ reason: String) async {
     var waiting: [JobID] = []
     for id in ids {
@@ -294,7 +296,7 @@ actor JobGiver: NodeActor {
   // MARK: Decisions
 
   /// Commits the move of each job that the receiver has staged, provided it is unchanged since the offer.
-  /// - Returns: for each whether it was moved; if not, it never will be under this id.
+  /// - Returns: for each transfer, whether its job was moved; if not, it never will be under this transfer id.
   func claim(_ ids: [TransferID]) async -> [Bool] {
     let decisions = ids.compactMap { id in
       if case .decide(let offer) = outgoing.claim(id) { (id, offer) } else { nil }

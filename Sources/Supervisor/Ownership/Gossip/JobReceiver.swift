@@ -58,7 +58,7 @@ actor JobReceiver: NodeActor {
   func beginPull(_ runner: Runner, from giver: NodeName) async {
     let transfer = Backlog.Transfer(runner: runner.name, giver: giver)
     if let pull = pulls[transfer], pull.runner !== runner {
-      // The pull belongs to an earlier instance of the runner on this node.
+      // The pull belongs to an earlier `Runner` actor: the runner has left this node and come back since it began.
       pull.task.cancel()
       await pull.task.value
     }
@@ -160,7 +160,8 @@ actor JobReceiver: NodeActor {
       try await resolve(id, isMoved: isMoved)
     }
     request.acknowledged = zip(ids, verdicts).filter(\.1).map(\.0)
-    // The backlog is complete up to the first job that was not moved.
+    // Tell the queue up to which position the giver's jobs have all arrived, so that it may start jobs up to there.
+    // That range ends before the first offered job that was not moved.
     let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
     if let arrived, request.refused.isEmpty { await runner.queue.advance(transfer, to: arrived) }
   }
@@ -188,7 +189,8 @@ actor JobReceiver: NodeActor {
     return await staged.incoming.count > 0
   }
 
-  /// Asks one giver for its decisions and carries them out. A job whose id is taken stays staged without an error.
+  /// Asks one giver whether it has moved the jobs that are staged here, and admits or discards each accordingly. If a
+  /// different local job has the same id, the staged job stays staged and no error is thrown.
   private func claimStaged(from giver: NodeName, of runner: RunnerName? = nil) async throws(SupervisorError) {
     let ids = await staged.incoming.unresolved(from: giver, of: runner)
     guard !ids.isEmpty else { return }
@@ -198,7 +200,7 @@ actor JobReceiver: NodeActor {
 
   /// Returns for each transfer whether the giver has moved its job.
   private func claim(_ ids: [TransferID], from giver: NodeName) async throws(SupervisorError) -> [Bool] {
-    let verdicts = try await peers.ask(giver, "its decision") { try await $0.claim(ids) }
+    let verdicts = try await peers.ask(giver, "the outcome of job transfers") { try await $0.claim(ids) }
     guard ids.count == verdicts.count else { throw .nodeUnavailable(nil, "it answered for the wrong number of jobs") }
     return verdicts
   }
@@ -223,7 +225,8 @@ actor JobReceiver: NodeActor {
     return errors
   }
 
-  /// Pulls again from a giver that is back: it may be running, or have requeued, a job that precedes the staged ones.
+  /// Restarts the pull from a giver that is a live member again, before its staged jobs are admitted. The giver may be
+  /// running, or have requeued, a job that precedes them, and the pull makes the queue wait for that job.
   private func resumePull(of name: RunnerName, from giver: NodeName) async {
     guard pulls[Backlog.Transfer(runner: name, giver: giver)] == nil, view.isPresent(giver.member),
       (try? context.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
@@ -246,7 +249,7 @@ actor JobReceiver: NodeActor {
     do { creation = try await store.admit(job) } catch {
       if case .conflict(let id) = error {
         context.logger.error(
-          "a job that was moved here has the id of another, and waits until that one is deleted",
+          "a job transferred to this node has the same id as a different local job, and waits until that is deleted",
           metadata: ["job": "\(id)", "node": "\(job.giver)"])
       }
       throw .store(error)
@@ -274,8 +277,10 @@ actor JobReceiver: NodeActor {
 
   // MARK: Returning runners
 
-  /// Reloads the backlog of a runner that has returned; the queue starts no job until then. Jobs that its earlier
-  /// instances still run occupy slots until they end.
+  /// Reloads the backlog of a runner that has returned to this node; the queue starts no job until then.
+  ///
+  /// Each time this node acquires the runner, it creates a new `Runner` actor (an instance). Jobs that earlier
+  /// instances still run occupy slots of the new one until they end.
   func reloadReturned(_ runner: Runner, from previous: Runner?) async {
     // Several earlier instances of the runner may still hold jobs.
     var instances = await context.held.runners.filter { $0.name == runner.name && $0 !== runner }

@@ -184,8 +184,8 @@ struct OutgoingTransfers: Sendable {
     }
   }
 
-  /// Looks up transfers that the receiver has committed and acknowledged.
-  /// - Returns: those whose move records can be deleted from the store.
+  /// Filters the transfers that a receiver has acknowledged; changes nothing.
+  /// - Returns: those that are recorded here as moved, whose records can now be deleted from the store.
   func acknowledged(_ ids: [TransferID]) -> [TransferID] { ids.filter { isMoved($0) == true } }
 
   /// Forgets moves whose records were deleted from the store.

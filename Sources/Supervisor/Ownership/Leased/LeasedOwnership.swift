@@ -121,7 +121,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     let owned = try await mappingStoreErrors(await shared.claim(entries, consented: former != nil))
     var newlyHosted: [RunnerName] = []
     for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
-      // Drop an instance that is still hosted under an older epoch: another node may have owned the runner since,
+      // Drop a `Runner` actor that is still hosted under an older epoch: another node may have owned the runner since,
       // without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
       released[entry.name] = nil
@@ -189,7 +189,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
         "no member can call this node, and its runners cannot be released yet", metadata: ["reason": "\(error)"])
     }
     for runner in hosted {
-      // This is a prediction: the actual owner is known only once it claims the runner.
+      // `successor` is only the node that placement is expected to choose. The actual owner is known once a node claims
+      // the runner.
       let successor = view.ownership.place(runner.settings.queue, besides: node) ?? node
       await release(runner.name, to: successor, epoch: runner.epoch)
     }

@@ -16,9 +16,9 @@ public struct PeerLease: Hashable, Sendable {
   public let length: Duration
   /// The time since this process first read this beat, by its own clock.
   public let silence: Duration
-  /// For how long this process has been connected to the same server without a break.
+  /// For how long this process has been connected to the same database server without a break.
   public let watched: Duration
-  /// Identifies the connection that `watched` refers to.
+  /// Identifies the database connection that `watched` refers to.
   public let connection: Int
 
   /// Creates a snapshot of a lease as read from the store.
@@ -47,12 +47,13 @@ public struct PeerLease: Hashable, Sendable {
 
   /// Decides whether to wait, ask the holder or end the lease.
   /// - Parameters:
-  ///   - isPresent: whether the membership sees a node of this name.
+  ///   - isPresent: whether a node with the holder's name is a live member of the cluster.
   ///   - isDeclaredOver: whether that node has said that this lease is over.
   public func verdict(isPresent: Bool, isDeclaredOver: Bool = false) -> Verdict {
     if !isPresent { return isOver ? .end : .wait }
-    // Only an observer that stayed connected may conclude that the holder alone is cut off. After a database outage,
-    // this gives every node time to renew its lease.
+    // The holder is a live member. A lease that is not renewed shows that the holder has lost the database only if this
+    // process could reach the database all the while. After an outage of the database itself, waiting here gives every
+    // node time to renew its lease.
     guard watched >= Self.workingTime(of: length) else { return .wait }
     return isDeclaredOver || silence >= length / 2 ? .ask : .wait
   }

@@ -23,9 +23,10 @@ actor PeerLeases: NodeActor {
   /// - Parameter session: the store's id for the process whose lease is meant (`PeerLease.session`).
   func leaseState(_ session: Int64) async -> LeaseState {
     guard session == shared.session else { return .unknown }
-    // Declare the lease over before looking at the runners. From then on, renewals in flight no longer count, so only a
-    // new renewal lets this node start jobs again. That one changes the beat, and the peer's attempt to end the lease
-    // with the beat that it read earlier then fails.
+    // If the lease is lost, declare it over before looking at the runners. From then on, renewals in flight no longer
+    // count, so only a new renewal lets this node start jobs again. Such a renewal changes the number in the lease's
+    // row (`PeerLease.beat`). The peer can end the lease only while that number is the one that it read before this
+    // call, so it cannot end a lease under which jobs run again.
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await context.held.runners where await !runner.isQuiescent { return .inForce }
     return .over

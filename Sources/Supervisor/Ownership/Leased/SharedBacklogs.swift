@@ -47,12 +47,13 @@ actor SharedBacklogs: NodeActor {
     if !names.isEmpty { await reload(Array(names)) }
   }
 
-  /// Holds back a runner's jobs after `position` until `insert` brings those that other nodes have enqueued there.
+  /// Keeps jobs behind `position` from starting until `insert` has added the jobs that other nodes have enqueued for
+  /// this runner, so that those are not overtaken.
   nonisolated func expectJobs(of name: RunnerName, after position: Int64) {
     queue(of: name)?.assumeIsolated { $0.expect(position + 1, of: transferFromStore(of: name)) }
   }
 
-  /// Enqueues jobs that `expectJobs` announced; `isLast` lets the jobs behind them start again.
+  /// Enqueues a batch of the jobs that `expectJobs` waits for. After the last batch, the jobs behind them may start.
   nonisolated func insert(_ jobs: [WaitingJob], of name: RunnerName, isLast: Bool) {
     queue(of: name)?.assumeIsolated { queue in
       for job in jobs { queue.enqueue(Backlog.Ticket(job)) }
@@ -160,7 +161,8 @@ actor SharedBacklogs: NodeActor {
     }
   }
 
-  /// Frees the slot of a job that runs elsewhere when it ends. The store reports requeued jobs separately.
+  /// Frees the slot of a job that runs elsewhere when it ends. If the job is requeued instead, this wait goes on; the
+  /// next `reload` of its runner then frees the slot.
   private func awaitEnd(of id: JobID, _ runner: RunnerName) {
     context.logger.info(
       "a job runs elsewhere, and takes a slot of its runner here", metadata: ["job": "\(id)", "runner": "\(runner)"])
@@ -170,7 +172,8 @@ actor SharedBacklogs: NodeActor {
         _ = try await self.shared.finished(id)
         isOver = true
       } catch {
-        // `catchUp` catches any end that a store failure hides.
+        // A deleted job is over too. After any other error the slot stays occupied until `catchUp` finds that the job
+        // no longer runs.
         isOver = error == .notFound(id)
       }
       await self.endedElsewhere(id, of: runner, isOver: isOver)
