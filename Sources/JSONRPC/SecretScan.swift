@@ -39,7 +39,8 @@ public struct SecretScan: Sendable {
       case UInt8(ascii: "{"):
         scanCall(&cursor, isKey)
         guard let range = cursor.id else {
-          isNotification = cursor.isAtEndOfObject
+          // A scan that stopped early has not seen whether an id follows.
+          isNotification = cursor.isAtEndOfObject && !isDecided
           return
         }
         if range.count <= Self.maximumIDBytes { id = Self.id(UnsafeRawBufferPointer(rebasing: bytes[range])) }

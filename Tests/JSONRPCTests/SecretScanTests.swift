@@ -115,6 +115,7 @@ struct SecretScanTests {
       #expect(scan(text).id == nil && !scan(text).isNotification)
     }
     #expect(scan(#"{"params":{}}"#).isNotification)
+    #expect(!scan(#"{"params":{"params":{"secret":"a","secret":"b"}},"id":1}"#).isNotification)
     #expect(!scan(#"[{"params":{}}]"#).isNotification && !scan(#"{"params":{}"#).isNotification)
   }
 
