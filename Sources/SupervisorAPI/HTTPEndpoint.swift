@@ -139,6 +139,8 @@ public struct HTTPEndpoint: Sendable {
     let call = APICall(request)
     do throws(JSONRPCError) { try authenticator.admitToMetrics(call) } catch {
       metrics.count(method: nil, code: error.code)
+      // The key is valid, but has exceeded its rate.
+      if error.code == ErrorCode.unavailable { return .text("\(error.message)\n", status: 503) }
       audit?.refused("GET /metrics", key: call.bearer.map(authenticator.keyState), request.client)
       await authenticator.delayResponse(call)
       var response = HTTPResponse.text("\(error.message)\n", status: 401)

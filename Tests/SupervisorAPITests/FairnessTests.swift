@@ -27,6 +27,20 @@ struct FairnessTests {
     }
   }
 
+  @Test("a key that reads the metrics too often gets 503, not 401")
+  func metrics() async throws {
+    var options = TestNode.Options()
+    options.callsPerSecond = 1
+    try await TestNode.run(options) { node async throws in
+      var status = 200
+      _ = try await eventually {
+        status = try await node.exchange("GET", "/metrics", headers: ["Authorization: Bearer \(Key.user)"]).status
+        return status != 200
+      }
+      #expect(status == 503)
+    }
+  }
+
   @Test("of one caller so many jobs may wait; the same job again is none more, and others have their own number")
   func waiting() async throws {
     var options = TestNode.Options()
