@@ -51,8 +51,8 @@ package struct ExportFile {
       throw CommandFailure(message: "cannot open \(path): \(errorText(errno))", status: .failed)
     }
     let file = ExportFile(path: path, descriptor: descriptor)
-    let beginning = try file.readBeginning(path)
-    if let header = beginning?.header, header.store != store {
+    let (header, beginning) = try file.readBeginning(path)
+    if let header, header.store != store {
       throw CommandFailure(
         message: "cannot resume \(path): it is an export of another store", hints: ["the file was not changed"],
         status: .failed)
@@ -63,7 +63,8 @@ package struct ExportFile {
     return (file, beginning)
   }
 
-  private func readBeginning(_ path: String) throws(CommandFailure) -> Beginning? {
+  /// Returns the header, if the file has one, and the part up to the last valid checkpoint, if it has one.
+  private func readBeginning(_ path: String) throws(CommandFailure) -> (ExportHeader?, Beginning?) {
     var reader = ExportReader(descriptor, named: path)
     var header: ExportHeader?
     var last: Beginning?
@@ -86,7 +87,7 @@ package struct ExportFile {
       throw CommandFailure(
         message: "cannot resume \(path): \(error)", hints: ["the file was not changed"], status: .failed)
     }
-    return last
+    return (header, last)
   }
 
   func write(_ bytes: [UInt8]) throws(CommandFailure) {

@@ -113,6 +113,11 @@ struct StoreDamageTests {
     let refused = try await other.run("export", "--output", export, "--resume")
     #expect(refused.status == 1 && refused.error.contains("is an export of another store"), "\(refused)")
     #expect(try FileBytes.read(export).bytes == bytes)
+    // Also one without a checkpoint, which its own store would begin again.
+    let header = Array(bytes.prefix { $0 != 10 }) + [10]
+    let short = origin.directory.write(String(decoding: header, as: UTF8.self), to: "short.jsonl")
+    #expect(try await other.run("export", "--output", short, "--resume").status == 1)
+    #expect(try FileBytes.read(short).bytes == header)
     let usage = try await origin.run("export", "--resume")
     #expect(usage.status == 2 && usage.error.contains("--resume needs --output"))
   }
