@@ -44,20 +44,26 @@ struct ClusterTop: AsyncParsableCommand {
 
 /// The jobs that failed or timed out in the last minute.
 struct RecentFailures {
-  private var all: [(node: String, at: Timestamp)] = []
+  private struct Failure: Hashable {
+    let job: JSON?
+    let node: String
+    let at: Timestamp
+  }
+  /// A set, because events are read again after a failed poll.
+  private var all: Set<Failure> = []
 
   /// - Parameter events: events from `events.list`.
   mutating func add(_ events: [JSON]) {
     for event in events where event["event"] == "job.failed" || event["event"] == "job.timeout" {
       guard let node = event["node"]?.stringValue, let at = event["at"]?.stringValue.flatMap(Timestamp.init(rfc3339:))
       else { continue }
-      all.append((node, at))
+      all.insert(Failure(job: event["job"], node: node, at: at))
     }
   }
 
   /// Discards failures older than a minute and counts the rest by node.
   mutating func count(now: Timestamp) -> [String: Int] {
-    all.removeAll { $0.at.milliseconds <= now.milliseconds - 60_000 }
+    all = all.filter { $0.at.milliseconds > now.milliseconds - 60_000 }
     return all.reduce(into: [:]) { $0[$1.node, default: 0] += 1 }
   }
 }

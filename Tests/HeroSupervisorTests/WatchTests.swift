@@ -39,6 +39,8 @@ struct WatchTests {
       ["event": .string(kind), "node": "n1", "at": .string("2026-12-21T03:00:\(second).000Z")]
     }
     failures.add([event("job.failed", 10), event("job.completed", 20), event("job.timeout", 30)])
+    // As after a failed poll.
+    failures.add([event("job.timeout", 30)])
     let end = Timestamp(rfc3339: "2026-12-21T03:01:10.000Z")!
     #expect(failures.count(now: Timestamp(milliseconds: end.milliseconds - 1)) == ["n1": 2])
     #expect(failures.count(now: end) == ["n1": 1])
