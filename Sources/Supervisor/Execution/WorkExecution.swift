@@ -114,6 +114,8 @@ public actor WorkExecution {
       timeout: job.timeoutSeconds > 0 ? .milliseconds(Int64((job.timeoutSeconds * 1000).rounded(.up))) : nil)
     spooling.cancel()
     await processes.clear(after: process, of: job.id)
+    // A cancelled upload marks its output as unsent only when it returns.
+    await spooling.value
     if case .notStarted(let error) = ending { throw error }
     let outcome = await outcome(of: job, ending, process)
     if await process.hasMoreThanResult || !outcome.isSuccess { try? await process.keepOutput(keep) }
