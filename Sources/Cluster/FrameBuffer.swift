@@ -42,7 +42,7 @@ struct FrameBuffer {
   /// Decodes and validates a big-endian length prefix.
   private static func length(_ prefix: UInt32) throws(LinkFault) -> Int {
     let count = Int(UInt32(bigEndian: prefix))
-    guard Frame.bytes.contains(count) else { throw LinkFault(reason: "a frame of \(count) bytes") }
+    guard Frame.bytes.contains(count) else { throw LinkFault(reason: "invalid frame length: \(count) bytes") }
     return count
   }
 }

@@ -77,7 +77,7 @@ actor PeerLinks {
     connector.assumeIsolated { $0.use(security) }
     for link in all {
       if let refusal = security.refusal(of: link.credential, by: link.name) {
-        let reason = refusal == .notOfThisCluster ? "its key was taken out of the ring" : "\(refusal)"
+        let reason = refusal == .notOfThisCluster ? "its key was removed from the keyring" : "\(refusal)"
         link.assumeIsolated { $0.end(.lost(reason)) }
       } else if !security.prefers(link.credential), link.isDialler {
         tasks.start { _ = await self.dial(link.peer.profile.address) }

@@ -38,7 +38,7 @@ struct JobTiming: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "With --unique: also if one with the key was made within this time.", valueName: "time"))
+      "With --unique: also refuse it if a job with that key was created within this time.", valueName: "time"))
   var uniqueFor: TimeSpan?
 
   @Option(help: "The maximum number of attempts. (default: the runner's)")

@@ -89,8 +89,8 @@ enum ConfigurationChecks {
       guard let isolated else { return }
       findings.problem(
         "cluster.keys",
-        "there is none, so that the jobs of executor \(quoted(isolated.name.rawValue)) could take part as a node, and run "
-          + "jobs as this one's user; make one with `hero-supervisor cluster keygen`")
+        "there is none, so a job of executor \(quoted(isolated.name.rawValue)) could join the cluster and run commands "
+          + "as the node's user; make one with `hero-supervisor cluster keygen`")
       return
     }
     findings.problem(

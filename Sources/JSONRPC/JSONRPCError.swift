@@ -110,7 +110,7 @@ public struct JSONRPCError: Error, Hashable, Sendable {
   }
   /// The shared memory budget cannot cover the response or the work of building it.
   public static let budgetExhausted = unavailable(
-    "too many bytes of answers are under way", retryAfterMilliseconds: 1000)
+    "the memory budget for calls in flight is exhausted", retryAfterMilliseconds: 1000)
   /// A temporary failure; the client may retry after the given delay.
   public static func unavailable(_ reason: String, retryAfterMilliseconds: Int) -> JSONRPCError {
     JSONRPCError(

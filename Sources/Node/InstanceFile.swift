@@ -26,7 +26,7 @@ struct InstanceFile {
       identity = try SecretFile.loadOrCreate("\(dataDirectory)/instance", bytes: 16).reveal()
     } catch {
       lock.release()
-      throw .failed("cannot make an identity: \(error.path): \(error.reason)")
+      throw .failed("cannot read or create this node's identity file: \(error.path): \(error.reason)")
     }
   }
 

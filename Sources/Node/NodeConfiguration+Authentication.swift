@@ -51,7 +51,7 @@ extension OpenMethods {
     switch self {
     case .toAll:
       logger.warning("whoever reaches the API may read jobs and stop runners without a key: auth.open_methods is true")
-    case .toThisMachine: logger.info("the API needs no key on this machine for methods whose contract requires none")
+    case .toThisMachine: logger.info("the API needs no key on this machine for methods without a secret parameter")
     case .closed(let reason): logger.info("the API needs a key for everything", metadata: ["reason": "\(reason)"])
     }
   }

@@ -40,7 +40,7 @@ struct NodeRecords {
         "cannot read the keys, schedules and settings that were made at run time, \(error.path): \(error.reason)",
         hints: [
           "restore the file, or copy that of another node of the cluster",
-          "without the file this node knows no such keys until it meets its peers",
+          "if you delete it, this node lacks the keys, schedules and settings made at run time until a peer sends them",
         ])
     }
   }

@@ -78,7 +78,7 @@ enum NodeStore: Sendable {
         + Self.writeFamilies(await store.statistics) + [
           .init(
             "hero_store_clock_leap_seconds", "gauge",
-            "How far the date is ahead of where the store expected it, until that is confirmed; 0 when it is not.",
+            "The size of an unconfirmed jump of the wall clock, negative if backwards; 0 if there is none.",
             Double(await store.unconfirmedClockJump ?? 0) / 1000)
         ]
     case .postgres(let store, _):

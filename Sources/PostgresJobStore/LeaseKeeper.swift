@@ -68,7 +68,7 @@ final class LeaseKeeper {
       try? await context.loop.sleep(for: .milliseconds(100))
     }
     renewed(begun)
-    if !hasBegun { lose("the database took longer than a lease to grant one") }
+    if !hasBegun { lose("the database granted the lease too late for it to be used") }
     pool.writer.start()
     context.spawnBackground { await self.renewPeriodically() }
     // The first write must not be refused because the connection is just being made.

@@ -40,7 +40,7 @@ struct RunnerFamilies {
       .init(
         "hero_jobs_running", "gauge", "Jobs that the runner executes now.",
         samples(\.running, others: others.reduce(0) { $0 + $1.running })),
-      .init("hero_jobs_ended_total", "counter", "Jobs that ended since the node started.", ended),
+      .init("hero_jobs_ended_total", "counter", "Jobs that ended since the runner came to this node.", ended),
     ]
   }
 

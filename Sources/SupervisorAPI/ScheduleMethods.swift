@@ -157,7 +157,7 @@ extension Schedule {
     guard body.count <= Record.maximumBodyBytes else {
       throw .invalidParams(
         field: "job",
-        expected: "a job that takes \(Record.maximumBodyBytes) bytes with its schedule, and it takes \(body.count); "
+        expected: "a job of at most \(Record.maximumBodyBytes) bytes with its schedule, not \(body.count); "
           + "put a long script into a file, or into an executor")
     }
     return body

@@ -15,7 +15,7 @@ public enum ClientNotice: Hashable, Sendable, CustomStringConvertible {
     case .silent(let endpoint, let time, let next):
       "\(endpoint) has been silent for \(time)" + (next.map { ", asking \($0)" } ?? ", still waiting for it")
     case .waitResumed(let job, let reason): "\(reason); waiting for job \(job) by its id"
-    case .jobUnreachable(let job, let reason): "\(reason); waiting for job \(job) until it is back"
+    case .jobUnreachable(let job, let reason): "\(reason); waiting for job \(job) until its node is back"
     case .jobStatusUnavailable(let job, let reason): "\(reason); still waiting for job \(job)"
     }
   }

@@ -88,7 +88,7 @@ struct HungNodeTests {
       let job = try tool(["job", "run", "-r", "r", "--id", "j1", payload], at: endpoints, scene)
       try await scene.eventually("it runs") { scene.countRuns() == ["j1": 1] }
       await scene.kill("n2")
-      #expect(await job.said("waiting for job j1 until it is back"))
+      #expect(await job.said("waiting for job j1 until its node is back"))
       _ = scene.write("", to: "runs.gate")
       try await scene.start("n2", atNewPort: true)
       let ran = await job.outcome()

@@ -116,7 +116,7 @@ struct JobWaitTests {
     let told = ClientNotice.jobUnreachable(job: "j", reason: "Cannot reach n3")
     #expect(wait.after(unreachable("unknown"), lasting: .zero) == .ask("job.result", after: .seconds(1), told))
     #expect(wait.after(unreachable(nil), lasting: .zero) == .ask("job.result", after: .seconds(1), nil))
-    #expect("\(told)" == "Cannot reach n3; waiting for job j until it is back")
+    #expect("\(told)" == "Cannot reach n3; waiting for job j until its node is back")
   }
 
   @Test("the job's id is found in every form of parameters that nodes take")

@@ -101,7 +101,7 @@ class JobWait:
         if "job" in error.data and outcome != "unknown":
             self._was_seen = True  # The job is waiting for its runner's new owner.
         if not self._has_warned:
-            log.warning("%s; waiting for job %s until it is back", error, self._job)
+            log.warning("%s; waiting for job %s until its node is back", error, self._job)
             self._has_warned = True
         return self._ask_by_id(_PAUSE)
 
