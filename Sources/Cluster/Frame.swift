@@ -104,7 +104,9 @@ struct Assembly: Sendable {
   init(_ start: [UInt8]) throws(LinkFault) {
     guard start.count >= Frame.lengthBytes else { throw LinkFault(reason: "a message without a length") }
     let length = start.withUnsafeBytes { Int(UInt32(bigEndian: $0.loadUnaligned(as: UInt32.self))) }
-    guard length <= Frame.maximumMessageBytes else { throw LinkFault(reason: "a message of \(length) bytes exceeds the limit") }
+    guard length <= Frame.maximumMessageBytes else {
+      throw LinkFault(reason: "a message of \(length) bytes exceeds the limit")
+    }
     missing = length
     try add(start[Frame.lengthBytes...])
   }

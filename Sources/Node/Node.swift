@@ -128,7 +128,7 @@ package actor Node {
       await stop(server, registry)
       await webhooks?.stop()
     } catch {
-      await registry.drain(for: .zero)
+      await registry.shutDown(within: .zero)
       await server?.shutdown(grace: .zero)
       await registry.end()
       await webhooks?.stop()
@@ -360,7 +360,7 @@ package actor Node {
     if failure != nil { await cluster?.node?.close() }
     let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
-    await registry.drain(for: timeout)
+    await registry.shutDown(within: timeout)
     // Callers that wait for jobs which ended just now still get their answer.
     await server.shutdown(grace: .seconds(1))
     await registry.end()

@@ -16,7 +16,9 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .notConnected(let reason), .lost(let reason), .unanswered(let reason): reason
     case .refused(let state, let message):
-      isFenced ? "this connection may no longer write: it was replaced, the lease was deleted, or the schema is too new" : "\(message) (SQLSTATE \(state))"
+      isFenced
+        ? "this connection may no longer write: it was replaced, the lease was deleted, or the schema is too new"
+        : "\(message) (SQLSTATE \(state))"
     }
   }
 

@@ -6,9 +6,11 @@ import Testing
 @testable import Commands
 
 struct ClientFailureTests {
-  @Test("the hint for something that does not exist lists things of its kind", arguments: ["schedule", "runner", "key"])
+  @Test(
+    "the hint for something that does not exist lists things of its kind", arguments: ["schedule", "runner", "key"])
   func notFound(kind: String) {
-    let error = ClientError.rpc(code: ErrorCode.notFound, message: "", data: .object(JSONObject(members: [(kind, "x")])))
+    let error = ClientError.rpc(
+      code: ErrorCode.notFound, message: "", data: .object(JSONObject(members: [(kind, "x")])))
     let failure = CommandFailure(error, calling: "any", endpoints: ["n1"], hasKey: true)
     #expect(failure.hints == ["`hero-supervisor \(kind) list` shows the existing \(kind)s"])
   }

@@ -349,7 +349,9 @@ struct StallTests {
           return
         }
         #expect(error.isFenced)
-        #expect("\(error)" == "this connection may no longer write: it was replaced, the lease was deleted, or the schema is too new")
+        #expect(
+          "\(error)"
+            == "this connection may no longer write: it was replaced, the lease was deleted, or the schema is too new")
         guard case .refused("22P02", let message) = error else {
           Issue.record("\(error)")
           return

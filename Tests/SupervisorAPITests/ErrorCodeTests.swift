@@ -113,7 +113,7 @@ struct ErrorCodeTests {
   func draining() async throws {
     try await TestNode.run { node async throws in
       try await node.create(job("old"))
-      await node.registry.drain(for: .zero)
+      await node.registry.shutDown(within: .zero)
       let new: JSON = ["secret": .string(Key.user), "job": job("new")]
       for (method, params) in [
         ("jobs.create", new), ("job.run", new), ("job.start", node.secret(job: "old")), ("start_runner", ["r"]),

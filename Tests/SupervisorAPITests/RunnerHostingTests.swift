@@ -52,7 +52,7 @@ struct RunnerHostingTests {
     #expect(await cluster.claim(of: "r")?.owner == ghost)
     try await registry.register(RunnerName(trusted: "s"), queue: QueueName(trusted: "s"))
     #expect(await registry.list.map(\.rawValue) == ["s"])
-    await registry.drain(for: .zero)
+    await registry.shutDown(within: .zero)
     await registry.end()
     await store.close()
     await loop.stop()

@@ -118,7 +118,7 @@ struct TestNode {
       failure = error
     }
     await scheduler.stop()
-    await registry.drain(for: .zero)
+    await registry.shutDown(within: .zero)
     await client.close()
     await server.shutdown(grace: .zero)
     await records.close()

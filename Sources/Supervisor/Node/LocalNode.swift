@@ -276,9 +276,9 @@ actor LocalNode {
   }
 
   /// Stops starting jobs for the node's shutdown, gives the running ones `time` to finish, and then kills the rest.
-  func drain(for time: Duration) async {
+  func shutDown(within time: Duration) async {
     context.lifecycle.enter(.stopping)
     for queue in queues.values { await queue.close() }
-    _ = await context.held.runners.concurrentMap { await $0.drain(for: time) }
+    _ = await context.held.runners.concurrentMap { await $0.shutDown(within: time) }
   }
 }

@@ -100,7 +100,7 @@ public actor RunnerRegistry {
   }
 
   /// Shuts down gracefully: transfers runners to peers, gives running jobs `time` to end, then leaves the cluster.
-  public func drain(for time: Duration) async {
+  public func shutDown(within time: Duration) async {
     let deadline = ContinuousClock.now + time
     let wasOpen = context.lifecycle.phase == .open
     context.lifecycle.enter(.leaving)
@@ -119,7 +119,7 @@ public actor RunnerRegistry {
         }
       }
     }
-    await local.drain(for: max(.zero, deadline - ContinuousClock.now))
+    await local.shutDown(within: max(.zero, deadline - ContinuousClock.now))
     await context.tasks.cancelAndWait()
     await view.cluster?.leave()
     await view.cluster?.close()

@@ -92,7 +92,8 @@ extension Runner {
       var exitStatus: Int64?
       if case .finished(let outcome) = hold.ending { exitStatus = outcome.exitStatus }
       // Do not log the worker's error text, which may contain job output.
-      let reason = hold.stopReason ?? (hold.ending == .expired ? "its worker was lost" : "worker \(worker) reported a failure")
+      let reason =
+        hold.stopReason ?? (hold.ending == .expired ? "its worker was lost" : "worker \(worker) reported a failure")
       noteEnd(of: written, exitStatus: exitStatus, reason: written.status == .completed ? nil : reason)
     } else {
       enqueueAfterAttempt(written)

@@ -188,7 +188,7 @@ public actor Runner: QueueConsumer {
 
   /// Waits up to `time` for the running jobs during the node's shutdown, then kills the rest. The runner's
   /// `onNodeLoss` setting decides whether they are queued again or fail.
-  func drain(for time: Duration) async {
+  func shutDown(within time: Duration) async {
     let deadline = Task(executorPreference: context.loop) { [loop = context.loop] in
       try? await loop.sleep(for: time)
       if !Task.isCancelled { await self.stopAllForShutdown() }
