@@ -43,7 +43,8 @@ extension PostgresJobStore {
     let bounds = results[0].first!
     // Set if retention may have deleted events after the requested position.
     var oldest: Int64?
-    if case .after(let position) = place, position > 0, position < bounds.int(0)! { oldest = bounds.int(0)! - 1 }
+    let beforeFirst = bounds.int(0)! - 1
+    if case .after(let position) = place, position > 0, position < beforeFirst { oldest = beforeFirst }
     // A full page resumes after its last row. Any other page has every match up to `end`, so it resumes there, or after
     // its last row if that was logged between the two queries.
     let isFull = rows.count == limit

@@ -83,6 +83,24 @@ struct RetentionSweeperTests {
     }
   }
 
+  @Test("a reader whose events were deleted is told where the log begins, and can go on from there")
+  func events() async throws {
+    try await StoreFixture.with { fixture in
+      var options = fixture.options()
+      options.retention.interval = .seconds(3600)
+      options.retention.events = 1
+      let store = try await fixture.open(options)
+      let node = options.node
+      try await store.make(.sample("read"), .failed)
+      let cursor = try await store.log(of: node, from: .end, limit: 1).last
+      for name in ["deleted", "kept"] { try await store.make(.sample(name), .failed) }
+      await store.sweep()
+      let oldest = try #require(try await store.log(of: node, from: .after(cursor), limit: 9).oldest)
+      let rest = try await store.log(of: node, from: .after(oldest), limit: 9)
+      #expect(rest.oldest == nil && Set(rest.events.map(\.job.rawValue)) == ["kept"])
+    }
+  }
+
   @Test("keeps everything where neither bound is reached, and needs nobody to ask for it")
   func byItself() async throws {
     try await StoreFixture.with { fixture in

@@ -199,6 +199,24 @@ struct RetentionSweeperTests {
     }
   }
 
+  @Test("a reader whose events were deleted is told where the log begins, and can go on from there")
+  func events() async throws {
+    try await StoreFixture.with { fixture in
+      var options = options(days: 0)
+      options.retention.events = 1
+      let store = try await fixture.open(options)
+      let node = options.node
+      try await store.make(.sample("read"), .failed)
+      let cursor = try await store.log(of: node, from: .end, limit: 1).last
+      for name in ["deleted", "kept"] { try await store.make(.sample(name), .failed) }
+      await store.requestSweep()
+      #expect(await eventually { await !store.isRetaining })
+      let oldest = try #require(try await store.log(of: node, from: .after(cursor), limit: 9).oldest)
+      let rest = try await store.log(of: node, from: .after(oldest), limit: 9)
+      #expect(rest.oldest == nil && Set(rest.events.map(\.job.rawValue)) == ["kept"])
+    }
+  }
+
   @Test("a deleted job is gone from memory too, with its output")
   func nothingIsLeft() async throws {
     try await StoreFixture.with { fixture in
