@@ -98,7 +98,8 @@ enum Schema {
         "ALTER TABLE hero_nodes ADD COLUMN IF NOT EXISTS is_over BOOLEAN NOT NULL DEFAULT false",
         "ALTER TABLE hero_nodes DROP COLUMN IF EXISTS lease_until",
       ], allowsOlderWriters: false),
-    // Indexes the backlog by expressions that no other index or listing uses (`isWaiting`).
+    // Indexes the backlog by expressions that no other index or listing uses (`isWaiting`). "Line" is the former word
+    // for backlog.
     Migration(
       statements: [
         """
@@ -173,6 +174,7 @@ enum Schema {
   /// That index yields them in queue order from any position. Given another index, a planner that expects few waiting
   /// jobs scans all of it, including a dead entry for each job that ended during a long transaction. Conversely, a
   /// listing that could use `hero_jobs_line` would read the waiting jobs of all runners.
+  /// `IN (1, 2)` (queued or running) repeats the predicate of the partial index; `= 1` keeps only the queued jobs.
   /// - Parameter runner: an SQL expression for the runner's name.
   static func isWaiting(for runner: String) -> String {
     "(runner || '') = \(runner) AND (status * 1) IN (1, 2) AND (status * 1) = 1"

@@ -135,7 +135,7 @@ public final class Metrics: Sendable {
         Double(await registry.workspacesNotRemoved)),
       Family(
         "hero_queues_on_hold", "gauge",
-        "Queues that start no jobs at present, by what they wait for: an error number of the machine, or the store.",
+        "Queues on hold, by cause: the errno name of a resource shortage, such as EMFILE, or store.",
         perReason(starts.held)),
       Family(
         "hero_refused_starts_total", "counter",

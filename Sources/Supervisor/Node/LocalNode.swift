@@ -279,6 +279,7 @@ actor LocalNode {
   func shutDown(within time: Duration) async {
     context.lifecycle.enter(.stopping)
     for queue in queues.values { await queue.close() }
+    // Every runner with a job in progress, including released or replaced ones that are no longer in `runners`.
     _ = await context.held.runners.concurrentMap { await $0.shutDown(within: time) }
   }
 }
