@@ -148,9 +148,15 @@ struct StoredGap {
 
   private static let droppedBits = 44
 
-  init(dropped: Int, end: Int) { (self.dropped, self.end) = (min(dropped, 1 << Self.droppedBits - 1), end) }
+  /// Caps both counts at what their bits can hold.
+  init(dropped: Int, end: Int) {
+    self.dropped = min(dropped, 1 << Self.droppedBits - 1)
+    self.end = min(end, 1 << (64 - Self.droppedBits) - 1)
+  }
   init(_ number: Int64) {
-    self.init(dropped: Int(number & (1 << Self.droppedBits - 1)), end: Int(number >> Self.droppedBits))
+    // The shift is unsigned, because a large `end` sets the sign bit.
+    self.init(
+      dropped: Int(number & (1 << Self.droppedBits - 1)), end: Int(UInt64(bitPattern: number) >> Self.droppedBits))
   }
 
   var number: Int64 { Int64(dropped) | Int64(end) << Self.droppedBits }

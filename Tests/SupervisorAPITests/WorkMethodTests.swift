@@ -131,6 +131,18 @@ struct WorkMethodTests {
     }
   }
 
+  @Test func `a long piece of output after a gap is read back whole`() async throws {
+    try await TestNode.run(Self.options()) { node async throws in
+      try await node.start(job("j"))
+      let work = try #require(try await node.fetch().first)
+      let text = JSON.string(String(repeating: "x", count: 600_000))
+      #expect(try await node.call("work.output", node.lease(of: work, ["stdout": text, "stdout_dropped": 1])) == true)
+      _ = try await node.finish(work, ["error": "exit status 1"])
+      let isWhole = try await node.call("job.logs", ["job_id": "j", "limit": 1_048_576])["data"] == text
+      #expect(isWhole)
+    }
+  }
+
   @Test func `a job that is stopped ends when its worker says so`() async throws {
     try await TestNode.run(Self.options()) { node async throws in
       try await node.start(job("j"))
