@@ -82,7 +82,7 @@ struct Parameter: Sendable {
   /// 2000-01-01, from which PostgreSQL counts microseconds, in milliseconds since 1970.
   static let epochMilliseconds: Int64 = 946_684_800_000
   private static func timeBytes(_ milliseconds: Int64) -> [UInt8] {
-    bigEndian((milliseconds - epochMilliseconds) &* 1000)
+    bigEndian((milliseconds &- epochMilliseconds) &* 1000)
   }
 }
 

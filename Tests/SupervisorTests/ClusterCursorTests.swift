@@ -14,6 +14,12 @@ struct ClusterCursorTests {
     #expect([parsed[a], parsed[b]] == ["10", "3"])
   }
 
+  @Test(arguments: [Int64.min, -1, .max]) func `a start time that no clock shows is rejected`(time: Int64) throws {
+    var cursor = try ClusterCursor(nil)
+    cursor.start = Timestamp(milliseconds: time)
+    #expect(throws: SupervisorError.self) { [cursor] in try ClusterCursor(cursor.text) }
+  }
+
   @Test func `malformed text is rejected`() {
     for text in ["", "0", "zz"] { #expect(throws: SupervisorError.self) { try ClusterCursor(text) } }
   }
