@@ -77,7 +77,8 @@ extension ExportPosition {
   /// - Throws: `invalidCursor` if the position comes from another kind of store.
   public func columns() throws(JobStoreError) -> [String] {
     // `place` holds the last exported job's value for each of these columns, or nothing at the start of a part.
-    let columns = part == .queuedOrRunning ? ["queue_order"] : ["created_at", "seq"]
+    // `seq` breaks ties: a transferred job may share its position with a local one.
+    let columns = [part == .queuedOrRunning ? "queue_order" : "created_at", "seq"]
     guard place.isEmpty || place.count == columns.count else { throw .invalidCursor("\(self)") }
     return columns
   }

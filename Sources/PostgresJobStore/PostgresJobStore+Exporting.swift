@@ -14,8 +14,8 @@ extension PostgresJobStore {
     var filter = "j.status IN (\(part.statuses.map { "\($0.number)" }.joined(separator: ", ")))"
     // Resume after `place`, the sort key of the last exported job.
     if !position.place.isEmpty {
-      parameters +=
-        part == .queuedOrRunning ? [.int(position.place[0])] : [.time(position.place[0]), .int(position.place[1])]
+      let first = position.place[0]
+      parameters += [part == .queuedOrRunning ? .int(first) : .time(first), .int(position.place[1])]
       filter += " AND (\(order)) > (\(sortColumns.indices.map { "$\($0 + 2)" }.joined(separator: ", ")))"
     }
     // Rows beyond the byte limit are not fetched, but `found` still counts them.
@@ -48,8 +48,8 @@ extension PostgresJobStore {
         }
       }
       jobs.append(ExportedJob(record: record, output: output))
-      // The sort key: `queue_order`, or `created_at` and `seq` (`JobColumns.list`).
-      last = part == .queuedOrRunning ? [row.int(18)!] : [row.time(10)!, row.int(19)!]
+      // The sort key: `queue_order` or `created_at`, then `seq` (`JobColumns.list`).
+      last = [part == .queuedOrRunning ? row.int(18)! : row.time(10)!, row.int(19)!]
     }
     let found = rows.first.map { Int($0.int(JobColumns.count + 4)!) } ?? 0
     return ExportPage(jobs, of: part, isLastOfPart: jobs.count == found && found <= limit, lastPlace: last)

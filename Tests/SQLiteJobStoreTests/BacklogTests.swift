@@ -9,6 +9,24 @@ import Testing
 struct BacklogTests {
   private func runner(_ name: String) -> RunnerName { RunnerName(trusted: name) }
 
+  @Test func `an export has both of two jobs with the same position, also if a page ends between them`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      var twin = JobRecord.queued(.sample("twin"))
+      twin.position = try await store.make(.sample("local"), .queued).position
+      _ = try await store.admit(
+        IncomingJob(transfer: TransferID(trusted: "t"), record: twin, giver: NodeName(trusted: "n")))
+      var found: [String] = []
+      var position: ExportPosition? = .start
+      while let from = position {
+        let page = try await store.export(from: from, limit: 1, maximumBytes: .max)
+        found += page.jobs.map(\.record.job.id.rawValue)
+        position = page.next
+      }
+      #expect(found == ["local", "twin"])
+    }
+  }
+
   @Test func `a backlog is read page by page for each priority, each job once`()
     async throws
   {
