@@ -1,9 +1,10 @@
 import EventLoop
 import Foundation
 import JSONRPC
-import Supervisor
 import TestKit
 import Testing
+
+@testable import Supervisor
 
 /// The optional fields of a job, as a client uses them.
 @Suite("Retries, times and priorities of jobs", .timeLimit(.minutes(5)))
@@ -39,6 +40,24 @@ struct JobOptionMethodTests {
       #expect(try await node.call("job.get", ["often"])["attempt"] == 2)
       let exhausted = try await node.call("jobs.query", [["status": "failed", "min_attempts": 2]])["jobs"]?.arrayValue
       #expect(exhausted?.map { $0["id"] } == ["often"])
+    }
+  }
+
+  @Test func `a job that is stopped in the grace period after its timeout is not run again`() async throws {
+    let directory = TemporaryDirectory()
+    var options = TestNode.Options()
+    options.killGrace = .seconds(60)
+    try await TestNode.run(options) { node async throws in
+      let script = "cd \(directory.path); trap 'touch late' TERM; until [ -e gate ]; do sleep 0.02; done"
+      let pauses: JSON = ["kind": "constant", "seconds": 0.05]
+      try await node.start(
+        with(job("j", script, timeout: 0.5), ["max_attempts": 100, "retry_on": ["timeout"], "backoff": pauses]))
+      #expect(await eventually { directory.text("late") != nil })
+      async let stop = node.call("job.stop", node.secret(job: "j"))
+      #expect(await eventually { await node.isStopping("j") })
+      directory.write("", to: "gate")
+      _ = try await stop
+      #expect(try await node.call("job.result", ["j"]) == ["error": "stopped"])
     }
   }
 
@@ -299,5 +318,13 @@ struct JobOptionMethodTests {
         #expect(error.code == -32602 && error.data["field"]?.stringValue?.hasSuffix("job.\(name)") == true, "\(error)")
       }
     }
+  }
+}
+
+extension TestNode {
+  /// Whether a request to stop a job has reached the runner that executes it.
+  fileprivate func isStopping(_ job: String) async -> Bool {
+    let id = JobID(trusted: job)
+    return await registry.context.held.holder(of: id)?.running[id]?.stopReason != nil
   }
 }

@@ -143,7 +143,7 @@ extension Runner {
     }
   }
 
-  /// Queues a job for its next attempt, if there is one.
+  /// Queues a job for its next attempt, if there is one, or fails it if it was asked to stop meanwhile.
   /// - Returns: `false` if the job is not to be retried, or is superseded (`isSuperseded`).
   private func scheduleRetry(
     _ record: JobRecord, after failure: JobFailure, explanation: String, _ process: JobProcess?
@@ -154,8 +154,15 @@ extension Runner {
       let next = settings.nextAttempt(of: record, after: failure.condition, fraction: .random(in: 0..<1), at: now)
     else { return false }
     try? await process?.keepOutput(outputWriter(record))
+    // From here on, a stop request fails the job in the store. One that came earlier, such as during the grace period
+    // after a timeout, waits for this runner to do so.
+    endingCallback(id)()
+    if let job = running[id], let reason = job.stopReason, !requeuesOnStop, !job.requeuesOnStop {
+      await finish(id, .failed, reason, await process?.output)
+      return true
+    }
     let step = JobTransition.retryAfterBackoff(failure.reason + explanation, notBefore: next, at: now)
-    guard let queued = try? await context.store.transition(id, step, accepted: endingCallback(id)) else { return true }
+    guard let queued = try? await context.store.transition(id, step) else { return true }
     enqueueAfterAttempt(queued)
     context.logger.info(
       "job failed, another attempt follows",
