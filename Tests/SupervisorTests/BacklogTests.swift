@@ -57,6 +57,18 @@ struct BacklogTests {
     #expect(backlog.next() == nil)
   }
 
+  @Test func `a new job with the id of a deleted one runs when the runner is done with that`() {
+    var backlog = backlog()
+    backlog.insert(ticket(1))
+    #expect(backlog.next()?.ticket.id == id(1))
+    backlog.release(id(1))
+    backlog.withdraw(id(1))
+    backlog.insert(ticket(5).renamed(id(1)))
+    #expect(backlog.next() == nil)
+    backlog.drop(id(1))
+    #expect(backlog.next()?.ticket.position == 5)
+  }
+
   @Test func `workers that wait have slots of their runner, before the node and within its concurrency`() {
     var backlog = backlog(concurrency: 3)
     func adjust(_ workers: RunnerWorkers) {

@@ -14,6 +14,7 @@ struct Backlog: Sendable {
   /// A started job whose result is not committed yet.
   private struct Held {
     let runner: RunnerName
+    let position: Int64
     var hasSlot = true
     /// Whether `endDelay` was called while the job was held, so that its next attempt skips the backoff.
     var skipsDelay = false
@@ -157,7 +158,7 @@ struct Backlog: Sendable {
     guard held[id] == nil else { return }
     slots[runner]?.elsewhere.remove(id)
     slots[runner]?.executing += 1
-    held[id] = Held(runner: runner)
+    held[id] = Held(runner: runner, position: ticket.position)
     ready.countRunning(ticket, at: now)
     for reading in readings.keys { readings[reading]!.insert(id) }
   }
@@ -167,6 +168,8 @@ struct Backlog: Sendable {
   /// Inserts a job by priority and position, unless it already waits or is held. A delayed job becomes eligible through
   /// `elapsed`.
   mutating func insert(_ ticket: Ticket) {
+    // A later position means a new job with the id of a deleted one, whose runner is still cleaning up.
+    if let former = held[ticket.id], ticket.position > former.position { return insertAgain(ticket) }
     let ticket = ready.prepared(ticket)
     guard !knows(ticket.id), window.admit(ticket) else { return }
     deadlines.add(ticket)
@@ -285,7 +288,7 @@ struct Backlog: Sendable {
       guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
       self.slots[runner]!.executing += 1
       if let rate = slots.rate { self.slots[runner]!.recentStarts.add(now, by: rate) }
-      held[ticket.id] = Held(runner: runner)
+      held[ticket.id] = Held(runner: runner, position: ticket.position)
       window.noteRemoved(ticket.id)
       if starts == .one { starts = .none }
       for reading in readings.keys { readings[reading]!.insert(ticket.id) }
