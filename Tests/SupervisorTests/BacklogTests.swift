@@ -172,6 +172,23 @@ struct BacklogTests {
     #expect(starts(&backlog, at: start + .seconds(30)) == [9])
   }
 
+  @Test func `a key with both limits starts its next job although the one before it was withdrawn`() {
+    var options = JobOptions()
+    options.limit = ConcurrencyLimit(key: "k", concurrency: 1, rate: StartRate(starts: 1, seconds: 60))
+    var backlog = backlog(concurrency: 2)
+    for position in Int64(1)...3 {
+      var ticket = ticket(position)
+      ticket.timing = Rare(JobTiming(options, notBefore: nil))
+      backlog.insert(ticket)
+    }
+    let start = ContinuousClock.now
+    #expect(starts(&backlog, at: start) == [1])
+    backlog.drop(id(1))
+    backlog.withdraw(id(2))
+    #expect(starts(&backlog, at: start + .seconds(1)) == [])
+    #expect(starts(&backlog, at: start + .seconds(60)) == [3])
+  }
+
   @Test func `jobs of one key start as often as its rate says, in their order, and hold up no others`() {
     func limited(_ position: Int64, _ key: String, concurrency: Int = 10_000) -> Backlog.Ticket {
       var options = JobOptions()

@@ -73,8 +73,13 @@ struct KeyedLimits: Sendable {
   ///
   /// Call it for a job that leaves the head of its lane without starting. Held-back jobs are normally readmitted when a
   /// job with the same key ends, and a job that does not start causes no such end.
-  func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
-    bounds(of: ticket).filter { aside[$0.key] != nil && !isFull($0) && opening(of: $0, at: now) == nil }.map(\.key)
+  /// A key that only its rate holds back gets an opening instead.
+  mutating func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
+    var keys: [Key] = []
+    for bound in bounds(of: ticket) where aside[bound.key] != nil && !isFull(bound) {
+      if let time = opening(of: bound, at: now) { scheduleOpening(bound.key, at: time) } else { keys.append(bound.key) }
+    }
+    return keys
   }
 
   /// Whether jobs are set aside for one of this job's keys.
