@@ -61,6 +61,21 @@ struct JobOptionMethodTests {
     }
   }
 
+  @Test func `a second attempt does not wait for a dependency that was met and then deleted`() async throws {
+    let directory = TemporaryDirectory()
+    try await TestNode.run { node async throws in
+      _ = try await node.run(job("first"))
+      let script = "cd \(directory.path); [ -e gate ] && exit; touch began; until [ -e gate ]; do sleep 0.02; done; exit 7"
+      let pauses: JSON = ["kind": "constant", "seconds": 0.05]
+      try await node.start(
+        with(job("j", script), ["after": ["first"], "max_attempts": 2, "retry_on": [7], "backoff": pauses]))
+      #expect(await eventually { directory.text("began") != nil })
+      _ = try await node.call("job.delete", node.secret(job: "first"))
+      directory.write("", to: "gate")
+      #expect(try await eventually { try await node.status("j") == "completed" })
+    }
+  }
+
   @Test func `a job waits for its time, unless somebody wants it now`() async throws {
     try await TestNode.run { node async throws in
       try await node.start(with(job("later", "date +%s%3N"), ["run_at": time(0.5)]))

@@ -19,6 +19,14 @@ extension Backlog {
     /// Whether the ticket stays in memory however long the backlog is: the job has a start deadline or dependencies.
     var isResident: Bool { timing.value?.isResident ?? false }
 
+    /// The ticket once its dependencies are met.
+    var withoutDependencies: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.after = []
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+
     /// The ticket once its start time has come.
     var withoutDelay: Ticket {
       var (ticket, timing) = (self, timing.value)

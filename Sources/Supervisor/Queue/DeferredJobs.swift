@@ -33,12 +33,7 @@ struct DeferredJobs: Sendable {
   }
 
   /// Removes a job whose dependencies are met, and returns its ticket without them.
-  mutating func admit(_ id: JobID) -> Ticket? {
-    guard var ticket = dependent.removeValue(forKey: id), var timing = ticket.timing.value else { return nil }
-    timing.after = []
-    ticket.timing = Rare(timing)
-    return ticket
-  }
+  mutating func admit(_ id: JobID) -> Ticket? { dependent.removeValue(forKey: id)?.withoutDependencies }
 
   /// Ends a job's delay. Removes and returns the job, unless it still has unmet dependencies.
   mutating func endDelay(_ id: JobID) -> Ticket? {

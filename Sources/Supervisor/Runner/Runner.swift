@@ -273,7 +273,10 @@ public actor Runner: QueueConsumer {
   }
 
   /// Enqueues a job's next attempt as soon as this runner is done with the current one.
-  func enqueueAfterAttempt(_ record: JobRecord) { running[record.job.id]?.next = Backlog.Ticket(record) }
+  /// Its dependencies were met before the first attempt, and may have been deleted since.
+  func enqueueAfterAttempt(_ record: JobRecord) {
+    running[record.job.id]?.next = Backlog.Ticket(record)?.withoutDependencies
+  }
 
   /// Executes a dequeued job, from its start to its end on disk.
   private func execute(_ ticket: Backlog.Ticket) async {
