@@ -7,6 +7,23 @@ import Testing
 struct ClusterMembershipTests {
   private let names = ["n1", "n2", "n3"]
 
+  @Test("a node that is stopped while it waits for its seeds starts none of its queued jobs")
+  func stoppedWhileJoining() async throws {
+    try await ClusterScene.run { scene async throws in
+      try await scene.start("n1")
+      try await scene.register("r", at: "n1")
+      try await scene.start(job: "j", on: "r", "echo $HERO_JOB_ID >>\(scene.runs); sleep 600", at: "n1")
+      try await scene.eventually("it runs") { scene.countRuns() == ["j": 1] }
+      await scene.kill("n1")
+      try await scene.start(
+        "n1", wait: false, arguments: ["--join", "127.0.0.1:1"],
+        environment: ["HERO_CLUSTER_JOIN_TIMEOUT_SECONDS=600"])
+      try await scene.eventually("it is joining") { await scene.log("n1").contains("cluster port open") }
+      #expect(await scene.terminate("n1") == 0)
+      #expect(scene.countRuns() == ["j": 1])
+    }
+  }
+
   @Test(
     "a second node of the same name is refused with a clear error, whatever its clock says, and the first goes on",
     arguments: [nil, "-1h", "+10d"])

@@ -65,7 +65,8 @@ actor PlacementLoop: NodeActor {
   func join(_ cluster: ClusterNode) async {
     view.attach(cluster)
     await cluster.join()
-    guard await !cluster.hasToStop else { return }
+    // A signal closes the cluster to interrupt the join. The node then knows no peer's claims, and must start no job.
+    guard await !cluster.hasToStop, await !cluster.isClosed else { return }
     let members = await cluster.members
     for member in members { view.learn(member) }
     membersAtJoin = Set(members.map(\.name))
