@@ -79,8 +79,9 @@ public actor Scheduler {
         fire([last.time], schedule, makesJobs: true)
       } else if !isOwner {
         continue
-      } else if let last = entry.last, last.time > second + Self.toleratedLead {
+      } else if let last = entry.last, last.time > second + Self.toleratedLead, second >= schedule.createdAt {
         // A wrong clock recorded the last firing in the future. Reset it to now, or nothing would fire until then.
+        // If now is before the schedule's creation, it is this clock that is wrong, as after a boot in 1970.
         fire([second], schedule, makesJobs: false)
       } else if let known = former[schedule.name], second < known.until, known.entry == entry {
         nextDue[schedule.name] = known
