@@ -60,6 +60,7 @@ struct StepStatements {
     if !finishes.isEmpty { all.append(finish) }
     if finishes.contains(where: { $0.output?.replacesPieces == true }) { all.append(deletePieces) }
     if !requeues.isEmpty { all.append(requeue) }
+    if requeues.contains(where: { $0.undone > 0 }) { all.append(deleteUndonePieces) }
     if !delayEnds.isEmpty { all.append(endDelay) }
     if !starts.isEmpty { all.append(start) }
     if !spawns.isEmpty { all.append(spawned) }
@@ -306,6 +307,16 @@ struct StepStatements {
         .datas(finishes.map { $0.output?.stderr }), .ints(finishes.map { $0.output?.storedGaps.stdout }),
         .ints(finishes.map { $0.output?.storedGaps.stderr }), events(finishes.map(\.step)),
       ])
+  }
+
+  /// Deletes the output of starts that were undone, since the next start has the same attempt number.
+  private var deleteUndonePieces: Statement {
+    Statement(
+      name: "delete undone pieces",
+      sql: """
+        DELETE FROM hero_pieces AS p USING hero_jobs AS j
+        WHERE j.id = ANY($1) AND p.job = j.id AND p.attempt > j.attempt
+        """, parameters: [Self.ids(requeues.map(\.step))])
   }
 
   /// Deletes the output pieces of finished attempts whose complete output is now in the job's row.

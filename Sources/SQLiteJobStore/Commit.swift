@@ -141,6 +141,9 @@ struct Commit: Sendable {
           self.rows.append(.piece(OutputPiece(number: 0, output: output), of: step.id, attempt: attempt))
           changes[index].output = nil
         }
+      case .transition(.putBack):
+        // The next start has the same attempt number, and must not inherit this one's output.
+        if let attempt = changes[index].record?.attempt { self.rows.append(.dropPieces(of: step.id, attempt: attempt + 1)) }
       case .move(let moved, _, _): self.rows.append(.moved(moved))
       case .admit(let incoming):
         changes[index].replaces = changes[index].exists

@@ -59,6 +59,17 @@ extension StoreCheck {
         #expect(try await store.output(id, attempt: 4) == JobOutput())
       }
     },
+    StoreCheck("the output of a start that was undone is not that of the next") { under in
+      let (store, id) = (under.store, JobID(trusted: "job"))
+      let start = JobTransition.start(at: .at(3), lease: JobLease(seconds: 60, worker: WorkerName(trusted: "w")))
+      try await store.make(.sample("job"), .queued)
+      _ = try await store.transition(id, start)
+      try await store.keep([OutputPiece(number: 0, output: JobOutput(stdout: [1]))], of: id, attempt: 1)
+      for step in [.putBack(at: .at(3)), start, .finish(.completed, .success("done"), nil, at: .at(4))] {
+        _ = try await store.transition(id, step)
+      }
+      #expect(try await store.output(id) == JobOutput(stdout: Array("done".utf8)))
+    },
     StoreCheck("a retry keeps what a remote worker wrote, or else its result") { under in
       let store = under.store
       let written = JobOutput(stdout: [1], stderr: [2])
