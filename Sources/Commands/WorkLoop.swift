@@ -215,18 +215,26 @@ actor WorkLoop {
     }
   }
 
-  /// Uploads a job's output, so that clients can read it while the job runs.
+  /// Uploads a job's output, so that clients can read it while the job runs. Retries transient errors while this
+  /// worker holds the lease.
   private func send(_ pieces: [OutputPiece], of lease: WorkLease) async throws(JobStoreError) {
-    for piece in pieces where leases[lease]?.isLost == false {
+    for piece in pieces {
       let output = piece.output
       let params: JSON = [
         "lease": .string(lease.text), "number": .int(Int64(piece.number)), "encoding": "base64",
         "stdout": .string(Base64.encode(output.stdout)), "stderr": .string(Base64.encode(output.stderr)),
         "stdout_dropped": .int(Int64(output.stdoutDropped)), "stderr_dropped": .int(Int64(output.stderrDropped)),
       ]
-      do throws(ClientError) { _ = try await node.client.call("work.output", params) } catch {
-        logger.debug("cannot upload job output", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-        throw .unavailable("\(error)")
+      while leases[lease]?.isLost == false {
+        do throws(ClientError) {
+          _ = try await node.client.call("work.output", params)
+          break
+        } catch {
+          if Task.isCancelled { throw .unavailable("\(error)") }
+          logger.warning("cannot upload job output", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+          guard error.isTransient else { throw .unavailable("\(error)") }
+          try? await loop.sleep(for: Self.retryDelay)
+        }
       }
     }
   }

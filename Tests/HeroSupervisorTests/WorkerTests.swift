@@ -55,6 +55,25 @@ struct WorkerTests {
     }
   }
 
+  @Test func `the output of a job that ends while its owner is away arrives with its result`() async throws {
+    try await ClusterScene.run { scene async throws in
+      try await scene.start(["n1", "n2"])
+      try await register(scene, at: "n1", ["lease_seconds": 600])
+      let worker = try await start("w", of: scene, at: ["n2"])
+      let payload = "touch $RUNS; until [ -e $RUNS.gate ]; do sleep 0.02; done; echo late >&2"
+      try await scene.start(job: "j", on: "work", payload, at: "n1")
+      try await scene.eventually("it runs") { FileManager.default.fileExists(atPath: scene.runs) }
+      await scene.kill("n1")
+      _ = scene.write("", to: "runs.gate")
+      #expect(await worker.said("cannot upload job output"))
+      try await scene.start("n1")
+      #expect(try await scene.call("n1", "job.result", ["j"]) == ["success": ""])
+      #expect(try await scene.call("n1", "job.logs", ["job_id": "j", "stream": "stderr"])["data"] == "late\n")
+      worker.kill()
+      _ = await worker.outcome()
+    }
+  }
+
   @Test func `a worker that nodes refuse says why, and ends`() async throws {
     try await ClusterScene.run { scene async throws in
       try await scene.start(["n1"])
