@@ -40,7 +40,8 @@ extension SQLiteJobStore {
         }
         var created = record
         created.position = record.status == .queued ? firstOrder + Int64(number) : nil
-        var change = JobChange(id: id, exists: false, record: created, output: job.output, job: created.job)
+        // Without `job` the events go into the history only. In the log, webhooks would report old jobs again.
+        var change = JobChange(id: id, exists: false, record: created, output: job.output)
         change.events = JobEvent.creation(of: created, at: node)
         var commit = Commit(at: time)
         commit.changes = [change]

@@ -10,6 +10,18 @@ import Testing
 struct CreationTests {
   private static let node = NodeName(trusted: "local")
 
+  @Test func `an imported job has a history, but is no news in the log`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      let record = JobRecord(
+        job: .sample("old"), status: .failed, createdAt: .at(1), updatedAt: .at(2), completedAt: .at(2),
+        result: .error("no"))
+      _ = await store.importJobs([ExportedJob(record: record, output: nil)])
+      #expect(try await store.history(record.job.id).last?.kind == .failed)
+      #expect(try await store.log(of: Self.node, from: .after(0), limit: 9).events.isEmpty)
+    }
+  }
+
   @Test func `a creation that finds its job on disk changes nothing, and says what is there`() async throws {
     try await StoreFixture.with { fixture in
       var store = try await fixture.open()
