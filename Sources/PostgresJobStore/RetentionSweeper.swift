@@ -35,15 +35,15 @@ final class RetentionSweeper {
       await delete(before: "now() - $1 * INTERVAL '1 second'", .double(context.options.retention.days * 86_400))
     }
     do throws(JobStoreError) {
-      // Find when the newest job beyond the count limit ended.
+      // Find when the oldest job within the count limit ended. All jobs of one transaction have the same time, so a
+      // few more than the limit may stay.
       let last = Statement(
         sql: """
           SELECT completed_at FROM hero_jobs WHERE status IN (3, 4, 5) ORDER BY completed_at DESC
           LIMIT 1 OFFSET $1
-          """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs))])
+          """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs - 1))])
       if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
-        // One millisecond later, so that this job is deleted too.
-        await delete(before: "$1::timestamptz", .time(time + 1))
+        await delete(before: "$1::timestamptz", .time(time))
       }
     } catch {
       context.logger.debug("cannot look for old jobs, trying again later", metadata: ["reason": "\(error)"])

@@ -1,5 +1,6 @@
 import EventLoop
 import JobStoreConformance
+import JobStoreSupport
 import PostgresServer
 import Supervisor
 import TestKit
@@ -80,6 +81,18 @@ struct RetentionSweeperTests {
       await store.sweep()
       let ended = names("d1", [.completed, .failed, .timeout]).union(names("d2", [.completed]))
       #expect(try ids(fixture) == ended.union((1...4).flatMap { names("d\($0)", Self.unfinished) }))
+    }
+  }
+
+  @Test("deletes none of the jobs that ended at the same instant as one that it must keep")
+  func ties() async throws {
+    try await StoreFixture.with { fixture in
+      var options = fixture.options()
+      options.retention = Retention(days: 0, maximumJobs: 2, interval: .seconds(3600))
+      let store = try await fixture.open(options)
+      for days in 1...2 { try await makeOneOfEach(store, "d\(days)", days: days, in: fixture) }
+      await store.sweep()
+      #expect(try ids(fixture) == names("d1", JobStatus.allCases).union(names("d2", Self.unfinished)))
     }
   }
 
