@@ -20,18 +20,18 @@ extension PostgresJobStore {
   ) async throws(JobStoreError) -> LogPage {
     let name = Parameter.text(node.rawValue)
     func position(_ clauses: String) -> String { "COALESCE((SELECT seq FROM hero_log WHERE node = $1 \(clauses)), 0)" }
+    let (condition, values) = Self.condition(filter)
     let (start, value): (String, Parameter) =
       switch place {
       case .after(let last): ("$2::bigint", .int(last))
       case .since(let time): (position("AND at < $2 ORDER BY seq DESC LIMIT 1"), .time(time.milliseconds))
-      case .end: (position("ORDER BY seq DESC LIMIT 1 OFFSET $2"), .int(Int64(limit)))
+      case .end: (position("\(condition) ORDER BY seq DESC LIMIT 1 OFFSET $2"), .int(Int64(limit)))
       }
-    let (condition, values) = Self.condition(filter)
     let results = try await pool.read([
       Statement(
         sql: """
           SELECT COALESCE(min(seq), 0), COALESCE(max(seq), 0), \(start) FROM hero_log WHERE node = $1
-          """, parameters: [name, value]),
+          """, parameters: [name, value] + (place == .end ? values : [])),
       Statement(
         sql: """
           SELECT seq, job, runner, caller_id, events, trace FROM hero_log WHERE node = $1 AND seq > \(start)\(condition)

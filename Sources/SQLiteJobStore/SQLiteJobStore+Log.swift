@@ -42,15 +42,18 @@ extension SQLiteJobStore {
     return try await connections.reading { database in
       let first = try database.int("SELECT min(seq) FROM log") ?? 1
       let last = try database.int("SELECT max(seq) FROM log") ?? 0
+      let (condition, arguments) = Self.condition(filter)
       let start: Int64 =
         switch place {
         case .after(let position): position
-        case .end: max(first - 1, last - Int64(limit))
+        case .end:
+          try database.int(
+            "SELECT seq FROM log WHERE TRUE\(condition) ORDER BY seq DESC LIMIT 1 OFFSET \(limit)", arguments)
+            ?? first - 1
         case .since(let time):
           try database.int("SELECT seq FROM log WHERE at < ? ORDER BY seq DESC LIMIT 1", [.integer(time.milliseconds)])
             ?? first - 1
         }
-      let (condition, arguments) = Self.condition(filter)
       let rows = try database.fetch(
         "SELECT seq, job, runner, caller_id, events, trace FROM log WHERE seq > ?\(condition) ORDER BY seq LIMIT \(limit)",
         [.integer(start)] + arguments

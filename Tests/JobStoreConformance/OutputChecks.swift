@@ -113,6 +113,9 @@ extension StoreCheck {
       failures.kinds = [.failed]
       let first = try await store.log(of: node, from: .after(0), limit: 1, matching: failures)
       #expect(first.isFull && first.events.map(\.job.rawValue) == ["before"] && first.last == first.events[0].position)
+      // From the end, too, the limit counts matching steps.
+      let latest = try await store.log(of: node, from: .end, limit: 2, matching: failures)
+      #expect(latest.events.map(\.job.rawValue) == ["before", "after"])
       #expect(Set(all.events.filter { $0.trace == traced.trace }.map(\.job.rawValue)) == ["special"])
     },
   ]

@@ -33,7 +33,7 @@ public actor JobFeed {
     self.scope = scope
     filter.job = id
     // Get the cursor first, so that an event between the two reads is duplicated rather than lost.
-    cursor = try await registry.events(after: nil, filter, limit: 1, waiting: .zero).cursor
+    cursor = try await registry.events(after: nil, EventFilter(), limit: 1, waiting: .zero).cursor
     let details = try await registry.details(id, of: scope)
     guard let last = details.history.last(where: { $0.kind.status != nil }) else { return }
     let event = entry(last, of: details.record.job)
