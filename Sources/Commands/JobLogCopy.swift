@@ -70,8 +70,7 @@ struct JobLogCopy: Sendable {
       let job: JSONObject = ["job": .string(stream.job), "attempt": .int(stream.attempt)]
       output.write(Array((JSON.object(job).text + "\n").utf8), toError: false)
     } else {
-      output.notice(
-        "hero-supervisor: job \(stream.job) was started again (attempt \(stream.attempt)); its output restarts\n")
+      output.notice(stream.restartNotice)
     }
   }
 
@@ -125,6 +124,11 @@ struct JobLogStream {
     self.name = name
     self.tail = tail
     self.wanted = wanted
+  }
+
+  /// The line for standard error when the output of a new attempt follows that of an earlier one.
+  var restartNotice: String {
+    "hero-supervisor: job \(job) was started again (attempt \(attempt)); its output restarts\n"
   }
 
   /// The next bytes; none when there are none yet, or when the stream is at its end.

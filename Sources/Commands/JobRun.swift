@@ -10,7 +10,8 @@ struct JobRun: AsyncParsableCommand {
       Streams the job's standard output unchanged. If the job fails, its error goes
       to standard error. A terminal also shows a progress line. Ctrl-C stops waiting,
       not the job; with --stop-on-interrupt it stops the job, and so do SIGTERM and
-      SIGHUP.
+      SIGHUP. If the job is started again, the new output follows the old, and a line
+      on standard error says so; --json prints only that of the last attempt.
 
       EXAMPLES
         hero-supervisor job run --runner default 'echo hello'

@@ -17,7 +17,7 @@ struct LiveCopy {
       while !log.isAtEnd, !Task.isCancelled, let bytes = try? await log.next(from: node.silent, waits: true) {
         guard !bytes.isEmpty || log.gap > 0 else { continue }
         ProgressLine.wipeTerminal()
-        Self.print(bytes, of: log)
+        Self.print(bytes, of: log, afterAttempt: printed?.attempt)
         printed = log
       }
       return printed
@@ -41,14 +41,17 @@ struct LiveCopy {
     // A long poll would delay a failover by its length, so make one only after an empty response.
     var waits = false
     while !log.isAtEnd {
+      let attempt = log.attempt
       let bytes = try await log.next(from: node, waits: waits)
       waits = bytes.isEmpty
-      Self.print(bytes, of: log)
+      Self.print(bytes, of: log, afterAttempt: attempt)
     }
     return true
   }
 
-  private static func print(_ bytes: [UInt8], of log: JobLogStream) {
+  /// - Parameter attempt: the attempt whose output was printed last, if any.
+  private static func print(_ bytes: [UInt8], of log: JobLogStream, afterAttempt attempt: Int64?) {
+    if let attempt, attempt != log.attempt { StandardStreams.error(log.restartNotice) }
     if log.gap > 0 { StandardStreams.error("\n(\(log.gap) bytes omitted: the output exceeds jobs.max_output_bytes)\n") }
     StandardStreams.out(bytes)
   }

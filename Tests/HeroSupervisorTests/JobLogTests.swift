@@ -101,6 +101,25 @@ struct JobLogTests {
     await next.stop()
   }
 
+  @Test("a wait says when the output of another attempt follows what it has printed")
+  func restartedWhileWaiting() async throws {
+    let isStreaming = Gate()
+    let node = try await FakeNode { call throws(JSONRPCError) in
+      if call.method == "job.result" {
+        await isStreaming.wait()
+        return ["success": "whole"]
+      }
+      if call.params["offset"] == 0, call.params["wait_seconds"] != nil {
+        return ["data": "half ", "offset": 5, "attempt": 1]
+      }
+      isStreaming.open()
+      return ["data": "whole", "offset": 5, "eof": true, "attempt": 2]
+    }
+    let outcome = try await CommandLineTool.run(["job", "result", "j", "--endpoint", node.endpoint])
+    #expect(outcome.output == "half whole" && outcome.error.contains("started again (attempt 2)"), "\(outcome)")
+    await node.stop()
+  }
+
   @Test("all jobs of a runner are followed, those that start later too")
   func runner() async throws {
     let node = try await FakeNode { call throws(JSONRPCError) in
