@@ -160,7 +160,11 @@ final class FollowedJobs: Sendable {
     state.withLock { state in
       guard let known = state.active[job] else { return nil }
       let printed = attempt ?? known.attempt
-      if known.attempt > printed { return job }
+      if known.attempt > printed {
+        // That start may have been undone, so follow the job only once more for it.
+        state.active[job]?.attempt = printed
+        return job
+      }
       if known.reported < printed { state.printed[job] = printed }
       state.active[job] = nil
       state.labels = state.labels.filter { $0.value != job }

@@ -44,6 +44,9 @@ struct JobLogTests {
     #expect(!jobs.recordStart("c", attempt: 1, byEvent: true))
     #expect(jobs.next(after: "b", attempt: nil) == "c")
     #expect(jobs.next(after: "c", attempt: 1) == nil && jobs.next(after: "a", attempt: 3) == nil)
+    // A start that was undone never gets output.
+    #expect(jobs.recordStart("d", attempt: 2, byEvent: true))
+    #expect(jobs.next(after: "d", attempt: 1) == "d" && jobs.next(after: "d", attempt: 1) == nil)
   }
 
   @Test("a short id is a part of the id only where it tells jobs apart")
