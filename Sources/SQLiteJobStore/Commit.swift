@@ -143,7 +143,9 @@ struct Commit: Sendable {
         }
       case .transition(.putBack):
         // The next start has the same attempt number, and must not inherit this one's output.
-        if let attempt = changes[index].record?.attempt { self.rows.append(.dropPieces(of: step.id, attempt: attempt + 1)) }
+        if let attempt = changes[index].record?.attempt {
+          self.rows.append(.dropPieces(of: step.id, attempt: attempt + 1))
+        }
       case .move(let moved, _, _): self.rows.append(.moved(moved))
       case .admit(let incoming):
         changes[index].replaces = changes[index].exists

@@ -118,7 +118,7 @@ struct JobLogTests {
       isStreaming.open()
       return ["data": "whole", "offset": 5, "eof": true, "attempt": 2]
     }
-    let outcome = try await CommandLineTool.run(["job", "result", "j", "--endpoint", node.endpoint])
+    let outcome = try await CommandLineTool.run("job", "result", "j", "--endpoint", node.endpoint)
     #expect(outcome.output == "half whole" && outcome.error.contains("started again (attempt 2)"), "\(outcome)")
     await node.stop()
   }

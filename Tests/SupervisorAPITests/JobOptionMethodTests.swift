@@ -65,7 +65,8 @@ struct JobOptionMethodTests {
     let directory = TemporaryDirectory()
     try await TestNode.run { node async throws in
       _ = try await node.run(job("first"))
-      let script = "cd \(directory.path); [ -e gate ] && exit; touch began; until [ -e gate ]; do sleep 0.02; done; exit 7"
+      let script =
+        "cd \(directory.path); [ -e gate ] && exit; touch began; until [ -e gate ]; do sleep 0.02; done; exit 7"
       let pauses: JSON = ["kind": "constant", "seconds": 0.05]
       try await node.start(
         with(job("j", script), ["after": ["first"], "max_attempts": 2, "retry_on": [7], "backoff": pauses]))
