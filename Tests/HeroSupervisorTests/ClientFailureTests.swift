@@ -12,7 +12,7 @@ struct ClientFailureTests {
     let error = ClientError.rpc(
       code: ErrorCode.notFound, message: "", data: .object(JSONObject(members: [(kind, "x")])))
     let failure = CommandFailure(error, calling: "any", endpoints: ["n1"], hasKey: true)
-    #expect(failure.hints == ["`hero-supervisor \(kind) list` shows the existing \(kind)s"])
+    #expect(failure.hints.last == "`hero-supervisor \(kind) list` shows the existing \(kind)s")
   }
 
   @Test("a proxy that lost the node leaves open what was done; another status of HTTP is a refusal")

@@ -92,6 +92,7 @@ struct JobLogTests {
       throw JSONRPCError(code: ErrorCode.unavailable, message: "unavailable")
     }
     let next = try await FakeNode { call throws(JSONRPCError) in
+      await isStreaming.wait()
       if call.method == "job.result" { return ["success": "ab"] }
       return ["data": "b", "offset": 2, "eof": true, "attempt": 1]
     }
