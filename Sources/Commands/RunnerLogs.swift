@@ -71,9 +71,12 @@ struct RunnerLogs {
   }
 
   private func events(after cursor: JSON?) async throws(CommandFailure) -> JSON {
-    var params: JSONObject = ["runner": .string(runner), "kinds": ["job.started"], "limit": 1]
-    if let cursor { (params["after"], params["wait_seconds"], params["limit"]) = (cursor, 10, 1000) }
-    return try await copy.node.call("events.list", .object(params))
+    // The first call only gets a cursor. With the filter it would search the whole log for a match.
+    guard let cursor else { return try await copy.node.call("events.list", ["limit": 1]) }
+    let params: JSON = [
+      "runner": .string(runner), "kinds": ["job.started"], "after": cursor, "wait_seconds": 10, "limit": 1000,
+    ]
+    return try await copy.node.call("events.list", params)
   }
 
   /// Returns the running jobs, plus the started jobs created within `since`, oldest first.
