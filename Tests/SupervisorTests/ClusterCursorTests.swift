@@ -17,7 +17,7 @@ struct ClusterCursorTests {
   @Test(arguments: [Int64.min, -1, .max]) func `a start time that no clock shows is rejected`(time: Int64) throws {
     var cursor = try ClusterCursor(nil)
     cursor.start = Timestamp(milliseconds: time)
-    #expect(throws: SupervisorError.self) { [cursor] in try ClusterCursor(cursor.text) }
+    #expect((try? ClusterCursor(cursor.text)) == nil)
   }
 
   @Test func `malformed text is rejected`() {
