@@ -41,6 +41,7 @@ enum step {
   STEP_NAMESPACES,
   STEP_MOUNTS,
   STEP_FILTER,
+  STEP_DEADLINE,
 };
 
 /* The kinds of sandbox mount. A mount string is one of these letters followed by an absolute path, such as "r/usr". */
@@ -54,7 +55,7 @@ enum {
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 
-#define ORDER_VERSION 3
+#define ORDER_VERSION 4
 #define UNLIMITED UINT64_MAX
 
 /* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
@@ -70,6 +71,7 @@ struct order {
   int64_t oom_score;            /* the minimum value of proc_pid_oom_score_adj(5) */
   uint64_t memory;              /* the size of the sandbox's tmpfs, in bytes */
   uint64_t wrapper_words, wrapper_variables, mounts, words, variables, filter_size;
+  int64_t deadline; /* the command must not start at or after this CLOCK_BOOTTIME, in milliseconds; 0 for no limit */
   /* The report, zero until the launcher writes it. */
   uint64_t failed_step, error; /* enum step, and errno(3), if the job could not be started */
   uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended */

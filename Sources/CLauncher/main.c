@@ -167,6 +167,12 @@ static int die_with_parent(pid_t parent) {
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent ? 0 : -1;
 }
 
+static int64_t milliseconds(void) {
+  struct timespec time;
+  clock_gettime(CLOCK_BOOTTIME, &time);
+  return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
+}
+
 /* Executes the command in the job's main process, after privileges are dropped. Returns only on failure, with the
    failed step and errno set. */
 static enum step become_job(const struct work *work, pid_t parent) {
@@ -189,6 +195,11 @@ static enum step become_job(const struct work *work, pid_t parent) {
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);
+  /* The node may have stalled since it checked its lease, and a peer may have run the job meanwhile. */
+  if (work->order->deadline && milliseconds() >= work->order->deadline) {
+    errno = ETIMEDOUT;
+    return STEP_DEADLINE;
+  }
   execute(has_wrapper ? &work->wrapper : &work->job);
   return STEP_EXECUTE;
 }
@@ -276,12 +287,6 @@ static pid_t start(const struct work *work) {
   return child;
 }
 
-static int64_t seconds(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_BOOTTIME, &time);
-  return time.tv_sec;
-}
-
 void signal_job(pid_t job, int number) {
   if (kill(-job, number) != 0) kill(job, number);
 }
@@ -328,12 +333,12 @@ static void supervise(struct order *order, pid_t job) {
   for (int round = 0; reap(order, job);) {
     if (order->has_ended || must_kill) {
       if (round == 0) {
-        deadline = seconds() + kill_seconds;
+        deadline = milliseconds() / 1000 + kill_seconds;
         if (!order->has_ended) signal_job(job, SIGKILL);
         if (order->flags & FLAG_GROUP) kill_group();
       }
       kill_descendants(round++);
-      if (seconds() > deadline) {
+      if (milliseconds() / 1000 > deadline) {
         order->survivors = 1;
         return;
       }

@@ -19,6 +19,16 @@ struct LauncherTests {
     }
   }
 
+  @Test("no start once its deadline has passed")
+  func deadline() async throws {
+    try await LaunchFixture.with { fixture in
+      let now = GuardProcess.nowMilliseconds
+      let late = try await fixture.run("echo ran", order: { $0.deadline = now })
+      #expect(late.ending == .notStarted(LaunchReport.tooLate) && late.stdout == "", "\(late)")
+      #expect(try await fixture.run("echo ran", order: { $0.deadline = now + 3_600_000 }).stdout == "ran\n")
+    }
+  }
+
   @Test("standard streams, its input among them, and no other descriptor")
   func descriptors() async throws {
     try await LaunchFixture.with { fixture in

@@ -23,12 +23,14 @@ struct LaunchOrder: Sendable {
   var command: [String]
   /// `NAME=value`.
   var environment: [String] = []
+  /// The time from which the command must not start any more, as `GuardProcess.nowMilliseconds`; `nil` for no limit.
+  var deadline: Int64?
 
-  static let version: UInt64 = 3
-  /// The header consists of 25 fields of 64 bits.
-  static let headerSize = 25 * 8
+  static let version: UInt64 = 4
+  /// The header consists of 26 fields of 64 bits.
+  static let headerSize = 26 * 8
   /// The byte offset of the `LaunchReport` in the header.
-  static let reportOffset = 18 * 8
+  static let reportOffset = 19 * 8
   private static let unsetLimit = UInt64.max
   /// Added to the node's nice value, so that jobs run at a lower priority.
   static let niceIncrement: UInt64 = 5
@@ -85,6 +87,7 @@ struct LaunchOrder: Sendable {
     append(UInt64(sandbox?.memoryBytes ?? 0))
     for group in groups { append(UInt64(group.count)) }
     append(UInt64(filter.count / 8))
+    append(UInt64(deadline.map { max($0, 1) } ?? 0))
     bytes.append(contentsOf: repeatElement(0, count: Self.headerSize - bytes.count))
     for string in groups.joined() {
       bytes.append(contentsOf: string.utf8)

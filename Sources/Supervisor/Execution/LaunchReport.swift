@@ -38,6 +38,9 @@ enum LaunchReport: Hashable, Sendable {
     }
   }
 
+  /// The error of a command that was not started because `LaunchOrder.deadline` had passed.
+  static let tooLate = UVError(errno: ETIMEDOUT, operation: "start before the node's lease is over")
+
   /// Describes the step at which the launcher failed, for an error message. The numbers are `enum step` of launcher.h.
   private static func operation(_ step: UInt64, _ command: String) -> String {
     switch step {
@@ -50,6 +53,7 @@ enum LaunchReport: Hashable, Sendable {
     case 8: "make the namespaces of a sandbox"
     case 9: "make the root directory of a sandbox"
     case 10: "filter system calls"
+    case 11: tooLate.operation
     default: "run \(command)"
     }
   }

@@ -84,11 +84,13 @@ public actor ProcessGuard {
   /// before it has noticed that its lease expired.
   var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
+  /// The kill deadline as `GuardProcess.nowMilliseconds`, the clock that the guard and launchers read.
+  var killDeadlineMilliseconds: Int64? {
+    killDeadline.map { GuardProcess.nowMilliseconds + Int64(($0 - ContinuousClock.now) / .milliseconds(1)) }
+  }
+
   private func sendKillDeadline() {
-    let milliseconds = killDeadline.map {
-      GuardProcess.nowMilliseconds + Int64(($0 - ContinuousClock.now) / .milliseconds(1))
-    }
-    guardProcess?.stdin?.write(Array("=\(milliseconds.map(String.init) ?? "")\n".utf8))
+    guardProcess?.stdin?.write(Array("=\(killDeadlineMilliseconds.map(String.init) ?? "")\n".utf8))
   }
 
   /// Stops the guard process. Call it once no job is running; it leaves nothing pending on the loop.

@@ -27,13 +27,15 @@ extension Runner {
         await end(record, .stopped(reason), of: nil)
         return await workspace.remove(group)
       }
+      var order = executor.order(
+        for: record.job, payloadFile: made.file,
+        environment: environment(of: record.job, executor).map { "\($0.key)=\($0.value)" },
+        wrapperEnvironment: { context.settings.environment(of: executor).map { "\($0.key)=\($0.value)" } },
+        by: context.launcher, groupBoundsProcesses: context.groups?.boundsProcesses ?? false)
+      // The launcher checks again, because this process may be paused between the check above and the spawn.
+      order.deadline = killDeadlineMilliseconds
       let process = try JobProcess(
-        executor.order(
-          for: record.job, payloadFile: made.file,
-          environment: environment(of: record.job, executor).map { "\($0.key)=\($0.value)" },
-          wrapperEnvironment: { context.settings.environment(of: executor).map { "\($0.key)=\($0.value)" } },
-          by: context.launcher,
-          groupBoundsProcesses: context.groups?.boundsProcesses ?? false),
+        order,
         job: id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: context.launcher,
         group: group, maxOutputBytes: context.settings.maxOutputBytes, killGrace: context.settings.killGrace,
         on: context.loop, onExec: trialCallback(of: id))
@@ -70,6 +72,7 @@ extension Runner {
 
   /// Whether the node's lease on a shared store has run out, so that no job may run here.
   private var isPastKillDeadline: Bool { context.processes.assumeIsolated { $0.isPastKillDeadline } }
+  private var killDeadlineMilliseconds: Int64? { context.processes.assumeIsolated { $0.killDeadlineMilliseconds } }
 
   func environment(of job: Job, _ executor: ProcessExecutor) -> [VariableName: String] {
     context.settings.environment(of: job, executor, runner: name)
@@ -189,14 +192,15 @@ extension Runner {
     }
   }
 
-  /// Handles a failed spawn. A resource shortage returns the job to the backlog; any other error fails it.
+  /// Handles a failed spawn. A resource shortage or an expired lease returns the job to the backlog; any other error
+  /// fails it.
   private func handleSpawnFailure(
     _ record: JobRecord, _ executor: ProcessExecutor, _ error: UVError
   ) async throws(NotExecuted) {
     let id = record.job.id
     noteProcessesExited(id)
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
-    if let cause = StartHolds.Cause(error, of: executor) {
+    if let cause = error == LaunchReport.tooLate ? .store : StartHolds.Cause(error, of: executor) {
       let record = try await putBack(id)
       // The runner was removed while the job was outside the backlog, so the removal missed it.
       if let removalReason { return await finish(id, .failed, removalReason) }
