@@ -20,8 +20,7 @@ struct ClusterCursor: Sendable {
     // The fields are pairs of node name and position. The pair with an empty name holds `start`.
     for index in stride(from: 0, to: fields.count, by: 2) {
       if fields[index].isEmpty, let milliseconds = Int64(fields[index + 1]) {
-        // The years 1970 to 9999; arithmetic on a time far outside them would overflow.
-        guard (0..<253_402_300_800_000).contains(milliseconds) else { throw .store(.invalidCursor(text)) }
+        guard Timestamp.cursorMilliseconds.contains(milliseconds) else { throw .store(.invalidCursor(text)) }
         start = Timestamp(milliseconds: milliseconds)
         continue
       }

@@ -23,7 +23,7 @@ public struct JobCursor: Hashable, Sendable {
     let parts = text.utf8.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false).map { Substring($0) }
     // At most the end of the year 9999, the last that a timestamp of RFC 3339 can name.
     guard parts.count == 2, let time = Int64(parts[0]), let seq = Int64(parts[1]), seq >= 0,
-      (0..<253_402_300_800_000).contains(time)
+      Timestamp.cursorMilliseconds.contains(time)
     else { throw .invalidCursor(text) }
     self.init(createdAt: Timestamp(milliseconds: time), seq: seq)
     // Accept only the canonical form: no sign, no leading zero.
@@ -32,4 +32,9 @@ public struct JobCursor: Hashable, Sendable {
 
   /// The serialized form: milliseconds since 1970, a hyphen and `seq`.
   public var text: String { "\(createdAt.milliseconds)-\(seq)" }
+}
+
+extension Timestamp {
+  /// The times that a client's cursor may contain: the years 1970 to 9999. Others could overflow in a store.
+  static let cursorMilliseconds: Range<Int64> = 0..<253_402_300_800_000
 }
