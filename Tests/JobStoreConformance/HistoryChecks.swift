@@ -107,3 +107,17 @@ extension StoreCheck {
     },
   ]
 }
+
+extension JobStore {
+  /// Checks that a reader whose events were deleted is told where the log begins, and can go on from there.
+  /// - Parameter sweep: runs a retention pass that keeps only the last step in the log.
+  package func checkResumingAfterPrunedEvents(of node: NodeName, sweep: () async -> Void) async throws {
+    try await make(.sample("read"), .failed)
+    let cursor = try await log(of: node, from: .end, limit: 1).last
+    for name in ["deleted", "kept"] { try await make(.sample(name), .failed) }
+    await sweep()
+    let oldest = try #require(try await log(of: node, from: .after(cursor), limit: 9).oldest)
+    let rest = try await log(of: node, from: .after(oldest), limit: 9)
+    #expect(rest.oldest == nil && Set(rest.events.map(\.job.rawValue)) == ["kept"])
+  }
+}

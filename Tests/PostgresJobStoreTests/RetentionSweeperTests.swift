@@ -103,14 +103,7 @@ struct RetentionSweeperTests {
       options.retention.interval = .seconds(3600)
       options.retention.events = 1
       let store = try await fixture.open(options)
-      let node = options.node
-      try await store.make(.sample("read"), .failed)
-      let cursor = try await store.log(of: node, from: .end, limit: 1).last
-      for name in ["deleted", "kept"] { try await store.make(.sample(name), .failed) }
-      await store.sweep()
-      let oldest = try #require(try await store.log(of: node, from: .after(cursor), limit: 9).oldest)
-      let rest = try await store.log(of: node, from: .after(oldest), limit: 9)
-      #expect(rest.oldest == nil && Set(rest.events.map(\.job.rawValue)) == ["kept"])
+      try await store.checkResumingAfterPrunedEvents(of: options.node) { await store.sweep() }
     }
   }
 
