@@ -99,6 +99,14 @@ extension GossipSettings {
     pushPullInterval * max(1, (log2(Double(members) / 32)).rounded(.up) + 1)
   }
 
+  /// Whether a departed member or a removed claim is too old to be learned by a member that does not have it.
+  ///
+  /// Members reap an entry at different times, and gossip carries the age that the entry had when it was queued. So the
+  /// limit is a thousandth (about four minutes) below `reapAfter`; otherwise members would keep restoring the entry at
+  /// those that have just reaped it.
+  /// - Parameter age: seconds since the member departed or the claim was removed.
+  func isTooOldToLearn(age: UInt32) -> Bool { .seconds(age) >= reapAfter - reapAfter / 1000 }
+
   /// How many times each member transmits an update in a cluster of the given size.
   func retransmissions(members: Int) -> Int {
     Int(retransmitMultiplier * max(2, logarithm(members + 1).rounded(.up)))

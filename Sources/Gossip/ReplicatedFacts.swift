@@ -22,6 +22,7 @@ struct ReplicatedFacts: Sendable {
 
   mutating func apply(_ claim: RunnerClaim, _ context: inout ProtocolContext) {
     if context.rejectsCounters(claim.epoch, claim.revision, of: "runner \(claim.runner)", by: claim.owner) { return }
+    if claims[claim.subject] == nil && context.settings.isTooOldToLearn(age: claim.age) { return }
     // The age differs between members, so it must stay out of the digest.
     var stored = claim
     stored.age = 0

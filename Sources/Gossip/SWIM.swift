@@ -299,8 +299,7 @@ public struct SWIM: Sendable {
       }
       guard update.overrides(known) else { return }
     } else {
-      let isDueForReaping = update.isGone && .seconds(Int64(update.age)) >= settings.reapAfter
-      guard !isDueForReaping && !isForgotten(update.name, update.incarnation) else { return }
+      guard !settings.isTooOldToLearn(age: update.age), !isForgotten(update.name, update.incarnation) else { return }
     }
     let member = context.learn(update)
     context.verdicts.count(member, from: known)

@@ -233,7 +233,7 @@ struct RecordTests {
     simulator.record(removal, by: 1)
     simulator.run(for: .seconds(73 * 3600))
     // By then it is forgotten as a member, and the removal is not.
-    #expect(simulator[0][MemberName("n3")] == nil)
+    #expect(simulator[0][MemberName("n3")] == nil, "\(seed)")
     for number in 0..<3 { #expect(simulator[number].records.all == [removal], "\(seed)") }
     simulator.restart(3, by: 0, records: disk)
     _ = try #require(
