@@ -58,6 +58,13 @@ struct WorkExecutionTests {
     }
   }
 
+  @Test func `a job whose lease is over does not start, and has no outcome`() async throws {
+    try await withExecution { scene in
+      let outcome = try await scene.run("true", seconds: -1)
+      #expect(outcome == nil)
+    }
+  }
+
   @Test func `a worker without jobs has no end of its guard's time, which would hit the next one`() async throws {
     try await withExecution { scene in
       let failed = try await scene.run("exit 3", seconds: 60)

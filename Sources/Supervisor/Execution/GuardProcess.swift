@@ -63,4 +63,9 @@ public enum GuardProcess {
     clock_gettime(CLOCK_BOOTTIME, &time)
     return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
   }
+
+  /// Converts an instant to the clock of `nowMilliseconds`.
+  static func milliseconds(at instant: ContinuousClock.Instant) -> Int64 {
+    nowMilliseconds + Int64((instant - .now) / .milliseconds(1))
+  }
 }

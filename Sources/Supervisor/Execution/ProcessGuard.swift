@@ -85,9 +85,7 @@ public actor ProcessGuard {
   var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
   /// The kill deadline as `GuardProcess.nowMilliseconds`, the clock that the guard and launchers read.
-  var killDeadlineMilliseconds: Int64? {
-    killDeadline.map { GuardProcess.nowMilliseconds + Int64(($0 - ContinuousClock.now) / .milliseconds(1)) }
-  }
+  var killDeadlineMilliseconds: Int64? { killDeadline.map(GuardProcess.milliseconds(at:)) }
 
   private func sendKillDeadline() {
     guardProcess?.stdin?.write(Array("=\(killDeadlineMilliseconds.map(String.init) ?? "")\n".utf8))

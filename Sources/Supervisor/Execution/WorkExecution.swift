@@ -97,13 +97,15 @@ public actor WorkExecution {
   ) async throws(UVError) -> WorkOutcome {
     if let reason = running[lease]?.stopReason { return WorkOutcome(.error(reason)) }
     let readsInput = executor.configuration.payload == .stdin
+    var order = executor.order(
+      for: job, payloadFile: payloadFile,
+      environment: settings.environment(of: job, executor, runner: lease.runner).map { "\($0.key)=\($0.value)" },
+      wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
+      groupBoundsProcesses: groups?.boundsProcesses ?? false)
+    // If this process is paused before the spawn, the job may be running at another worker by the time it resumes.
+    order.deadline = running[lease].map { GuardProcess.milliseconds(at: $0.end) }
     let process = try JobProcess(
-      executor.order(
-        for: job, payloadFile: payloadFile,
-        environment: settings.environment(of: job, executor, runner: lease.runner).map { "\($0.key)=\($0.value)" },
-        wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
-        groupBoundsProcesses: groups?.boundsProcesses ?? false),
-      job: job.id, in: workspace.path, readsInput: readsInput, by: launcher, group: group,
+      order, job: job.id, in: workspace.path, readsInput: readsInput, by: launcher, group: group,
       maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace, on: loop)
     running[lease]?.process = process
     await processes.add(process.pid)
