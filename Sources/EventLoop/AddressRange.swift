@@ -23,9 +23,11 @@ public struct AddressRange: Hashable, Sendable, CustomStringConvertible {
     guard Self.masked(bytes, length) == bytes else { return nil }
   }
 
-  /// Returns whether the block contains an address, ignoring its port. An IPv4-mapped address counts as IPv4.
+  /// Returns whether the block contains an address, ignoring its port. An IPv4-mapped address counts as IPv4, and
+  /// so does an IPv4-mapped block.
   public func contains(_ other: SocketAddress) -> Bool {
-    let other = other.unmapped.bytes
+    let isMapped = address.unmapped != address
+    let other = (isMapped ? other.mapped(for: address) : other.unmapped).bytes
     return other.count == bytes.count && Self.masked(other, length) == bytes
   }
 
