@@ -42,9 +42,11 @@ package final class Screen: Sendable {
     if lines.count > rows { lines = lines.prefix(rows - 1) + ["… \(lines.count - rows + 1) more"] }
     let drawn = lines.map {
       let line = $0.printable().cut(toWidth: columns)
-      return "\(isColoured ? Colours.painted(line) : line)\u{1B}[K"
+      // After a full line the cursor stays on its last character, which EL and ED would erase.
+      return (text: isColoured ? Colours.painted(line) : line, isFull: Table.width(line) == columns)
     }
-    return "\u{1B}[H" + drawn.joined(separator: "\r\n") + "\u{1B}[J"
+    let clearBelow = drawn.last?.isFull != true ? "\u{1B}[J" : drawn.count < rows ? "\r\n\u{1B}[J" : ""
+    return "\u{1B}[H" + drawn.map { $0.isFull ? $0.text : "\($0.text)\u{1B}[K" }.joined(separator: "\r\n") + clearBelow
   }
 }
 
