@@ -14,6 +14,12 @@ package enum AdminSecretFile {
     return text.isEmpty ? nil : Secret(text)
   }
 
+  /// Returns a warning if other users can read the file.
+  package static func permissionWarning(in dataDirectory: String) -> String? {
+    let path = path(in: dataDirectory)
+    return (try? FileBytes.read(path, limit: 4096))?.permissionWarning(at: path)
+  }
+
   /// Returns this node's key, generating it on the first start.
   /// - Throws: if `SecretFile.loadOrCreate` fails or the stored key is too short.
   package static func loadOrCreate(in dataDirectory: String) throws(FileBytes.Failure) -> Secret {

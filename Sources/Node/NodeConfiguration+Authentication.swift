@@ -25,6 +25,7 @@ extension NodeConfiguration {
       } catch {
         throw CommandFailure.failed("cannot make a key: \(error.path): \(error.reason)")
       }
+      if let warning = AdminSecretFile.permissionWarning(in: dataDirectory) { logger.warning("\(warning)") }
     }
     let keys: [(Scope, [Secret])] = [
       (.admin, admins), (.user, auth.userSecrets), (.register, auth.registerSecrets),

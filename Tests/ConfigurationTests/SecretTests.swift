@@ -217,6 +217,9 @@ struct SecretTests {
     #expect(try AdminSecretFile.loadOrCreate(in: directory.path) == secret)
     #expect(AdminSecretFile.load(from: directory.path) == secret)
     #expect(try FileBytes.read(AdminSecretFile.path(in: directory.path)).mode & 0o777 == 0o600)
+    #expect(AdminSecretFile.permissionWarning(in: directory.path) == nil)
+    chmod(AdminSecretFile.path(in: directory.path), 0o644)
+    #expect(AdminSecretFile.permissionWarning(in: directory.path)?.contains("chmod 600") == true)
   }
 
   @Test("of the node itself is refused when it is short, or when others may write it")
