@@ -107,6 +107,14 @@ extension SupervisorAPI {
   }
 }
 
+/// Like `mapErrors`, for a read of events, whose cursor is the parameter `after`.
+func mapEventErrors<Value>(_ body: () async throws(SupervisorError) -> Value) async throws(JSONRPCError) -> Value {
+  do { return try await body() } catch {
+    guard case .store(.invalidCursor) = error else { throw JSONRPCError(error) }
+    throw .invalidParams(field: "params.after", expected: "the cursor of an earlier page or event")
+  }
+}
+
 /// Runs `body` and converts a domain error to a JSON-RPC error.
 func mapErrors<Value>(
   _ body: () async throws(SupervisorError) -> Value

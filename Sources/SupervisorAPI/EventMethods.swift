@@ -33,7 +33,7 @@ extension SupervisorAPI {
         let reservation = limit * 1024
         try call.reserve(reservation)
         defer { call.release(reservation) }
-        let page = try await mapErrors { () async throws(SupervisorError) in
+        let page = try await mapEventErrors { () async throws(SupervisorError) in
           try await registry.events(after: cursor, filter, limit: limit, waiting: time)
         }
         try authenticator.recheck(params, call)

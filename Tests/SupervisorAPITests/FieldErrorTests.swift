@@ -170,6 +170,7 @@ struct FieldErrorTests {
       try await expect(node, "jobs.query", ["runer": "r"], refuses: "params.runer")
       try await expect(node, "jobs.query", [["status": "done"]], refuses: "params.status")
       try await expect(node, "jobs.query", ["cursor": "nonsense"], refuses: "params.cursor")
+      try await expect(node, "events.list", ["after": "nonsense"], refuses: "params.after")
       try await expect(node, "job.logs", ["job_id": "j", "follow": true], refuses: "params.follow")
     }
   }
