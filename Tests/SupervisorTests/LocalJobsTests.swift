@@ -16,4 +16,19 @@ import Testing
       await #expect(throws: SupervisorError.stopping) { try await jobs.start(job.id, of: .all) }
     }
   }
+
+  @Test func `a long poll that finds no match reports its progress before retention can overtake it`() async throws {
+    try await withRegistry { registry, store in
+      let jobs = LocalJobs(registry.router.services, registry.ownership)
+      for number in 0..<500 {
+        _ = try await store.create(JobRecord(job: sampleJob("j\(number)"), createdAt: .now), output: nil)
+      }
+      var filter = EventFilter()
+      filter.job = JobID(trusted: "other")
+      // The wait is longer than the suite's time limit.
+      let page = try await jobs.log(
+        LogRequest(node: registry.node, place: .after(0), filter: filter, limit: 9, waitMilliseconds: 600_000))
+      #expect(page.events.isEmpty && page.last == 500 && !Task.isCancelled)
+    }
+  }
 }

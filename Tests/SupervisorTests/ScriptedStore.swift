@@ -31,7 +31,7 @@ actor ScriptedStore: JobStore {
   func log(
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage {
-    LogPage(events: [], last: 0, isFull: false)
+    LogPage(events: [], last: Int64(records.count), isFull: false)
   }
 
   func refuse(_ step: String, _ error: JobStoreError, times: Int = 1) {

@@ -68,6 +68,9 @@ extension LocalJobs {
     return "next in queue \(runner.queue.name), \(limit)"
   }
 
+  /// How many positions a long poll scans without a match before it returns: half the smallest `retention.events`.
+  private static var longestSilentScan: Int64 { 500 }
+
   /// Reads a page of an event log. Waits for an event that matches, if there is none yet.
   func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
@@ -82,6 +85,13 @@ extension LocalJobs {
       let remaining = ContinuousClock.now.duration(to: deadline)
       // `oldest` is set if requested events were pruned, which the caller must learn at once.
       if !page.events.isEmpty || page.oldest != nil || remaining <= .zero && !page.isFull || Task.isCancelled {
+        return page
+      }
+      // A long poll that is cancelled reports no position. So report progress before retention can overtake the
+      // caller's position, which would expire its cursor although it has missed nothing.
+      if request.waitMilliseconds > 0, case .after(let start) = request.place,
+        page.last - Self.longestSilentScan >= start
+      {
         return page
       }
       place = .after(page.last)
