@@ -19,7 +19,10 @@ extension PostgresJobStore {
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage {
     let name = Parameter.text(node.rawValue)
-    func position(_ clauses: String) -> String { "COALESCE((SELECT seq FROM hero_log WHERE node = $1 \(clauses)), 0)" }
+    let pruned = "COALESCE((SELECT seq FROM hero_log_pruned WHERE node = $1), 0)"
+    func position(_ clauses: String) -> String {
+      "GREATEST((SELECT seq FROM hero_log WHERE node = $1 \(clauses)), \(pruned))"
+    }
     let (condition, values) = Self.condition(filter)
     let (start, value): (String, Parameter) =
       switch place {
@@ -28,30 +31,23 @@ extension PostgresJobStore {
       case .end: (position("\(condition) ORDER BY seq DESC LIMIT 1 OFFSET $2"), .int(Int64(limit)))
       }
     let results = try await pool.read([
-      Statement(
-        sql: """
-          SELECT COALESCE(min(seq), 0), COALESCE(max(seq), 0), \(start) FROM hero_log WHERE node = $1
-          """, parameters: [name, value] + (place == .end ? values : [])),
+      Statement(sql: "SELECT \(position("ORDER BY seq DESC LIMIT 1"))", parameters: [name]),
       Statement(
         sql: """
           SELECT seq, job, runner, caller_id, events, trace FROM hero_log WHERE node = $1 AND seq > \(start)\(condition)
           ORDER BY seq LIMIT \(limit)
           """, parameters: [name, value] + values),
+      // Read after the events, so that it covers whatever retention deleted before they were read.
+      Statement(sql: "SELECT \(pruned)", parameters: [name]),
     ])
-    let rows = Array(results[1].rows)
-    // The columns are the log's first position, its last, and the one after which the page starts.
-    let bounds = results[0].first!
-    // Set if retention may have deleted events after the requested position.
-    var oldest: Int64?
-    let beforeFirst = bounds.int(0)! - 1
-    if case .after(let position) = place, position > 0, position < beforeFirst { oldest = beforeFirst }
+    let (end, rows, beforeFirst) = (results[0].first!.int(0)!, Array(results[1].rows), results[2].first!.int(0)!)
     // A full page resumes after its last row. Any other page has every match up to `end`, so it resumes there, or after
-    // its last row if that was logged between the two queries.
+    // its last row if that was logged between the queries.
     let isFull = rows.count == limit
-    let end = max(bounds.int(1)!, bounds.int(2)!)
     return LogPage(
       events: rows.flatMap { LoggedEvent.list($0) },
-      last: isFull ? rows.last!.int(0)! : max(end, rows.last?.int(0) ?? end), isFull: isFull, oldest: oldest)
+      last: isFull ? rows.last!.int(0)! : max(end, rows.last?.int(0) ?? end), isFull: isFull,
+      oldest: place.isOutside(beforeFirst, end) ? beforeFirst : nil)
   }
 
   /// Returns the SQL conditions for `filter` and their parameters, numbered from `$3`.

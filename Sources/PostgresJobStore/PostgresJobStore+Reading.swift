@@ -64,7 +64,8 @@ extension PostgresJobStore {
     let query = Statement(
       sql: """
         SELECT count(*), coalesce(sum(octet_length(payload)), 0)::bigint FROM (
-          SELECT payload FROM hero_jobs WHERE caller_id = $1 AND status IN (0, 1) LIMIT $2
+          SELECT payload FROM hero_jobs WHERE \(Schema.hasLabel("caller_id", callerID, boundTo: "$1"))
+          AND status IN (0, 1) LIMIT $2
         ) AS x
         """, parameters: [.data(Array(callerID.utf8)), .int(Int64(most))])
     let row = try await pool.read([query])[0].first
@@ -101,11 +102,13 @@ extension PostgresJobStore {
     } else {
       add({ "j.runner = ANY(\($0)::text[])" }, query.runners.map { .names($0) })
     }
-    // For an API key limited to some runners, `|| ''` keeps the planner off the caller and context indexes, which would
-    // scan other runners' jobs too.
-    func filterColumn(_ column: String) -> String { query.runners == nil ? "j.\(column)" : "(j.\(column) || '')" }
-    add({ "\(filterColumn("caller_id")) = \($0)" }, query.callerID.map { .data(Array($0.utf8)) })
-    add({ "\(filterColumn("context_id")) = \($0)" }, query.contextID.map { .data(Array($0.utf8)) })
+    for case (let column, let label?) in [("j.caller_id", query.callerID), ("j.context_id", query.contextID)] {
+      // For an API key limited to some runners, a plain comparison keeps the planner off the caller and context
+      // indexes, which would scan other runners' jobs too.
+      add(
+        { query.runners == nil ? Schema.hasLabel(column, label, boundTo: $0) : "\(column) = \($0)" },
+        .data(Array(label.utf8)))
+    }
     // `+ 0` opts in to the status index when no more selective one applies.
     let status = conditions.isEmpty && runners == [nil] ? "(j.status + 0)" : "j.status"
     add({ "j.attempt >= \($0)" }, query.minimumAttempts.map { .int(Int64($0)) })

@@ -75,16 +75,25 @@ final class RetentionSweeper {
   /// Deletes this node's events beyond the count limit, and other nodes' events beyond the age limit.
   private func truncateLog() async {
     guard let connection = pool.writer.connection else { return }
+    let (node, retention) = (Parameter.text(context.options.node.rawValue), context.options.retention)
     _ = await connection.run([
-      Statement(
-        sql: """
-          DELETE FROM hero_log WHERE node = $1
-            AND seq <= (SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)
-          """,
-        parameters: [.text(context.options.node.rawValue), .int(Int64(clamping: context.options.retention.events))]),
-      Statement(
-        sql: "DELETE FROM hero_log WHERE node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
-        parameters: [.text(context.options.node.rawValue), .double(context.options.retention.days * 86_400)]),
+      Self.deleteEvents(
+        where: "node = $1 AND seq <= (SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)",
+        [node, .int(Int64(clamping: retention.events))]),
+      Self.deleteEvents(
+        where: "node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
+        [node, .double(retention.days * 86_400)]),
     ])
+  }
+
+  /// Returns a statement that deletes events and records how far each log is pruned. All logs draw positions from one
+  /// sequence, so a gap alone does not show that events were deleted.
+  private static func deleteEvents(where condition: String, _ parameters: [Parameter]) -> Statement {
+    Statement(
+      sql: """
+        WITH deleted AS (DELETE FROM hero_log WHERE \(condition) RETURNING node, seq)
+        INSERT INTO hero_log_pruned SELECT node, max(seq) FROM deleted GROUP BY node ORDER BY node
+        ON CONFLICT (node) DO UPDATE SET seq = GREATEST(hero_log_pruned.seq, excluded.seq)
+        """, parameters: parameters)
   }
 }

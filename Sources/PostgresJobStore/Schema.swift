@@ -167,7 +167,35 @@ enum Schema {
       ], allowsOlderWriters: true),
     // The trace context of each logged event's job.
     Migration(statements: ["ALTER TABLE hero_log ADD COLUMN IF NOT EXISTS trace TEXT"], allowsOlderWriters: true),
+    // Indexes only a prefix of callers and contexts (`hasLabel`), since an index entry holds at most 2,704 bytes.
+    Migration(
+      statements: ["caller", "context"].map { label in
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_by_\(label)_prefix
+        ON hero_jobs (\(indexedPrefix("\(label)_id")), status, created_at, seq)
+        """
+      } + ["DROP INDEX IF EXISTS hero_jobs_by_caller", "DROP INDEX IF EXISTS hero_jobs_by_context"],
+      allowsOlderWriters: true),
+    // The last position that retention has deleted from each node's log. Existing logs are assumed to have been pruned.
+    Migration(
+      statements: [
+        "CREATE TABLE IF NOT EXISTS hero_log_pruned (node TEXT PRIMARY KEY, seq BIGINT NOT NULL)",
+        "INSERT INTO hero_log_pruned SELECT node, min(seq) - 1 FROM hero_log GROUP BY node ON CONFLICT (node) DO NOTHING",
+      ], allowsOlderWriters: true),
   ]
+
+  /// How many bytes of a `caller_id` or `context_id` are indexed. Changing it needs a migration.
+  private static let indexedLabelBytes = 256
+
+  private static func indexedPrefix(_ value: String) -> String { "substr(\(value), 1, \(indexedLabelBytes))" }
+
+  /// Returns the SQL condition that a `caller_id` or `context_id` column equals a value, in a form that its index serves.
+  /// - Parameter parameter: the placeholder to which `value` is bound.
+  static func hasLabel(_ column: String, _ value: String, boundTo parameter: String) -> String {
+    // A short value needs one condition only. A redundant one would make the planner underestimate the matches.
+    guard value.utf8.count >= indexedLabelBytes else { return "\(indexedPrefix(column)) = \(parameter)" }
+    return "\(indexedPrefix(column)) = \(indexedPrefix("\(parameter)::bytea")) AND \(column) = \(parameter)"
+  }
 
   /// Returns the SQL condition for a runner's waiting jobs, in a form that only `hero_jobs_line` can serve.
   ///

@@ -61,8 +61,8 @@ extension SQLiteJobStore {
       // Unless the page is full, nothing after its last row matches.
       let isFull = rows.count == limit
       return LogPage(
-        events: rows.flatMap(\.events), last: isFull ? rows.last!.position : max(start, last), isFull: isFull,
-        oldest: start < first - 1 ? first - 1 : nil)
+        events: rows.flatMap(\.events), last: isFull ? rows.last!.position : last, isFull: isFull,
+        oldest: place.isOutside(first - 1, last) ? first - 1 : nil)
     }
   }
 

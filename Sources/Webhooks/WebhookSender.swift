@@ -77,6 +77,7 @@ actor WebhookSender {
   ///   once it can be read.
   func run(from start: Int64?) async {
     var place = start.map(LogPlace.after) ?? .end
+    position = start ?? 0
     while !Task.isCancelled {
       await deliveryEnded.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
       let signalCountBeforeRead = store.logSignal.count
@@ -85,8 +86,11 @@ actor WebhookSender {
         try? await loop.sleep(for: .seconds(1))
         continue
       }
-      // `oldest` is set if retention has deleted events after `place`. Reading then resumes at what the log still has.
-      if let oldest = page.oldest {
+      if page.oldest != nil, position > page.last {
+        // Do not send the whole log again, as `oldest` would have it.
+        logger.error("the store has lost events, as after a restore; a webhook goes on at the end of the log")
+        position = page.last
+      } else if let oldest = page.oldest {
         logger.error(
           "events were deleted before their delivery to a webhook; raise retention.events")
         position = oldest

@@ -42,6 +42,26 @@ extension StoreCheck {
       // Whole lines, up to the last.
       #expect(history.map(\.attempt).suffix(3) == [turns, turns, turns + 1] && history[0].kind != .created)
     },
+    StoreCheck("callers and contexts of any length are kept, and told apart by their last byte") { under in
+      // Random digits, which a database cannot compress to fit an index entry.
+      var generator = SystemRandomNumberGenerator()
+      let long = (0..<600).map { _ in String(generator.next(), radix: 36) }.joined()
+      let labels = [long + "a", long + "b"] + [255, 256, 257].map { String(long.prefix($0)) }
+      for (number, label) in labels.enumerated() {
+        let job = Job(
+          id: JobID(trusted: "j\(number)"), callerID: label, contextID: label, payload: "",
+          runner: RunnerName(trusted: "r"), executor: .shell)
+        try await under.store.make(job, .queued)
+      }
+      for (number, label) in labels.enumerated() {
+        var (byCaller, byContext) = (JobQuery(), JobQuery())
+        (byCaller.callerID, byContext.contextID) = (label, label)
+        for query in [byCaller, byContext] {
+          #expect(try await under.store.query(query).jobs.map(\.job.id.rawValue) == ["j\(number)"])
+        }
+        #expect(try await under.store.load(of: label, atMost: 9).jobs == 1)
+      }
+    },
     StoreCheck("a job that is not there has no history") { under in
       let id = JobID(trusted: "other")
       await expect(.notFound(id)) { _ = try await under.store.history(id) }
@@ -119,5 +139,10 @@ extension JobStore {
     let oldest = try #require(try await log(of: node, from: .after(cursor), limit: 9).oldest)
     let rest = try await log(of: node, from: .after(oldest), limit: 9)
     #expect(rest.oldest == nil && Set(rest.events.map(\.job.rawValue)) == ["kept"])
+    // So is one that began while the log was empty, and one that read a log that has been replaced since.
+    for position in [0, rest.last + 1] {
+      #expect(try await log(of: node, from: .after(position), limit: 9).oldest == oldest, "\(position)")
+    }
+    #expect(try await log(of: node, from: .after(rest.last), limit: 9).oldest == nil)
   }
 }

@@ -107,6 +107,28 @@ struct RetentionSweeperTests {
     }
   }
 
+  @Test("a reader that has missed nothing goes on after a peer has deleted the whole log of an idle node")
+  func idleLog() async throws {
+    try await StoreFixture.with { fixture in
+      var options = fixture.options()
+      options.retention.interval = .seconds(3600)
+      options.retention.days = 7
+      let (store, idle) = (try await fixture.open(options), NodeName(trusted: "idle"))
+      func log(_ position: Int, daysAgo: Int) throws {
+        try PostgresServer.shared.get().sql(
+          "INSERT INTO hero_log VALUES ('idle', \(position), now() - interval '\(daysAgo) days', 'j', 'r', '', '')",
+          database: Self.database(fixture))
+      }
+      for position in [10, 20] { try log(position, daysAgo: 1000) }
+      await store.sweep()
+      #expect(try await store.log(of: idle, from: .end, limit: 1).last == 20)
+      #expect(try await store.log(of: idle, from: .after(10), limit: 1).oldest == 20)
+      try log(50, daysAgo: 0)
+      let page = try await store.log(of: idle, from: .after(20), limit: 9)
+      #expect(page.oldest == nil && page.last == 50)
+    }
+  }
+
   @Test("keeps everything where neither bound is reached, and needs nobody to ask for it")
   func byItself() async throws {
     try await StoreFixture.with { fixture in

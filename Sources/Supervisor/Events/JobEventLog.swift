@@ -34,6 +34,15 @@ public enum LogPlace: Hashable, Sendable {
   case since(Timestamp)
   /// At the tail of the log, returning its most recent events.
   case end
+
+  /// Whether this is a position from which a log cannot be resumed: the events after it were pruned, or it lies beyond
+  /// the end, because the store was replaced or restored from a backup.
+  /// - Parameters:
+  ///   - beforeFirst: the position after which the retained events begin.
+  ///   - end: the log's last position.
+  public func isOutside(_ beforeFirst: Int64, _ end: Int64) -> Bool {
+    if case .after(let position) = self { position < beforeFirst || position > end } else { false }
+  }
 }
 
 /// A part of a log.
@@ -44,7 +53,7 @@ public struct LogPage: Hashable, Sendable {
   public let last: Int64
   /// Whether the read stopped at its limit, so that more events may follow this page.
   public let isFull: Bool
-  /// Where the log now begins, if some of the requested events have been pruned; otherwise `nil`.
+  /// Where the log now begins, if it cannot be read from the requested position (`LogPlace.isOutside`); otherwise `nil`.
   public let oldest: Int64?
 
   /// Creates a page; pass `oldest` only to report pruned events.
