@@ -81,15 +81,16 @@ class Postgres:
             )
         self._vacuum(count)
 
-    def queued(self, count, now_ms):
+    def queued(self, count, now_ms, options="NULL", not_before="NULL"):
+        """`options` and `not_before` (in milliseconds since 1970) are SQL for these columns of the job number `i`."""
         with self.open() as connection:
             connection.execute(
                 f"""
                 INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
-                  created_at, updated_at, queue_order, step)
+                  created_at, updated_at, queue_order, step, options, not_before)
                 SELECT 'q-' || i, last + i, 'parked', 'echo', ('caller-' || floor(random() * 8))::bytea,
                   ('context-' || floor(random() * 8))::bytea, 'some payload', 60, 1, 0, to_timestamp({now_ms} / 1000.0),
-                  to_timestamp({now_ms} / 1000.0), last + i, i
+                  to_timestamp({now_ms} / 1000.0), last + i, i, {options}, to_timestamp(({not_before})::bigint / 1000.0)
                 FROM generate_series(1, {count}::bigint) AS i, (SELECT max(seq) AS last FROM hero_jobs) AS x"""
             )
         self._vacuum(count)

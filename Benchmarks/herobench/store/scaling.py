@@ -71,15 +71,19 @@ def runners(run, size):
         return echo_cost(node)
 
 
-def with_backlog(run, name, size, ended=1, **options):
+def with_backlog(run, name, size, ended=1, is_shared=False, **options):
     """A node whose runner `parked` has so many jobs waiting, for remote workers."""
-    path = os.path.join(run.home, f"{name}-{size}.db")
+    if is_shared:
+        store = nodes.postgres(run.postgres.create(f"{name}_{size}"))
+        filler = filling.Postgres(run.postgres, f"{name}_{size}")
+    else:
+        path = os.path.join(run.home, f"{name}-{size}.db")
+        store, filler = nodes.sqlite(path), filling.SQLite(path)
     runners = [nodes.RUNNERS[0], {"name": "parked", "workers": "remote"}]
-    nodes.start(run.binary, nodes.sqlite(path)).stop()
-    filler = filling.SQLite(path)
+    nodes.start(run.binary, store).stop()
     filler.finished(ended, filling.now_ms())
     filler.queued(size, filling.now_ms(), **options)
-    return Node.standalone(run.binary, runners, store=nodes.sqlite(path), retention=nodes.RETENTION)
+    return Node.standalone(run.binary, runners, store=store, retention=nodes.RETENTION)
 
 
 def ranked_jobs(run, size):
@@ -104,6 +108,20 @@ def waiting_jobs(run, size):
 def scheduled_jobs(run, size):
     with with_backlog(run, "scheduled", size, not_before=f"{filling.now_ms() + 86_400_000} + i") as node:
         return *echo_cost(node), node.ready_ms
+
+
+def shared_jobs(run, size):
+    """A third of the jobs are scheduled, and a third have a priority. A worker takes and finishes the others first."""
+    options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
+    not_before = f"CASE WHEN i % 3 = 1 THEN {filling.now_ms() + 86_400_000} + i END"
+    with with_backlog(run, "shared", size, is_shared=True, options=options, not_before=not_before) as node:
+        own, count = Stopwatch(node.pid), 3000
+        own.start()
+        for _ in range(count):
+            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
+            node.rpc("work.finish", {"lease": taken["lease"], "success": ""})
+        own.stop()
+        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
 
 
 def ended_jobs(run, size):
@@ -208,4 +226,5 @@ DIMENSIONS = (
     Dimension("waiting", "waiting jobs", JOBS, waiting_jobs),
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
+    Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
 )
