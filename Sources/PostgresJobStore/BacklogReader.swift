@@ -23,7 +23,7 @@ final class BacklogReader {
   func forget(_ runners: [RunnerName]) { floors.forget(runners) }
 
   /// What `WaitingJob.init` reads.
-  private static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id"
+  static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id"
 
   func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
     // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.

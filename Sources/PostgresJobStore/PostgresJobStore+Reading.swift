@@ -165,6 +165,27 @@ extension PostgresJobStore {
     try await backlogs.waiting(runners, after: position, limit: limit)
   }
 
+  public func backlog(
+    _ queries: [RunnerName: BacklogQuery], limit: Int
+  ) async throws(JobStoreError) -> [RunnerName: BacklogPage] {
+    var pages: [RunnerName: BacklogPage] = [:]
+    for (runner, query) in queries {
+      pages[runner] = try await BacklogPages(runner, pool: pool).page(query, limit: limit)
+    }
+    return pages
+  }
+
+  public func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int {
+    try await waitingCounter.count(of: runners)
+  }
+
+  public func countWaiting(
+    of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
+  ) async throws(JobStoreError) -> Int {
+    let query = BacklogPages.count(of: runners, before: position, priority: priority, atMost: limit)
+    return Int(try await pool.read([query])[0].first!.int(0)!)
+  }
+
   public func check() async throws(JobStoreError) -> SharedStoreCheck { try await backlogs.check() }
 
   public func place(_ id: JobID) async throws(JobStoreError) -> JobPlace {

@@ -86,6 +86,7 @@ public actor PostgresJobStore: SharedJobStore {
   let backlogs: BacklogReader
   let arrivals: ArrivalReader
   let endedCounter: EndedJobCounter
+  let waitingCounter: WaitingJobCounter
   let retention: RetentionSweeper
   private var observer: (@Sendable (SharedStoreEvent) -> Void)?
 
@@ -105,6 +106,7 @@ public actor PostgresJobStore: SharedJobStore {
     backlogs = BacklogReader(context, pool: pool)
     arrivals = ArrivalReader(context, pool: pool, backlogs: backlogs)
     endedCounter = EndedJobCounter(pool: pool)
+    waitingCounter = WaitingJobCounter(context, pool: pool)
     retention = RetentionSweeper(context, pool: pool)
   }
 

@@ -182,9 +182,31 @@ enum Schema {
         "CREATE TABLE IF NOT EXISTS hero_log_pruned (node TEXT PRIMARY KEY, seq BIGINT NOT NULL)",
         "INSERT INTO hero_log_pruned SELECT node, min(seq) - 1 FROM hero_log GROUP BY node ON CONFLICT (node) DO NOTHING",
       ], allowsOlderWriters: true),
+    // Serves the pages of a long backlog (`BacklogPages`).
+    Migration(
+      statements: [
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_by_priority ON hero_jobs (('' || runner), (\(priority)), queue_order, \(dueAt))
+        WHERE (status - 0) = 1
+        """,
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_delayed ON hero_jobs (('' || runner), not_before)
+        WHERE (status - 0) = 1 AND not_before IS NOT NULL
+        """,
+        "CREATE INDEX IF NOT EXISTS hero_jobs_resident ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+      ], allowsOlderWriters: true),
   ]
 
-  /// How many bytes of a `caller_id` or `context_id` are indexed. Changing it needs a migration.
+  // Indexed expressions. Changing one needs a migration.
+
+  /// A job's priority, from its options (`JobOptions.text`).
+  static let priority = "COALESCE(CAST(substring(options FROM '(?:^| )priority=(-?[0-9]+)') AS BIGINT), 0)"
+  /// When a job's delay ends; before all times if it has none.
+  static let dueAt = "COALESCE(not_before, '-infinity')"
+  /// SQL for `JobTiming.isResident`: the job has a start deadline or dependencies, so its queue keeps it in memory.
+  static let isResident = "options ~ '(^| )(start_before|after)='"
+
+  /// How many bytes of a `caller_id` or `context_id` are indexed.
   private static let indexedLabelBytes = 256
 
   private static func indexedPrefix(_ value: String) -> String { "substr(\(value), 1, \(indexedLabelBytes))" }

@@ -100,6 +100,45 @@ struct SharedStoreTests {
     }
   }
 
+  @Test("an adopter starts a backlog that is longer than its window in order, a lost urgent job first")
+  func longBacklog() async throws {
+    try await withCluster { scene, _ in
+      try await scene.start(["n1", "n2"])
+      try await scene.register("r", at: "n2")
+      _ = try await scene.call("n2", "stop_runner", ["secret": .string(scene.secret), "actor_id": "r"])
+      func job(_ id: String, executor: String, priority: Int64 = 0) -> JSON {
+        [
+          "id": .string(id), "caller_id": "", "context_id": "", "payload": "[ $HERO_NODE = n1 ] || sleep 600",
+          "runner": "r", "executor": .string(executor), "timeout": 0, "env_vars": [:], "created_at": "",
+          "updated_at": "", "priority": .int(priority),
+        ]
+      }
+      let ids = (0..<2400).map { "j\($0)" }
+      for first in stride(from: 0, to: ids.count, by: 400) {
+        let jobs = ids[first..<first + 400].map { job($0, executor: "echo") }
+        _ = try await scene.admin("jobs.submit", ["jobs": .array(jobs)], at: "n2")
+      }
+      _ = try await scene.admin("jobs.submit", ["jobs": [job("urgent", executor: "shell", priority: 9)]], at: "n2")
+      try await scene.eventually("all are counted") {
+        try await scene.call("n1", "get_runner_status", ["r"])["queued"] == 2401
+      }
+      _ = try await scene.call("n2", "start_runner", ["secret": .string(scene.secret), "actor_id": "r"])
+      try await scene.eventually("the urgent job runs") {
+        try await scene.call("n1", "job.status", ["urgent"])["status"] == "running"
+      }
+      var cursor = try #require(try await scene.call("n1", "events.list")["cursor"])
+      await scene.kill("n2")
+      var started: [String] = []
+      while started.last != ids.last {
+        let page = try await scene.call(
+          "n1", "events.list", ["params": ["after": cursor, "kinds": ["job.started"], "wait_seconds": 10]])
+        started += page["events"]?.arrayValue?.compactMap { $0["job"]?.stringValue } ?? []
+        cursor = try #require(page["cursor"])
+      }
+      #expect(started == ["urgent"] + ids)
+    }
+  }
+
   @Test("moves a queue, drains a node and stops one without losing or repeating a job")
   func move() async throws {
     try await withCluster { scene, _ in

@@ -19,7 +19,7 @@ package struct StoreCheck: Sendable, CustomTestStringConvertible {
 
   package static let all =
     creation + transitions + concurrency + waiting + contents + order + queries + paging + deletion + runners + history
-    + outputs + reopening + exports
+    + outputs + reopening + exports + backlogs
 
   /// Those that depend on where their tasks run.
   package static let ofTasks = concurrency + waiting

@@ -9,7 +9,7 @@ import Testing
 // A backlog of which most is in the store, beside a model of that store: whatever is queued, stopped, retried and read while
 // the store answers late, each job starts once a queueing, and none before one that goes first and whose client has been told.
 
-/// Answers a query from the waiting jobs of one runner, as `EmbeddedJobStore.backlog` is documented to.
+/// Answers a query from the waiting jobs of one runner, as `JobStore.backlog` is documented to.
 private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: Int) -> BacklogPage {
   var (page, found) = (BacklogPage(), [Backlog.Ticket]())
   func addJobs(after positions: [Int: Int64], delayedBefore time: Timestamp?) {
@@ -43,6 +43,12 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
   return page
 }
 
+extension BacklogPage {
+  init(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: Int) {
+    self = page(query, of: waiting, limit: limit)
+  }
+}
+
 extension Backlog.Ticket {
   fileprivate var notBefore: Timestamp? { timing.value?.notBefore }
 
@@ -67,6 +73,8 @@ private struct WindowModel {
     /// Whether it was handed over when it had been read, and had started, already.
     var isLate = false
     var wanted = 1
+    /// Whether it runs at an earlier owner, in a shared store. Its status is `created` meanwhile, so nothing picks it.
+    var isElsewhere: Bool { status == .created }
     var starts = 0
   }
 
@@ -100,10 +108,8 @@ private struct WindowModel {
     (asked, answer) = (nil, nil)
     for place in rows.indices {
       rows[place].isTold = true
-      if rows[place].status == .running {
-        rows[place].status = .queued
-        rows[place].wanted += 1
-      }
+      if rows[place].status == .running { rows[place].wanted += 1 }
+      if rows[place].status == .running || rows[place].isElsewhere { rows[place].status = .queued }
     }
     for runner in runners {
       backlog.add(
@@ -158,7 +164,7 @@ private struct WindowModel {
   }
 
   mutating func advance() {
-    switch Int.random(in: 0..<112, using: &random) {
+    switch Int.random(in: 0..<118, using: &random) {
     case 0..<30: create()
     case 30..<55:
       if let place = pick({ !$0.isTold && !$0.isSilent }) {
@@ -216,9 +222,30 @@ private struct WindowModel {
         backlog.insertAgain(next)
         backlog.drop(next.id)
       }
+    case 95:
+      create(at: Int64.random(in: 0...lastPosition, using: &random))
+      (rows[rows.count - 1].status, rows[rows.count - 1].isTold) = (.created, true)
+      applySnapshot()
+    case 96..<100:
+      // The earlier owner queues a job again, of which this node learns only that it no longer runs.
+      if let place = pick(\.isElsewhere) { rows[place].status = .queued }
+      applySnapshot()
     default: read()
     }
     start()
+  }
+
+  /// Reloads from a shared store, which lists all running jobs and the waiting ones with the lowest positions.
+  mutating func applySnapshot() {
+    var snapshot = Backlog.Snapshot(running: rows.filter(\.isElsewhere).map { ($0.ticket.id, $0.ticket.runner) })
+    for runner in runners {
+      let waiting = rows.filter { $0.status == .queued && $0.ticket.runner == runner }.map(\.ticket)
+      snapshot.waiting += waiting.sorted { $0.position < $1.position }.prefix(size).map { ticket in
+        ticket.notBefore.map { $0 <= now } == true ? ticket.withoutDelay : ticket
+      }
+      if waiting.count > size { snapshot.truncated.insert(runner) }
+    }
+    backlog.apply(snapshot, of: runners, since: backlog.beginReading())
   }
 
   mutating func end() {
@@ -255,6 +282,8 @@ private struct WindowModel {
       rows[place].isLate = rows[place].status != .queued
       backlog.insert(rows[place].ticket)
     }
+    for place in rows.indices where rows[place].isElsewhere { rows[place].status = .queued }
+    applySnapshot()
     for _ in 0..<rows.count * 20 where rows.contains(where: { $0.status == .queued || $0.status == .running }) {
       now = now + .milliseconds(1)
       latest = max(latest, now)

@@ -21,9 +21,12 @@ extension ScriptedStore: SharedJobStore {
   }
   func leaseholders() -> Set<NodeName> { [NodeName(trusted: "n")] }
   func ownedRunners() -> [OwnedRunner] { shared.runners }
-  func check() -> SharedStoreCheck { SharedStoreCheck(lost: [], first: shared.waiting) }
+  func check() -> SharedStoreCheck { SharedStoreCheck(lost: [], first: Array(shared.waiting.prefix(1))) }
   func backlog(of runners: [RunnerName], limit: Int) -> SharedBacklog {
-    SharedBacklog(waiting: shared.waiting, running: shared.running)
+    SharedBacklog(waiting: waiting(runners, after: .min, limit: limit), running: shared.running)
+  }
+  func waiting(_ runners: [RunnerName], after position: Int64, limit: Int) -> [WaitingJob] {
+    Array(shared.waiting.filter { runners.contains($0.runner) && $0.position > position }.prefix(limit))
   }
   func createForOwner(_ record: JobRecord) async throws(JobStoreError) -> JobCreation {
     try await create(record, output: nil)
@@ -45,7 +48,6 @@ extension ScriptedStore: SharedJobStore {
   func claim(_ runners: [RegisteredRunner], consented: Bool) -> [RegisteredRunner] { runners }
   func release(_ runners: [RunnerName]) {}
   func recoverRunning(_ runners: [RunnerSettings], abandoned: [RunningJob]) {}
-  func waiting(_ runners: [RunnerName], after position: Int64, limit: Int) -> [WaitingJob] { [] }
   func adoptLeased(_ jobs: [RunningJob]) -> [JobRecord] { [] }
   func abandonWrites() {}
   func sharedStatus() -> SharedStoreStatus {

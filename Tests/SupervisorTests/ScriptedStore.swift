@@ -115,6 +115,15 @@ actor ScriptedStore: JobStore {
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage { throw .invalidCursor("none") }
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] { [:] }
+  func countWaiting(of runners: [RunnerName]) -> Int { shared.waiting.count { runners.contains($0.runner) } }
+  func countWaiting(of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int) -> Int { 0 }
+  func backlog(_ queries: [RunnerName: BacklogQuery], limit: Int) -> [RunnerName: BacklogPage] {
+    steps.append("page")
+    return Dictionary(
+      uniqueKeysWithValues: queries.map { runner, query in
+        (runner, BacklogPage(query, of: shared.waiting.filter { $0.runner == runner }.map { .init($0) }, limit: limit))
+      })
+  }
   func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner] { [] }
   func save(_ runner: RegisteredRunner) async throws(JobStoreError) {}
   func forget(_ runner: RunnerName) async throws(JobStoreError) {}

@@ -20,4 +20,37 @@ import Testing
       #expect(await eventually { await queue.elsewhere.isEmpty })
     }
   }
+
+  @Test func `of a long backlog a part is loaded, and a reload that brings no news reads no page`() async throws {
+    try await withRegistry { registry, store in
+      let backlogs = SharedBacklogs(registry.router.services, store)
+      let (long, short) = (RunnerName(trusted: "long"), RunnerName(trusted: "short"))
+      var queues: [JobQueue] = []
+      for name in [long, short] {
+        let settings = RunnerSettings(name: name, queue: QueueName(trusted: name.rawValue))
+        queues.append(await registry.local.add(settings, isStopped: true, epoch: 1, isLoaded: false).queue)
+      }
+      var options = JobOptions()
+      options.priority = 9
+      // The last job of the long backlog is urgent, and the short one is behind it.
+      let waiting = (0..<5002).map { number in
+        WaitingJob(
+          id: JobID(trusted: "\(number)"), runner: number <= 5000 ? long : short, executor: .echo,
+          position: Int64(number), timing: number == 5000 ? JobTiming(options, notBefore: nil) : nil)
+      }
+      await store.report(.init(waiting: waiting))
+      await backlogs.reload([long, short])
+      let queue = queues[0]
+      #expect(await eventually { await queue.knows(JobID(trusted: "5000")) })
+      #expect(await !queue.knows(JobID(trusted: "4999")))
+      #expect(await queue.count == 5001)
+      #expect(await queues[1].knows(JobID(trusted: "5001")))
+      await backlogs.reload([long, short])
+      await backlogs.catchUp()
+      #expect(await store.steps == ["page"])
+      // After an outage, anything may have been queued.
+      await backlogs.reload(nil)
+      #expect(await eventually { await store.steps == ["page", "page"] })
+    }
+  }
 }

@@ -83,7 +83,7 @@ extension RunnerRegistry {
   public func oldestQueuedJob() async -> Timestamp? {
     var oldest: Timestamp?
     for queue in await Array(local.queues.values) {
-      guard let time = await queue.waitingSince(in: context.store) else { continue }
+      guard let time = await queue.waitingSince() else { continue }
       oldest = min(oldest ?? time, time)
     }
     return oldest

@@ -74,6 +74,10 @@ extension Backlog {
     var waiting: [Ticket] = []
     /// Jobs that run, with the runner that each is for.
     var running: [(id: JobID, runner: RunnerName)] = []
+    /// The runners of whose backlog `waiting` has only the jobs with the lowest positions.
+    var truncated: Set<RunnerName> = []
+    /// Whether jobs may have been queued anywhere in the backlog without this queue being told, as during an outage.
+    var followsRecovery = false
   }
 }
 
@@ -98,5 +102,11 @@ extension Backlog.Ticket {
     self.init(
       id: job.id, runner: job.runner, executor: job.executor, position: job.position, timing: job.timing,
       caller: ExactText(job.callerID))
+  }
+
+  /// Creates the ticket of a waiting job, without its delay if that is over at `now`.
+  init(_ job: WaitingJob, at now: Timestamp) {
+    self.init(job)
+    if let time = job.timing.value?.notBefore, time <= now { self = withoutDelay }
   }
 }

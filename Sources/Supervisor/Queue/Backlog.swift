@@ -78,6 +78,9 @@ struct Backlog: Sendable {
   /// Whether a job waits, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
 
+  /// Whether a job that waits in the store should be in memory, but is not.
+  func lacks(_ ticket: Ticket) -> Bool { !knows(ticket.id) && window.covers(ticket) }
+
   /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
     guard ready.isEmpty, window.hasAllDueJobs, readings.isEmpty, arrivedUpTo.isEmpty, starts == .all, mayStart,
@@ -402,7 +405,7 @@ struct Backlog: Sendable {
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { window.awaitsFirstPage(runner) }
 
   /// Begins a page read; `takePages` or `cancelPages` must follow.
-  /// - Returns: the arguments for `EmbeddedJobStore.backlog`.
+  /// - Returns: the arguments for `JobStore.backlog`.
   mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
     let all = window.horizons
     // If few ready jobs are left or the window is blocked, let the window read for all runners that need it. Otherwise
@@ -446,16 +449,26 @@ struct Backlog: Sendable {
 
   /// Applies a store snapshot for these runners. Ignores running jobs that this queue held at any time since the read
   /// began; any other running job occupies a slot until a later snapshot no longer lists it.
+  ///
+  /// A truncated backlog is paged in anew if its unlisted part may hold jobs that belong in memory. That is not done
+  /// for every snapshot, because each retry causes one, and no job starts until the first page is read.
   mutating func apply(_ snapshot: Snapshot, of runners: some Sequence<RunnerName>, since reading: Int) {
     let heldSinceRead = readings.removeValue(forKey: reading) ?? []
+    var outdated = snapshot.followsRecovery ? snapshot.truncated : []
+    for ticket in snapshot.waiting where snapshot.truncated.contains(ticket.runner) {
+      if lacks(ticket), !heldSinceRead.contains(ticket.id) { outdated.insert(ticket.runner) }
+    }
     insert(snapshot.waiting)
     let running = Dictionary(grouping: snapshot.running.filter { !heldSinceRead.contains($0.id) }, by: \.runner)
     for runner in runners where slots[runner] != nil && slots[runner]!.lastReading < reading {
       let elsewhere = Set((running[runner] ?? []).map(\.id))
+      // A job that no longer runs elsewhere may have been requeued.
+      if !slots[runner]!.isLoaded || !slots[runner]!.elsewhere.isSubset(of: elsewhere) { outdated.insert(runner) }
       for id in elsewhere { withdraw(id) }
       slots[runner]!.elsewhere = elsewhere
       slots[runner]!.lastReading = reading
       slots[runner]!.isLoaded = true
     }
+    for runner in outdated where snapshot.truncated.contains(runner) { restart(runner) }
   }
 }

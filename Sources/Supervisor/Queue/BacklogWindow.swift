@@ -84,17 +84,18 @@ struct BacklogWindow: Sendable {
 
   // MARK: Jobs
 
-  /// Records a job that was enqueued or has become due.
-  /// - Returns: whether to keep it in memory; if not, a later page contains it.
-  mutating func admit(_ ticket: Ticket) -> Bool {
+  /// Whether a waiting job belongs in memory; if not, a later page contains it.
+  func covers(_ ticket: Ticket) -> Bool {
     guard !isComplete, let extent = extents[ticket.runner], !ticket.isResident else { return true }
-    let isWithinHorizon =
-      if let time = ticket.timing.value?.notBefore {
-        extent.time.map { time < $0 } ?? true
-      } else {
-        ticket.position <= extent.positions[ticket.priority] ?? .max
-      }
-    if isWithinHorizon, extent.state != .unread { return true }
+    guard extent.state != .unread else { return false }
+    if let time = ticket.timing.value?.notBefore { return extent.time.map { time < $0 } ?? true }
+    return ticket.position <= extent.positions[ticket.priority] ?? .max
+  }
+
+  /// Records a job that was enqueued or has become due.
+  /// - Returns: whether to keep it in memory (`covers`).
+  mutating func admit(_ ticket: Ticket) -> Bool {
+    if covers(ticket) { return true }
     reading?.queued[ticket.id] = ticket
     return false
   }
@@ -191,8 +192,7 @@ struct BacklogWindow: Sendable {
       }
       extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
       for job in page.jobs where !reading.removed.contains(job.id) && reading.queued[job.id] == nil {
-        let isDue = job.timing.value?.notBefore.map { $0 <= now } ?? false
-        tickets.append(isDue ? Ticket(job).withoutDelay : Ticket(job))
+        tickets.append(Ticket(job, at: now))
       }
     }
     summarize()

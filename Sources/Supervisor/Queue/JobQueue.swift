@@ -16,8 +16,8 @@ public actor JobQueue {
   private var runners: [RunnerName: any QueueConsumer] = [:]
   /// Reports when the dependencies of waiting jobs have ended.
   private var dependencies: JobDependencies { context.dependencies }
-  /// The store from which a long backlog is paged in; `nil` for a shared store, whose backlog is loaded in full.
-  private let store: (any EmbeddedJobStore)?
+  /// The store from which a long backlog is paged in.
+  private var store: any JobStore { context.store }
   /// The page read in flight.
   private var pageReading: Task<Void, Never>?
   /// Whether the last page read failed.
@@ -54,9 +54,8 @@ public actor JobQueue {
     let settings = context.settings
     dueAlarm = Alarm(on: context.loop)
     rateAlarm = Alarm(on: context.loop)
-    store = context.store as? any EmbeddedJobStore
     backlog = Backlog(
-      aging: settings.priorityAging, window: store == nil ? .max : Self.page,
+      aging: settings.priorityAging, window: Self.page,
       perCaller: settings.maxRunningPerCaller)
   }
 
@@ -67,13 +66,13 @@ public actor JobQueue {
   /// The number of waiting jobs, including those that are only in the store.
   var count: Int {
     get async {
-      guard !backlog.isWhole, let store else { return backlog.count }
+      guard !backlog.isWhole else { return backlog.count }
       return (try? await store.countWaiting(of: backlog.runners)) ?? backlog.count
     }
   }
 
   /// Returns when the ready job with the lowest position was created; `nil` if no job is ready to start.
-  func waitingSince(in store: any JobStore) async -> Timestamp? {
+  func waitingSince() async -> Timestamp? {
     guard let id = backlog.first else { return nil }
     if let head, head.id == id { return head.createdAt }
     guard let record = try? await store.record(id) else { return nil }
@@ -170,7 +169,7 @@ public actor JobQueue {
   /// `maximumCounted` means at least that many.
   func count(before record: JobRecord) async -> Int? {
     if let count = backlog.count(before: record.job.id) { return count }
-    guard !backlog.isWhole, let store else { return nil }
+    guard !backlog.isWhole else { return nil }
     return try? await store.countWaiting(
       of: backlog.runners, before: record.position ?? .max, priority: record.job.options?.priority ?? 0,
       atMost: Self.maximumCounted)
@@ -181,6 +180,9 @@ public actor JobQueue {
 
   /// Whether a job waits here, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { backlog.knows(id) }
+
+  /// Whether a job that waits in the store should be in memory, but is not.
+  func lacks(_ job: WaitingJob) -> Bool { backlog.lacks(Backlog.Ticket(job, at: store.time.now)) }
 
   // MARK: Runners
 
@@ -333,7 +335,6 @@ public actor JobQueue {
 
   /// Reads the backlog of a runner from its beginning; returns when the first page is here.
   func read(_ runner: RunnerName) async {
-    guard store != nil else { return }
     backlog.restart(runner)
     while backlog.awaitsFirstPage(runner), !isClosed, !Task.isCancelled {
       readNextPageIfNeeded()
@@ -344,7 +345,7 @@ public actor JobQueue {
   /// Loads the first page of a runner's backlog at node startup.
   func take(_ page: BacklogPage, of runner: RunnerName) {
     backlog.restart(runner)
-    let now = context.store.time.now
+    let now = store.time.now
     _ = backlog.beginPages(at: now)
     backlog.takePages([runner: page], at: now)
     pump()
@@ -352,12 +353,12 @@ public actor JobQueue {
 
   /// Reads more of the backlog, if little of it is left in memory.
   private func readNextPageIfNeeded() {
-    guard pageReading == nil, !isClosed, backlog.wantsMore, let store else { return }
+    guard pageReading == nil, !isClosed, backlog.wantsMore else { return }
     let (queries, limit) = backlog.beginPages(at: store.time.now)
-    pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit, in: store) }
+    pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit) }
   }
 
-  private func read(_ queries: [RunnerName: BacklogQuery], limit: Int, in store: any EmbeddedJobStore) async {
+  private func read(_ queries: [RunnerName: BacklogQuery], limit: Int) async {
     do throws(JobStoreError) {
       let pages = try await store.backlog(queries, limit: limit)
       backlog.takePages(pages, at: store.time.now)
@@ -426,7 +427,7 @@ public actor JobQueue {
 
   private func handleDueJobs() {
     guard !isClosed else { return }
-    let now = context.store.time.now
+    let now = store.time.now
     for ticket in backlog.elapsed(at: now) {
       dependencies.assumeIsolated { $0.forget(ticket.id) }
       guard runners[ticket.runner] != nil else { continue }

@@ -239,7 +239,7 @@ public actor Runner: QueueConsumer {
     RunnerStatus(
       name: name, queue: settings.queue, node: context.node, state: state, epoch: epoch,
       concurrency: settings.concurrency, queued: queued, running: running.count, ended: ended,
-      waitingSince: await queue.waitingSince(in: context.store))
+      waitingSince: await queue.waitingSince())
   }
 
   // MARK: Execution

@@ -1,4 +1,4 @@
-/// Which part of a runner's backlog to read from an embedded store (docs/decisions/0022).
+/// Which part of a runner's backlog to read from the store (docs/decisions/0022).
 public enum BacklogQuery: Hashable, Sendable {
   /// The beginning: all jobs that must stay in memory (`JobTiming.isResident`), the first jobs of each priority, and
   /// the delayed jobs that are due next after `now`.

@@ -41,18 +41,6 @@ public protocol EmbeddedJobStore: JobStore {
   /// How many jobs wait for each runner that has any. Costs the same however many there are.
   func countWaiting() async throws(JobStoreError) -> [RunnerName: Int]
 
-  /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before
-  /// `position`. Counts at most `limit`.
-  func countWaiting(
-    of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
-  ) async throws(JobStoreError) -> Int
-
-  /// Reads a page of each runner's backlog, all from one snapshot.
-  /// - Parameter limit: the page size per runner, shared among its priorities (`BacklogPage.share`).
-  func backlog(
-    _ queries: [RunnerName: BacklogQuery], limit: Int
-  ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
-
   /// Deletes the registration of a released runner. Does nothing if this node has become its owner again meanwhile.
   func forgetReleased(_ runner: RunnerName) async throws(JobStoreError)
 
@@ -61,8 +49,7 @@ public protocol EmbeddedJobStore: JobStore {
 }
 
 extension EmbeddedJobStore {
-  /// How many jobs wait for these runners.
-  func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int {
+  public func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int {
     let counts = try await countWaiting()
     return runners.reduce(0) { $0 + (counts[$1] ?? 0) }
   }

@@ -100,6 +100,24 @@ public protocol JobStore: Sendable {
   /// - Throws: `unavailable`.
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs]
 
+  /// How many jobs wait for these runners. With very many jobs, the count may be a few seconds stale.
+  /// - Throws: `unavailable`.
+  func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int
+
+  /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before
+  /// `position`. Counts at most `limit`.
+  /// - Throws: `unavailable`.
+  func countWaiting(
+    of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
+  ) async throws(JobStoreError) -> Int
+
+  /// Reads a page of each runner's backlog. A job that changes during the call may be missing, or listed twice.
+  /// - Parameter limit: the page size per runner, shared among its priorities (`BacklogPage.share`).
+  /// - Throws: `unavailable`.
+  func backlog(
+    _ queries: [RunnerName: BacklogQuery], limit: Int
+  ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
+
   /// Runners that were registered and not removed, in the order of their registration.
   func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner]
   /// Records a registration or its new state.

@@ -16,12 +16,13 @@ actor SharedBacklogs: NodeActor {
   /// The number of waiting jobs per store read.
   private static var pageSize: Int { 2000 }
 
-  /// Reloads the jobs of those named runners that this node hosts; of all hosted runners if `names` is `nil`.
+  /// Reloads the jobs of those named runners that this node hosts.
+  /// - Parameter names: `nil` for all hosted runners, after an outage of the store.
   func reload(_ names: [RunnerName]?) async {
     guard !context.lifecycle.isSuspended else { return }
     let found = await local.runners(named: names)
     guard !found.isEmpty else { return }
-    do throws(SupervisorError) { try await loadJobs(of: found) } catch {
+    do throws(SupervisorError) { try await loadJobs(of: found, afterOutage: names == nil) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
       context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
@@ -43,7 +44,7 @@ actor SharedBacklogs: NodeActor {
       for (runner, jobs) in elsewhere where !jobs.isSubset(of: running) { names.insert(runner) }
       for job in stored.running where job.isLost || isAbandoned(job) { names.insert(job.runner) }
     }
-    for job in check.first where await isAnyUnknown([job]) { names.insert(job.runner) }
+    for job in check.first where await local.runners[job.runner]?.queue.lacks(job) == true { names.insert(job.runner) }
     if !names.isEmpty { await reload(Array(names)) }
   }
 
@@ -77,52 +78,48 @@ actor SharedBacklogs: NodeActor {
 
   /// Reads the unfinished jobs of runners: recovers those of dead nodes, enqueues the waiting ones, and reserves slots
   /// for those that run elsewhere.
-  private func loadJobs(of runners: [Runner]) async throws(SupervisorError) {
-    let names = runners.map(\.name)
+  private func loadJobs(of runners: [Runner], afterOutage: Bool) async throws(SupervisorError) {
     var readings: [(queue: JobQueue, runners: [RunnerName], number: Int)] = []
     for group in Dictionary(grouping: runners, by: { ObjectIdentifier($0.queue) }).values {
       let number = await group[0].queue.beginReading()
       readings.append((group[0].queue, group.map(\.name), number))
     }
-    let found: SharedBacklog
-    var waiting: [WaitingJob]
+    let (found, hasRecovered): (SharedBacklog, Bool)
+    let (waiting, truncated): ([RunnerName: [WaitingJob]], Set<RunnerName>)
     do throws(SupervisorError) {
-      found = try await readAfterRecovery(runners.map(\.settings))
-      waiting = found.waiting
-      // The first load reads all pages. Later loads need only the requeued jobs, which are at the front, so they stop
-      // at the first page whose jobs the queues all know.
-      let isFirstLoad = await isAnyUnloaded(readings.map(\.queue))
-      var lastPageCount = found.waiting.count
-      while lastPageCount == Self.pageSize, let last = waiting.last {
-        if !isFirstLoad, await !isAnyUnknown(waiting.suffix(lastPageCount)) { break }
-        let next = try await mappingStoreErrors(await shared.waiting(names, after: last.position, limit: Self.pageSize))
-        lastPageCount = next.count
-        waiting += next
-      }
+      (found, hasRecovered) = try await readAfterRecovery(runners.map(\.settings))
+      (waiting, truncated) = try await readWaiting(of: runners.map(\.name), firstPage: found.waiting)
     } catch {
       for reading in readings { await reading.queue.cancelReading(reading.number) }
       throw error
     }
-    let waitingOf = Dictionary(grouping: waiting, by: \.runner)
-    let runningOf = Dictionary(grouping: found.running, by: \.runner)
+    let running = Dictionary(grouping: found.running, by: \.runner)
+    let now = shared.time.now
     for reading in readings {
       let snapshot = Backlog.Snapshot(
-        waiting: reading.runners.flatMap { waitingOf[$0] ?? [] }.map { Backlog.Ticket($0) },
-        running: reading.runners.flatMap { runningOf[$0] ?? [] }.map { ($0.id, $0.runner) })
+        waiting: reading.runners.flatMap { waiting[$0] ?? [] }.map { Backlog.Ticket($0, at: now) },
+        running: reading.runners.flatMap { running[$0] ?? [] }.map { ($0.id, $0.runner) },
+        truncated: truncated, followsRecovery: afterOutage || hasRecovered)
       for (runner, ids) in await reading.queue.apply(snapshot, of: reading.runners, since: reading.number) {
         for id in ids where elsewhere[id] == nil { awaitEnd(of: id, runner) }
       }
     }
   }
 
-  private func isAnyUnloaded(_ queues: [JobQueue]) async -> Bool {
-    for queue in queues where await !queue.unloadedRunners.isEmpty { return true }
-    return false
-  }
-
-  private func isAnyUnknown(_ jobs: some Sequence<WaitingJob>) async -> Bool {
-    for job in jobs where await local.runners[job.runner]?.queue.knows(job.id) == false { return true }
-    return false
+  /// Reads the waiting jobs of many runners together, so that a failover of thousands of short backlogs needs few
+  /// queries. Stops reading a runner's once it has a queue's page of them; its queue then pages in the rest.
+  private func readWaiting(
+    of runners: [RunnerName], firstPage: [WaitingJob]
+  ) async throws(SupervisorError) -> (jobs: [RunnerName: [WaitingJob]], truncated: Set<RunnerName>) {
+    var (jobs, truncated, page) = ([RunnerName: [WaitingJob]](), Set<RunnerName>(), firstPage)
+    while true {
+      for job in page { jobs[job.runner, default: []].append(job) }
+      guard page.count == Self.pageSize, let position = page.last?.position else { return (jobs, truncated) }
+      truncated.formUnion(page.lazy.map(\.runner).filter { jobs[$0]!.count >= JobQueue.page })
+      let rest = runners.filter { !truncated.contains($0) }
+      if rest.isEmpty { return (jobs, truncated) }
+      page = try await mappingStoreErrors(await shared.waiting(rest, after: position, limit: Self.pageSize))
+    }
   }
 
   /// Whether this process started a job that none of its runners holds any more.
@@ -133,7 +130,7 @@ actor SharedBacklogs: NodeActor {
   /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
   private func readAfterRecovery(
     _ settings: [RunnerSettings]
-  ) async throws(SupervisorError) -> SharedBacklog {
+  ) async throws(SupervisorError) -> (SharedBacklog, hasRecovered: Bool) {
     let names = settings.map(\.name)
     var attempts = 0
     while true {
@@ -143,7 +140,9 @@ actor SharedBacklogs: NodeActor {
       await adoptLeased((unheld + lost).filter(\.isLeased))
       let abandoned = unheld.filter { !$0.isLeased }
       attempts += 1
-      guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else { return found }
+      guard !abandoned.isEmpty || lost.contains(where: { !$0.isLeased }), attempts < 5 else {
+        return (found, attempts > 1)
+      }
       try await mappingStoreErrors(await shared.recoverRunning(settings, abandoned: abandoned))
     }
   }

@@ -1,22 +1,20 @@
 import ExactText
-import JobStoreConformance
 import Supervisor
 import Testing
 
-@testable import SQLiteJobStore
+// The pages in which a queue reads a long backlog, and the counts of what it has not read.
 
-@Suite(.timeLimit(.minutes(5)))
-struct BacklogReaderTests {
-  private let runner = RunnerName(trusted: "a")
+private let runner = RunnerName(trusted: "a")
 
-  private func page(_ query: BacklogQuery, of store: SQLiteJobStore) async throws -> (ids: [String], BacklogPage) {
-    let page = try #require(try await store.backlog([runner: query], limit: 3)[runner])
-    return (page.jobs.map(\.id.rawValue), page)
-  }
+private func page(_ query: BacklogQuery, of store: any JobStore) async throws -> (ids: [String], BacklogPage) {
+  let page = try #require(try await store.backlog([runner: query], limit: 3)[runner])
+  return (page.jobs.map(\.id.rawValue), page)
+}
 
-  @Test func `delayed jobs are read by time, and by position once they are due`() async throws {
-    try await StoreFixture.with { fixture in
-      let store = try await fixture.open()
+extension StoreCheck {
+  static let backlogs = [
+    StoreCheck("delayed jobs are read by time, and by position once they are due") { under in
+      let store = under.store
       for (number, time) in [Int64(900), 100, 500, 400, 600, 600, 600, 600, nil, 200].enumerated() {
         var record = JobRecord.queued(.sample("\(number)", runner: "a"))
         record.notBefore = time.map { .at($0) }
@@ -31,12 +29,9 @@ struct BacklogReaderTests {
       #expect(last == ["0"] && end.delayedFrom == nil)
       #expect(try await page(.next(after: [0: .min], delayedFrom: .at(500)), of: store).ids == ["1", "3", "8"])
       #expect(try await page(.next(after: [0: .min], delayedFrom: nil), of: store).ids == ["0", "1", "2"])
-    }
-  }
-
-  @Test func `jobs with a deadline or dependencies all come with the first page, and with no other`() async throws {
-    try await StoreFixture.with { fixture in
-      let store = try await fixture.open()
+    },
+    StoreCheck("jobs with a deadline or dependencies all come with the first page, and with no other") { under in
+      let store = under.store
       for number in 0..<8 {
         var options = JobOptions()
         if number.isMultiple(of: 2) { options.startBefore = .at(9000) } else { options.after = [JobID(trusted: "x")] }
@@ -48,12 +43,9 @@ struct BacklogReaderTests {
       #expect(ids.sorted() == (0..<8).map(String.init))
       #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
       #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
-    }
-  }
-
-  @Test func `a key that looks like another option changes neither priority nor residence`() async throws {
-    try await StoreFixture.with { fixture in
-      let store = try await fixture.open()
+    },
+    StoreCheck("a key that looks like another option changes neither priority nor residence") { under in
+      let store = under.store
       let text = ExactText("x priority=7 after=y start_before=1")
       for number in 0..<12 {
         var options = JobOptions()
@@ -66,6 +58,24 @@ struct BacklogReaderTests {
       #expect(ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100])
       #expect(
         try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
-    }
-  }
+    },
+    StoreCheck("waiting jobs are counted, all of them or those ahead of one") { under in
+      let (store, other) = (under.store, RunnerName(trusted: "b"))
+      var positions: [Int64] = []
+      for number in 0..<12 {
+        var options = JobOptions()
+        options.priority = number >= 9 ? 3 : 0
+        let job = Job.sample("\(number)", runner: number.isMultiple(of: 2) ? "a" : "b", options: options)
+        positions.append(try #require(try await store.make(job, .queued).position))
+      }
+      #expect(try await store.countWaiting(of: [runner, other]) == 12)
+      _ = try await store.transition(JobID(trusted: "0"), .start(at: .at(1)))
+      #expect(try await store.countWaiting(of: [runner, other]) == 11)
+      #expect(try await store.countWaiting(of: [runner]) == 5)
+      // Jobs 2 and 4, and the urgent job 10.
+      #expect(try await store.countWaiting(of: [runner], before: positions[6], priority: 0, atMost: 99) == 3)
+      #expect(try await store.countWaiting(of: [runner, other], before: positions[11], priority: 3, atMost: 99) == 2)
+      #expect(try await store.countWaiting(of: [runner, other], before: .max, priority: 0, atMost: 7) == 7)
+    },
+  ]
 }

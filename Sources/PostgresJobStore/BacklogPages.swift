@@ -1,0 +1,122 @@
+import JobStoreSupport
+import Supervisor
+
+/// Reads pages of one runner's backlog (docs/decisions/0022), at a cost that does not depend on its length.
+struct BacklogPages {
+  /// Returns the clauses that select a runner's queued jobs, written so that only the three indexes for paging can serve
+  /// them, and no other query uses those (see `Schema.isWaiting`).
+  private static func waiting(for runner: String = "$1") -> String {
+    "FROM hero_jobs AS j WHERE ('' || runner) = \(runner) AND (status - 0) = 1"
+  }
+
+  private let runner: Parameter
+  private let pool: ConnectionPool
+
+  init(_ runner: RunnerName, pool: ConnectionPool) {
+    self.runner = .text(runner.rawValue)
+    self.pool = pool
+  }
+
+  /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
+  /// Only the first page has resident jobs (`JobTiming.isResident`), and it has all of them.
+  func page(_ query: BacklogQuery, limit: Int) async throws(JobStoreError) -> BacklogPage {
+    var page = BacklogPage()
+    switch query {
+    case .first(let now):
+      let future = now + .milliseconds(1)
+      try await addDelayed(from: future, limit: limit, to: &page)
+      let found = try await pool.read([priorities, residents], within: SessionSettings.readTimeout)
+      let positions = Dictionary(uniqueKeysWithValues: found[0].rows.map { (Int($0.int(0)!), Int64.min) })
+      try await addJobs(after: positions, delayedBefore: future, limit: limit, to: &page)
+      page.jobs += found[1].rows.map { WaitingJob($0) }
+    case .next(let positions, let time):
+      try await addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
+    case .delayed(let time): try await addDelayed(from: time, limit: limit, to: &page)
+    }
+    return page
+  }
+
+  private func addJobs(
+    after positions: [Int: Int64], delayedBefore time: Timestamp?, limit: Int, to page: inout BacklogPage
+  ) async throws(JobStoreError) {
+    let limit = BacklogPage.share(of: limit, among: positions.count)
+    let query = jobs(after: positions, delayedBefore: time, limit: limit)
+    let found = try await pool.read([query], within: SessionSettings.readTimeout)[0].rows.map { WaitingJob($0) }
+    for (priority, jobs) in Dictionary(grouping: found, by: { $0.timing.value?.priority ?? 0 })
+    where jobs.count == limit {
+      page.ends[priority] = jobs.map(\.position).max()
+    }
+    page.jobs += found.filter { $0.timing.value?.isResident != true }
+  }
+
+  /// Adds up to `limit` delayed jobs. Jobs that are due at the same time are either all added or all left out.
+  private func addDelayed(from time: Timestamp, limit: Int, to page: inout BacklogPage) async throws(JobStoreError) {
+    let found = try await pool.read([delayed(from: time, limit: limit + 1)])[0].rows.map { WaitingJob($0) }
+    let end = found.count > limit ? found[limit].timing.value?.notBefore : nil
+    page.delayedFrom = end
+    page.jobs += found.filter { $0.timing.value?.notBefore != end && $0.timing.value?.isResident != true }
+  }
+
+  // MARK: Statements
+
+  /// Selects the priorities of the waiting jobs, with one index lookup for each.
+  var priorities: Statement {
+    let lowest = "SELECT \(Schema.priority) \(Self.waiting())"
+    return Statement(
+      name: "priorities",
+      sql: """
+        WITH RECURSIVE found(priority) AS (
+          (\(lowest) ORDER BY 1 LIMIT 1)
+          UNION ALL
+          SELECT (\(lowest) AND \(Schema.priority) > found.priority ORDER BY 1 LIMIT 1)
+          FROM found WHERE priority IS NOT NULL
+        ) SELECT priority FROM found WHERE priority IS NOT NULL
+        """, parameters: [runner])
+  }
+
+  var residents: Statement {
+    Statement(
+      name: "residents", sql: "SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.isResident)",
+      parameters: [runner])
+  }
+
+  /// Selects up to `limit` further jobs of each priority, except those that are delayed until `time` or later.
+  func jobs(after positions: [Int: Int64], delayedBefore time: Timestamp?, limit: Int) -> Statement {
+    Statement(
+      name: "next jobs",
+      sql: """
+        SELECT j.* FROM unnest($2::bigint[], $3::bigint[]) AS x(priority, position) CROSS JOIN LATERAL (
+          SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.priority) = x.priority
+            AND queue_order > x.position AND \(Schema.dueAt) < COALESCE($4, 'infinity')
+          ORDER BY queue_order LIMIT $5
+        ) AS j
+        """,
+      parameters: [
+        runner, .ints(positions.keys.map { Int64($0) }), .ints(positions.values.map { $0 }), .time(time?.milliseconds),
+        .int(Int64(limit)),
+      ])
+  }
+
+  func delayed(from time: Timestamp, limit: Int) -> Statement {
+    Statement(
+      name: "delayed jobs",
+      sql: "SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND not_before >= $2 ORDER BY not_before LIMIT $3",
+      parameters: [runner, .time(time.milliseconds), .int(Int64(limit))])
+  }
+
+  /// Counts the jobs of some runners that have a higher priority, or the same one and a lower position.
+  static func count(of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int) -> Statement {
+    let jobs = "SELECT 1 \(waiting(for: "x.name")) AND \(Schema.priority)"
+    // The inner LIMITs make the planner use plain index scans, which can stop early.
+    return Statement(
+      name: "count ahead",
+      sql: """
+        SELECT count(*) FROM (
+          SELECT 1 FROM unnest($1::text[]) AS x(name) CROSS JOIN LATERAL (
+            (\(jobs) > $2 ORDER BY \(Schema.priority) LIMIT $4)
+            UNION ALL (\(jobs) = $2 AND queue_order < $3 ORDER BY queue_order LIMIT $4)
+          ) AS ahead LIMIT $4
+        ) AS counted
+        """, parameters: [.names(runners), .int(Int64(priority)), .int(position), .int(Int64(limit))])
+  }
+}
