@@ -8,6 +8,8 @@ extension ScriptedStore: SharedJobStore {
     var runners: [OwnedRunner] = []
     var waiting: [WaitingJob] = []
     var running: [RunningJob] = []
+    /// How often a backlog's snapshot was read.
+    var snapshots = 0
   }
 
   func report(_ state: SharedState) { shared = state }
@@ -23,7 +25,8 @@ extension ScriptedStore: SharedJobStore {
   func ownedRunners() -> [OwnedRunner] { shared.runners }
   func check() -> SharedStoreCheck { SharedStoreCheck(lost: [], first: Array(shared.waiting.prefix(1))) }
   func backlog(of runners: [RunnerName], limit: Int) -> SharedBacklog {
-    SharedBacklog(waiting: waiting(runners, after: .min, limit: limit), running: shared.running)
+    shared.snapshots += 1
+    return SharedBacklog(waiting: waiting(runners, after: .min, limit: limit), running: shared.running)
   }
   func waiting(_ runners: [RunnerName], after position: Int64, limit: Int) -> [WaitingJob] {
     Array(shared.waiting.filter { runners.contains($0.runner) && $0.position > position }.prefix(limit))

@@ -21,6 +21,25 @@ import Testing
     }
   }
 
+  @Test func `a thousand retries at once cause few reloads, and none is forgotten`() async throws {
+    try await withRegistry { registry, store in
+      let backlogs = SharedBacklogs(registry.router.services, store)
+      let names = ["busy", "quiet"].map { RunnerName(trusted: $0) }
+      var queues: [JobQueue] = []
+      for name in names {
+        let settings = RunnerSettings(name: name, queue: QueueName(trusted: name.rawValue))
+        queues.append(await registry.local.add(settings, isStopped: true, epoch: 1).queue)
+      }
+      let job = WaitingJob(id: JobID(trusted: "j"), runner: names[1], executor: .echo, position: 1)
+      await store.report(.init(waiting: [job]))
+      await withTaskGroup { group in
+        for number in 0..<1000 { group.addTask { await backlogs.reloadPaced([names[number == 500 ? 1 : 0]]) } }
+      }
+      #expect(await store.shared.snapshots < 200)
+      #expect(await queues[1].knows(job.id))
+    }
+  }
+
   @Test func `of a long backlog a part is loaded, and a reload that brings no news reads no page`() async throws {
     try await withRegistry { registry, store in
       let backlogs = SharedBacklogs(registry.router.services, store)

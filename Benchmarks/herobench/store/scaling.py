@@ -124,6 +124,18 @@ def shared_jobs(run, size):
         return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
 
 
+def retried_jobs(run, size):
+    """Every attempt fails, as when a service that all jobs need is down."""
+    with with_backlog(run, "retried", size, is_shared=True, options="'max_attempts=100'") as node:
+        own, count = Stopwatch(node.pid), 1000
+        own.start()
+        for _ in range(count):
+            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
+            node.rpc("work.finish", {"lease": taken["lease"], "error": "down"})
+        own.stop()
+        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
+
+
 def ended_jobs(run, size):
     with with_backlog(run, f"ended-{size}", 1, ended=size) as node:
         return *echo_cost(node), node.ready_ms
@@ -227,4 +239,5 @@ DIMENSIONS = (
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
+    Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),
 )

@@ -67,7 +67,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     case .leaseRegained:
       context.lifecycle.resume()
       reconciliation.request()
-    case .queued(let names): context.tasks.start { await self.backlogs.reload(names) }
+    case .queued(let names): context.tasks.start { await self.backlogs.reloadPaced(names) }
     case .recovered: context.tasks.start { await self.backlogs.reload(nil) }
     // Handle these two without a task: the store's next response may enqueue a job of this node behind the announced
     // jobs, and the queue must know by then that it has to wait for them.

@@ -7,6 +7,8 @@ actor SharedBacklogs: NodeActor {
   private let shared: any SharedJobStore
   /// One task for each job that runs on another node and occupies a slot here; it waits for the job to end.
   private var elsewhere: [JobID: Task<Void, Never>] = [:]
+  /// The runners that `reloadPaced` has yet to reload; `nil` while no call of it is at work.
+  private var requested: Set<RunnerName>?
 
   init(_ services: NodeServices, _ shared: any SharedJobStore) {
     self.services = services
@@ -25,6 +27,22 @@ actor SharedBacklogs: NodeActor {
     do throws(SupervisorError) { try await loadJobs(of: found, afterOutage: names == nil) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
       context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
+    }
+  }
+
+  /// Reloads runners whose jobs were requeued, or leaves that to a call that is already at work.
+  ///
+  /// Every retry asks for a reload, which reads up to thousands of rows. So requests are merged, and reloads are spaced
+  /// to take about a tenth of the time.
+  func reloadPaced(_ names: [RunnerName]) async {
+    guard requested == nil else { return requested!.formUnion(names) }
+    requested = Set(names)
+    defer { requested = nil }
+    while let due = requested, !due.isEmpty, !Task.isCancelled {
+      requested = []
+      let start = ContinuousClock.now
+      await reload(Array(due))
+      try? await context.loop.sleep(for: min(start.duration(to: .now) * 9, .seconds(1)))
     }
   }
 
