@@ -72,6 +72,8 @@ private struct WindowModel {
     var isSilent = false
     /// Whether it was handed over when it had been read, and had started, already.
     var isLate = false
+    /// Whether a snapshot listed it as waiting when it no longer was.
+    var hasStaleTicket = false
     var wanted = 1
     /// Whether it runs at an earlier owner, in a shared store. Its status is `created` meanwhile, so nothing picks it.
     var isElsewhere: Bool { status == .created }
@@ -86,6 +88,9 @@ private struct WindowModel {
   /// What the store was asked, and what it answers, once it has looked.
   var asked: (queries: [RunnerName: BacklogQuery], limit: Int)?
   var answer: [RunnerName: BacklogPage]?
+  /// A snapshot of a shared store that is on its way, and the silently queued jobs that it accounts for.
+  var snapshot: (Backlog.Snapshot, reading: Int)?
+  var revealed: [Int] = []
   var lastPosition: Int64 = 0
   var violations: [String] = []
   var now = Timestamp(milliseconds: 1000)
@@ -105,7 +110,7 @@ private struct WindowModel {
   /// A node that starts finds what the store has.
   mutating func restart() {
     backlog = Backlog(window: size)
-    (asked, answer) = (nil, nil)
+    (asked, answer, snapshot) = (nil, nil, nil)
     for place in rows.indices {
       rows[place].isTold = true
       if rows[place].status == .running { rows[place].wanted += 1 }
@@ -145,7 +150,9 @@ private struct WindowModel {
     while let start = backlog.next(at: .now) {
       let place = Int(start.ticket.id.rawValue)!
       guard rows[place].status == .queued else {
-        if !rows[place].isLate { violations.append("\(start.ticket.id) is \(rows[place].status), and was to start") }
+        if !rows[place].isLate, !rows[place].hasStaleTicket {
+          violations.append("\(start.ticket.id) is \(rows[place].status), and was to start")
+        }
         backlog.drop(start.ticket.id)
         continue
       }
@@ -164,7 +171,7 @@ private struct WindowModel {
   }
 
   mutating func advance() {
-    switch Int.random(in: 0..<118, using: &random) {
+    switch Int.random(in: 0..<122, using: &random) {
     case 0..<30: create()
     case 30..<55:
       if let place = pick({ !$0.isTold && !$0.isSilent }) {
@@ -223,29 +230,40 @@ private struct WindowModel {
         backlog.drop(next.id)
       }
     case 95:
+      guard snapshot == nil else { break }
       create(at: Int64.random(in: 0...lastPosition, using: &random))
-      (rows[rows.count - 1].status, rows[rows.count - 1].isTold) = (.created, true)
-      applySnapshot()
-    case 96..<100:
+      (rows[rows.count - 1].status, rows[rows.count - 1].isSilent) = (.created, true)
+      reload()
+      reload()
+    case 96:
       // The earlier owner queues a job again, of which this node learns only that it no longer runs.
       if let place = pick(\.isElsewhere) { rows[place].status = .queued }
-      applySnapshot()
+    case 97..<104: reload()
     default: read()
     }
     start()
   }
 
-  /// Reloads from a shared store, which lists all running jobs and the waiting ones with the lowest positions.
-  mutating func applySnapshot() {
-    var snapshot = Backlog.Snapshot(running: rows.filter(\.isElsewhere).map { ($0.ticket.id, $0.ticket.runner) })
+  /// One step of a reload from a shared store: the read, or the arrival of its result. The store lists all running jobs
+  /// and the waiting ones with the lowest positions.
+  mutating func reload() {
+    if let (found, reading) = snapshot.take() {
+      for ticket in found.waiting where rows[Int(ticket.id.rawValue)!].status != .queued {
+        rows[Int(ticket.id.rawValue)!].hasStaleTicket = true
+      }
+      for place in revealed { rows[place].isTold = true }
+      return backlog.apply(found, of: runners, since: reading)
+    }
+    var found = Backlog.Snapshot(running: rows.filter(\.isElsewhere).map { ($0.ticket.id, $0.ticket.runner) })
     for runner in runners {
       let waiting = rows.filter { $0.status == .queued && $0.ticket.runner == runner }.map(\.ticket)
-      snapshot.waiting += waiting.sorted { $0.position < $1.position }.prefix(size).map { ticket in
+      found.waiting += waiting.sorted { $0.position < $1.position }.prefix(size).map { ticket in
         ticket.notBefore.map { $0 <= now } == true ? ticket.withoutDelay : ticket
       }
-      if waiting.count > size { snapshot.truncated.insert(runner) }
+      if waiting.count > size { found.truncated.insert(runner) }
     }
-    backlog.apply(snapshot, of: runners, since: backlog.beginReading())
+    snapshot = (found, backlog.beginReading())
+    revealed = rows.indices.filter { rows[$0].isSilent && rows[$0].status == .queued }
   }
 
   mutating func end() {
@@ -283,7 +301,8 @@ private struct WindowModel {
       backlog.insert(rows[place].ticket)
     }
     for place in rows.indices where rows[place].isElsewhere { rows[place].status = .queued }
-    applySnapshot()
+    if snapshot != nil { reload() }
+    for _ in 0..<2 { reload() }
     for _ in 0..<rows.count * 20 where rows.contains(where: { $0.status == .queued || $0.status == .running }) {
       now = now + .milliseconds(1)
       latest = max(latest, now)

@@ -74,7 +74,7 @@ extension Backlog {
     var waiting: [Ticket] = []
     /// Jobs that run, with the runner that each is for.
     var running: [(id: JobID, runner: RunnerName)] = []
-    /// The runners of whose backlog `waiting` has only the jobs with the lowest positions.
+    /// The runners for which `waiting` has only the jobs with the lowest positions.
     var truncated: Set<RunnerName> = []
     /// Whether jobs may have been queued anywhere in the backlog without this queue being told, as during an outage.
     var followsRecovery = false

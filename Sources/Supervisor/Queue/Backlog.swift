@@ -20,6 +20,14 @@ struct Backlog: Sendable {
     var skipsDelay = false
   }
 
+  /// What has happened since a snapshot read began.
+  private struct Reading {
+    /// The jobs that were held at any time.
+    var held: Set<JobID>
+    /// The jobs whose delay was set or ended. The snapshot's tickets for them may be out of date.
+    var rescheduled: Set<JobID> = []
+  }
+
   private var ready: ReadyJobs
   private var deferred = DeferredJobs()
   private var deadlines = JobDeadlines()
@@ -30,8 +38,8 @@ struct Backlog: Sendable {
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
-  /// For each store read in flight, the jobs that were held at any time since it began.
-  private var readings: [Int: Set<JobID>] = [:]
+  /// The snapshot reads in flight.
+  private var readings: [Int: Reading] = [:]
   /// The latest token that `beginReading` returned.
   private var lastReading = 0
   /// Waiting remote workers, in arrival order.
@@ -163,7 +171,7 @@ struct Backlog: Sendable {
     slots[runner]?.executing += 1
     held[id] = Held(runner: runner, position: ticket.position)
     ready.countRunning(ticket, at: now)
-    for reading in readings.keys { readings[reading]!.insert(id) }
+    for reading in readings.keys { readings[reading]!.held.insert(id) }
   }
 
   // MARK: Waiting
@@ -271,8 +279,13 @@ struct Backlog: Sendable {
   mutating func endDelay(_ ticket: Ticket) {
     // A page that is being read may still list the job as delayed, so ignore the job in that page.
     window.noteRemoved(ticket.id)
+    noteRescheduled(ticket.id)
     held[ticket.id]?.skipsDelay = true
     if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
+  }
+
+  private mutating func noteRescheduled(_ id: JobID) {
+    for reading in readings.keys { readings[reading]!.rescheduled.insert(id) }
   }
 
   private mutating func makeDue(_ id: JobID) {
@@ -294,7 +307,7 @@ struct Backlog: Sendable {
       held[ticket.id] = Held(runner: runner, position: ticket.position)
       window.noteRemoved(ticket.id)
       if starts == .one { starts = .none }
-      for reading in readings.keys { readings[reading]!.insert(ticket.id) }
+      for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
       return Start(ticket: ticket, runner: runner, fetcher: fetcher)
     }
     return nil
@@ -342,7 +355,9 @@ struct Backlog: Sendable {
     release(id)
     let skipsDelay = held.removeValue(forKey: id)?.skipsDelay ?? false
     ready.releaseLimits(of: id)
-    if let ticket = returning.removeValue(forKey: id) { insert(skipsDelay ? ticket.withoutDelay : ticket) }
+    guard let ticket = returning.removeValue(forKey: id) else { return }
+    noteRescheduled(id)
+    insert(skipsDelay ? ticket.withoutDelay : ticket)
   }
 
   /// Returns a job that could not start to its original position.
@@ -358,7 +373,7 @@ struct Backlog: Sendable {
   mutating func occupy(_ id: JobID, of runner: RunnerName) {
     drop(id)
     withdraw(id)
-    for reading in readings.keys { readings[reading]!.remove(id) }
+    for reading in readings.keys { readings[reading]!.held.remove(id) }
     slots[runner]?.elsewhere.insert(id)
   }
 
@@ -441,7 +456,7 @@ struct Backlog: Sendable {
   /// - Returns: the token to pass to `apply` or `cancelReading`.
   mutating func beginReading() -> Int {
     lastReading += 1
-    readings[lastReading] = Set(held.keys)
+    readings[lastReading] = Reading(held: Set(held.keys))
     return lastReading
   }
 
@@ -453,13 +468,14 @@ struct Backlog: Sendable {
   /// A truncated backlog is paged in anew if its unlisted part may hold jobs that belong in memory. That is not done
   /// for every snapshot, because each retry causes one, and no job starts until the first page is read.
   mutating func apply(_ snapshot: Snapshot, of runners: some Sequence<RunnerName>, since reading: Int) {
-    let heldSinceRead = readings.removeValue(forKey: reading) ?? []
+    let since = readings.removeValue(forKey: reading) ?? Reading(held: [])
+    let waiting = snapshot.waiting.filter { !since.rescheduled.contains($0.id) }
     var outdated = snapshot.followsRecovery ? snapshot.truncated : []
-    for ticket in snapshot.waiting where snapshot.truncated.contains(ticket.runner) {
-      if lacks(ticket), !heldSinceRead.contains(ticket.id) { outdated.insert(ticket.runner) }
+    for ticket in waiting where snapshot.truncated.contains(ticket.runner) {
+      if lacks(ticket), !since.held.contains(ticket.id) { outdated.insert(ticket.runner) }
     }
-    insert(snapshot.waiting)
-    let running = Dictionary(grouping: snapshot.running.filter { !heldSinceRead.contains($0.id) }, by: \.runner)
+    insert(waiting)
+    let running = Dictionary(grouping: snapshot.running.filter { !since.held.contains($0.id) }, by: \.runner)
     for runner in runners where slots[runner] != nil && slots[runner]!.lastReading < reading {
       let elsewhere = Set((running[runner] ?? []).map(\.id))
       // A job that no longer runs elsewhere may have been requeued.
