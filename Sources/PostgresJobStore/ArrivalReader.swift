@@ -21,8 +21,10 @@ final class ArrivalReader {
     self.backlogs = backlogs
   }
 
-  /// Starts tracking a runner that was just claimed; `last` is the `last_arrival` of its row.
-  func begin(_ runner: RunnerName, last: Int64) { arrivals.begin(runner, last: last) }
+  /// Starts tracking a runner that was just claimed (`Arrivals.begin`).
+  func begin(_ runner: RunnerName, last: Int64, backlogEnd: Int64) {
+    arrivals.begin(runner, last: last, backlogEnd: backlogEnd)
+  }
   func forget(_ runner: RunnerName) { arrivals.forget(runner) }
   /// Records the position of a job that this process enqueued itself.
   func assigned(_ position: Int64, of runner: RunnerName) { arrivals.assigned(position, of: runner) }

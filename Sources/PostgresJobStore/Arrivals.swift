@@ -25,9 +25,11 @@ struct Arrivals {
   private var incomplete: Set<RunnerName> = []
 
   /// Starts tracking a runner that this process has just claimed and whose jobs it reads next.
-  /// - Parameter last: the `last_arrival` of the runner's row.
-  mutating func begin(_ runner: RunnerName, last: Int64) {
-    if runners[runner] == nil { runners[runner] = Known(last: last, floor: last) }
+  /// - Parameters:
+  ///   - last: the `last_arrival` of the runner's row.
+  ///   - backlogEnd: the position of its last waiting job, so that the first arrival does not fetch the whole backlog.
+  mutating func begin(_ runner: RunnerName, last: Int64, backlogEnd: Int64 = 0) {
+    if runners[runner] == nil { runners[runner] = Known(last: last, floor: max(last, backlogEnd)) }
   }
 
   mutating func forget(_ runner: RunnerName) {

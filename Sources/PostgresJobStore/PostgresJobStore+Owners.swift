@@ -53,14 +53,15 @@ extension PostgresJobStore {
             epoch = CASE WHEN r.session = $2 THEN r.epoch WHEN x.epoch > r.epoch THEN x.epoch ELSE r.epoch + 1 END
           FROM unnest($3::text[], $4::bigint[]) AS x(name, epoch)
           WHERE r.name = x.name AND (r.session = $2 OR ($5 AND x.epoch > r.epoch) OR NOT \(Self.isAlive))
-          RETURNING r.name, r.queue, r.is_stopped, r.epoch, r.last_arrival
+          RETURNING r.name, r.queue, r.is_stopped, r.epoch, r.last_arrival,
+            (SELECT queue_order FROM hero_jobs WHERE \(Schema.isWaiting(for: "r.name")) ORDER BY queue_order DESC LIMIT 1)
           """,
         parameters: [
           .text(options.node.rawValue), .int(session), names, .ints(runners.map { Int64(clamping: $0.epoch) }),
           .bool(consented),
         ]),
     ])
-    for row in results[2].rows { arrivals.begin(row.name(0), last: row.int(4)!) }
+    for row in results[2].rows { arrivals.begin(row.name(0), last: row.int(4)!, backlogEnd: row.int(5) ?? 0) }
     return results[2].rows.map { RegisteredRunner($0) }
   }
 

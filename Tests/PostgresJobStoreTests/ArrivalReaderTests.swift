@@ -54,6 +54,20 @@ struct ArrivalReaderTests {
     }
   }
 
+  @Test("do not make a new owner fetch the backlog that it has adopted")
+  func afterAdoption() async throws {
+    try await withOwner(isHeard: true) { _, former, _, adopter in
+      _ = try await former.create(.queued(.sample("adopted")))
+      let told = Told()
+      await adopter.observe { told.note($0) }
+      let runner = RegisteredRunner(name: Self.name, queue: QueueName(trusted: "q"), epoch: 9)
+      #expect(try await adopter.claim([runner], consented: true).count == 1)
+      _ = try await former.createForOwner(.queued(.sample("job")))
+      #expect(await eventually { told.arrived.contains("job") })
+      #expect(told.arrived == ["job"])
+    }
+  }
+
   @Test("are known to the owner before it answers whoever comes later, though nobody has told it")
   func beforeLaterJobs() async throws {
     try await withOwner(isHeard: false) { fixture, owner, told, other in
