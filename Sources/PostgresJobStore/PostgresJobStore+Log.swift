@@ -38,9 +38,14 @@ extension PostgresJobStore {
           ORDER BY seq LIMIT \(limit)
           """, parameters: [name, value] + values),
       // Read after the events, so that it covers whatever retention deleted before they were read.
-      Statement(sql: "SELECT \(pruned)", parameters: [name]),
+      Statement(sql: "SELECT \(pruned), min(seq) FROM hero_log WHERE node = $1", parameters: [name]),
     ])
-    let (end, rows, beforeFirst) = (results[0].first!.int(0)!, Array(results[1].rows), results[2].first!.int(0)!)
+    let (end, rows) = (results[0].first!.int(0)!, Array(results[1].rows))
+    var beforeFirst = results[2].first!.int(0)!
+    // Nodes of older versions prune without recording it. Then the reader's own position is missing from the log.
+    if case .after(let last) = place, last > beforeFirst, let first = results[2].first!.int(1) {
+      beforeFirst = first - 1
+    }
     // A full page resumes after its last row. Any other page has every match up to `end`, so it resumes there, or after
     // its last row if that was logged between the queries.
     let isFull = rows.count == limit

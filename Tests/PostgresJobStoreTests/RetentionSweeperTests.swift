@@ -126,6 +126,11 @@ struct RetentionSweeperTests {
       try log(50, daysAgo: 0)
       let page = try await store.log(of: idle, from: .after(20), limit: 9)
       #expect(page.oldest == nil && page.last == 50)
+      // A node of an older version prunes without recording it.
+      for position in [60, 70] { try log(position, daysAgo: 0) }
+      try PostgresServer.shared.get().sql("DELETE FROM hero_log WHERE seq <= 60", database: Self.database(fixture))
+      #expect(try await store.log(of: idle, from: .after(50), limit: 1).oldest == 69)
+      #expect(try await store.log(of: idle, from: .after(69), limit: 1).oldest == nil)
     }
   }
 
