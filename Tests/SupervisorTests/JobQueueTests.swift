@@ -46,6 +46,18 @@ private final class Consumer: QueueConsumer {
     }
   }
 
+  @Test func `a retry is queued also if its runner was hosted anew while the attempt ran`() async throws {
+    try await withQueue { queue, former in
+      await queue.enqueue(ticket(1))
+      await queue.remove(former.name)
+      let consumer = Consumer()
+      await queue.add(consumer, isOpen: true)
+      await queue.enqueueAgain(ticket(1), of: former)
+      await queue.drop(ticket(1).id)
+      #expect(former.started == [1] && consumer.started == [1])
+    }
+  }
+
   @Test func `a delayed job starts by itself, and closing clears the alarm of the next`() async throws {
     try await withQueue { queue, consumer in
       let now = Timestamp.now.milliseconds

@@ -46,7 +46,10 @@ actor LocalNode {
   func ownStatuses() async -> [RunnerStatus] {
     // Runners that share a queue all report its full length.
     var queued: [QueueName: Int] = [:]
-    for queue in queues.values { queued[queue.name] = await queue.count }
+    for queue in queues.values { queued[queue.name] = await queue.countInMemory }
+    // Ask for the others concurrently, since each may take a second while the store is blocked.
+    let long = queues.values.filter { queued[$0.name] == nil }
+    for (queue, count) in zip(long, await long.concurrentMap { await $0.count }) { queued[queue.name] = count }
     var statuses: [RunnerStatus] = []
     for runner in runners.values { statuses.append(await runner.status(queued: queued[runner.queue.name] ?? 0)) }
     return statuses

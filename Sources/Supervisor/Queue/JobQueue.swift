@@ -66,10 +66,13 @@ public actor JobQueue {
   /// The number of waiting jobs, including those that are only in the store.
   var count: Int {
     get async {
-      guard !backlog.isWhole else { return backlog.count }
+      if let countInMemory { return countInMemory }
       return (try? await store.countWaiting(of: backlog.runners)) ?? backlog.count
     }
   }
+
+  /// The number of waiting jobs; `nil` if the store must be asked for it.
+  var countInMemory: Int? { backlog.isWhole ? backlog.count : nil }
 
   /// Returns when the ready job with the lowest position was created; `nil` if no job is ready to start.
   func waitingSince() async -> Timestamp? {
@@ -102,9 +105,10 @@ public actor JobQueue {
     pump()
   }
 
-  /// Enqueues a job's next attempt once `runner` drops the current one, unless the runner has changed owner.
+  /// Enqueues a job's next attempt once `runner` drops the current one, unless this node no longer hosts a runner
+  /// of that name.
   func enqueueAgain(_ ticket: Backlog.Ticket, of runner: any QueueConsumer) {
-    if runners[runner.name] === runner { backlog.insertAgain(ticket) }
+    if runners[runner.name] != nil { backlog.insertAgain(ticket) }
   }
 
   /// Returns a job that could not start to its original position.
