@@ -1,7 +1,8 @@
 import JobStoreSupport
 import Supervisor
 
-/// Reads pages of one runner's backlog (docs/decisions/0022), at a cost that does not depend on its length.
+/// Reads pages of one runner's backlog (docs/decisions/0022). Only the first page costs more as the backlog grows: it
+/// skips the delayed jobs in an index, and holds all resident jobs.
 struct BacklogPages {
   /// Returns the clauses that select a runner's queued jobs, written so that only the three indexes for paging can serve
   /// them, and no other query uses those (see `Schema.isWaiting`).

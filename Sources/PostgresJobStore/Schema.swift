@@ -182,7 +182,8 @@ enum Schema {
         "CREATE TABLE IF NOT EXISTS hero_log_pruned (node TEXT PRIMARY KEY, seq BIGINT NOT NULL)",
         "INSERT INTO hero_log_pruned SELECT node, min(seq) - 1 FROM hero_log GROUP BY node ON CONFLICT (node) DO NOTHING",
       ], allowsOlderWriters: true),
-    // Serves the pages of a long backlog (`BacklogPages`).
+    // Serves the pages of a long backlog (`BacklogPages`). `'' || runner` and `status - 0` deliberately differ from the
+    // expressions of `isWaiting`, so that each query can use only the indexes meant for it.
     Migration(
       statements: [
         """

@@ -87,7 +87,7 @@ actor WebhookSender {
         continue
       }
       if page.oldest != nil, position > page.last {
-        // Do not send the whole log again, as `oldest` would have it.
+        // Resuming at `oldest` would resend the whole log.
         logger.error("the store has lost events, as after a restore; a webhook goes on at the end of the log")
         position = page.last
       } else if let oldest = page.oldest {

@@ -111,7 +111,7 @@ public protocol JobStore: Sendable {
     of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
   ) async throws(JobStoreError) -> Int
 
-  /// Reads a page of each runner's backlog. A job that changes during the call may be missing, or listed twice.
+  /// Reads a page of each runner's backlog. The caller must disregard jobs that change during the call.
   /// - Parameter limit: the page size per runner, shared among its priorities (`BacklogPage.share`).
   /// - Throws: `unavailable`.
   func backlog(

@@ -125,7 +125,7 @@ actor SharedBacklogs: NodeActor {
   }
 
   /// Reads the waiting jobs of many runners together, so that a failover of thousands of short backlogs needs few
-  /// queries. Stops reading a runner's once it has a queue's page of them; its queue then pages in the rest.
+  /// queries. Stops after about `JobQueue.page` jobs per runner; its queue pages in the rest.
   private func readWaiting(
     of runners: [RunnerName], firstPage: [WaitingJob]
   ) async throws(SupervisorError) -> (jobs: [RunnerName: [WaitingJob]], truncated: Set<RunnerName>) {
