@@ -126,13 +126,15 @@ def shared_jobs(run, size):
 
 def retried_jobs(run, size):
     """Every attempt fails, as when a service that all jobs need is down."""
-    with with_backlog(run, "retried", size, is_shared=True, options="'max_attempts=100'") as node:
+    with with_backlog(run, "retried", size, is_shared=True, options="'max_attempts=100 retry_on=failed'") as node:
         own, count = Stopwatch(node.pid), 1000
         own.start()
         for _ in range(count):
             [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
             node.rpc("work.finish", {"lease": taken["lease"], "error": "down"})
         own.stop()
+        if node.rpc("get_runner_status", ["parked"])["failed"]:
+            raise SystemExit("no figure: a job was not retried")
         return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
 
 
