@@ -13,7 +13,7 @@ import time
 
 from .. import processes
 from ..figures import row
-from ..load import PROGRAMS, Load, Target, in_turn, job, job_run, load_in_turn
+from ..load import PROGRAMS, SLICES, Load, Target, in_turn, job, job_run, load_in_turn
 from ..node import Node, call, free_port, resident_mib, wait_for
 from ..processor_time import Stopwatch
 
@@ -71,11 +71,11 @@ def measure_round(options, figures, nodes, n, stack):
     wait_for(port, limit)
     listing, status = call("list_runners", []), call("job.status", ["known"])
 
-    def add(figure, targets, expected, calls, connections):
+    def add(figure, targets, expected, calls, connections, slices=SLICES):
         # What was never done before takes longer: a tenth comes before what counts.
         load_in_turn(targets, expected, calls // part // 10, connections, f"{figure}-{n}-warm", n, is_coarse=True)
         for name, found in load_in_turn(
-            targets, expected, calls // part, connections, f"{figure}-{n}", n, is_coarse=options.quick
+            targets, expected, calls // part, connections, f"{figure}-{n}", n, is_coarse=options.quick, slices=slices
         ).items():
             figures.add(figure, name, found)
 
@@ -96,7 +96,8 @@ def measure_round(options, figures, nodes, n, stack):
     # An earlier build may not know it.
     secure = Node.standalone(options.builds[0].binary, tls=True, auth={"open_methods": True})
     stack.callback(secure.stop)
-    add(SECURE, {"node": Target(secure.port, listing, [secure.pid], tls=True)}, '"runner-44"]', 50_000, 32)
+    # Each slice reconnects, and the handshakes of ten would cost as much as all the calls.
+    add(SECURE, {"node": Target(secure.port, listing, [secure.pid], tls=True)}, '"runner-44"]', 50_000, 32, slices=1)
     ask(STATUS, 50_000, 32, '"completed"', lambda _: status)
     for figure, calls, connections, executor in (
         (ECHO, 10_000, 64, "echo"),
