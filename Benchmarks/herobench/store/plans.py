@@ -31,6 +31,8 @@ def postgres(store, filters):
             status = "status" if NAMES & set(filter) else "(status + 0)"
             parts, values = lists(filter, "%s", status, is_merged=True)
             values = [value.encode() if re.match("caller-|context-", value) else value for value in values]
+            if "runner" not in filter:
+                parts = [re.sub("(caller_id|context_id)", r"substr(\1, 1, 256)", part) for part in parts]
             selects = [f"(SELECT * FROM hero_jobs WHERE {part} {order})" for part in parts]
             plan = connection.execute(
                 "EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF, SUMMARY OFF) "
