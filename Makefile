@@ -37,7 +37,7 @@ release: deps  ## optimised build
 	swift build -c release --static-swift-stdlib --no-color-diagnostics --product hero-supervisor
 
 lint:  ## the checks that .ci/run fails on
-	swift format lint --strict --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
+	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
 	@scripts/deps black pyflakes3
 	$(BLACK) --check $(PYTHON_SOURCES) || { $(BLACK) --diff $(PYTHON_SOURCES); exit 1; }
 	pyflakes3 $(PYTHON_SOURCES)
