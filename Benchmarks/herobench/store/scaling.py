@@ -86,18 +86,23 @@ def with_backlog(run, name, size, ended=1, is_shared=False, **options):
     return Node.standalone(run.binary, runners, store=store, retention=nodes.RETENTION)
 
 
+def worker_cost(node, count, method, **fields):
+    """Fetches jobs of the runner `parked` one at a time, and ends each lease by calling `method` with `fields`."""
+    own = Stopwatch(node.pid)
+    own.start()
+    for _ in range(count):
+        [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
+        node.rpc(method, {"secret": node.secret, "lease": taken["lease"], **fields})
+    own.stop()
+    return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
+
+
 def ranked_jobs(run, size):
     """Takes the next job and gives it back, so that the backlog keeps its size."""
     with with_backlog(
         run, "ranked", size, options="'priority=' || (i % 201 - 100) || ' limit=2,key-' || (i % 1000)"
     ) as node:
-        own, count = Stopwatch(node.pid), 1000
-        own.start()
-        for _ in range(count):
-            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
-            node.rpc("work.release", {"secret": node.secret, "lease": taken["lease"]})
-        own.stop()
-        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
+        return worker_cost(node, 1000, "work.release")
 
 
 def waiting_jobs(run, size):
@@ -115,27 +120,16 @@ def shared_jobs(run, size):
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
     not_before = f"CASE WHEN i % 3 = 1 THEN {filling.now_ms() + 86_400_000} + i END"
     with with_backlog(run, "shared", size, is_shared=True, options=options, not_before=not_before) as node:
-        own, count = Stopwatch(node.pid), 3000
-        own.start()
-        for _ in range(count):
-            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
-            node.rpc("work.finish", {"lease": taken["lease"], "success": ""})
-        own.stop()
-        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
+        return worker_cost(node, 3000, "work.finish", success="")
 
 
 def retried_jobs(run, size):
     """Every attempt fails, as when a service that all jobs need is down."""
     with with_backlog(run, "retried", size, is_shared=True, options="'max_attempts=100 retry_on=failed'") as node:
-        own, count = Stopwatch(node.pid), 1000
-        own.start()
-        for _ in range(count):
-            [taken] = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked"})
-            node.rpc("work.finish", {"lease": taken["lease"], "error": "down"})
-        own.stop()
+        cost = worker_cost(node, 1000, "work.finish", error="down")
         if node.rpc("get_runner_status", ["parked"])["failed"]:
             raise SystemExit("no figure: a job was not retried")
-        return own.per_call(count, is_coarse=True), node.resident_mib(), node.ready_ms
+        return cost
 
 
 def ended_jobs(run, size):
