@@ -40,13 +40,13 @@ package final class Screen: Sendable {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     if lines.last == "" { lines.removeLast() }
     if lines.count > rows { lines = lines.prefix(rows - 1) + ["… \(lines.count - rows + 1) more"] }
-    let drawn = lines.map {
-      let line = $0.printable().cut(toWidth: columns)
-      // After a full line the cursor stays on its last character, which EL and ED would erase.
-      return (text: isColoured ? Colours.painted(line) : line, isFull: Table.width(line) == columns)
-    }
-    let clearBelow = drawn.last?.isFull != true ? "\u{1B}[J" : drawn.count < rows ? "\r\n\u{1B}[J" : ""
-    return "\u{1B}[H" + drawn.map { $0.isFull ? $0.text : "\($0.text)\u{1B}[K" }.joined(separator: "\r\n") + clearBelow
+    lines = lines.map { $0.printable().cut(toWidth: columns) }
+    // After a full line the cursor stays on its last character, which EL and ED would erase.
+    func isFull(_ line: String) -> Bool { Table.width(line) == columns }
+    let drawn = lines.map { (isColoured ? Colours.painted($0) : $0) + (isFull($0) ? "" : "\u{1B}[K") }
+    let frame = "\u{1B}[H" + drawn.joined(separator: "\r\n")
+    guard let last = lines.last, isFull(last) else { return frame + "\u{1B}[J" }
+    return lines.count < rows ? frame + "\r\n\u{1B}[J" : frame
   }
 }
 
