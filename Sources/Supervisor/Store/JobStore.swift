@@ -100,7 +100,8 @@ public protocol JobStore: Sendable {
   /// - Throws: `unavailable`.
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs]
 
-  /// How many jobs wait for these runners. With very many jobs, the count may be a few seconds stale.
+  /// How many jobs wait for these runners. A store may reuse a large count for up to a minute, and answer with the
+  /// previous count while it cannot get a new one in time.
   /// - Throws: `unavailable`.
   func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int
 
