@@ -290,7 +290,7 @@ extension WorkOutcome {
 
 extension Job {
   /// Decodes a leased job, trusting the node's validation of its names.
-  fileprivate init?(leased json: JSON) {
+  fileprivate convenience init?(leased json: JSON) {
     func text(_ name: String) -> String? { json[name]?.stringValue }
     guard let id = text("id"), let caller = text("caller_id"), let context = text("context_id"),
       let payload = text("payload"), let runner = text("runner"), let executor = text("executor"),

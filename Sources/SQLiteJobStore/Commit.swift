@@ -12,7 +12,7 @@ struct PendingStep: QueuedStep {
     /// Deletes the job and records that it moved to another node, if its status and attempt number still match.
     case move(MovedJob, JobStatus, attempt: Int)
     /// Inserts a job transferred from another node.
-    case admit(IncomingJob)
+    indirect case admit(IncomingJob)
   }
   let id: JobID
   let kind: Kind

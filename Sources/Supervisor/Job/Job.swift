@@ -3,8 +3,8 @@ import ExactText
 /// What a client asks to be run: the API's `Job` schema without its two timestamps, which the node sets.
 ///
 /// Two jobs with equal fields are the same job, so creating one again is harmless; the same id with other fields is
-/// a conflict.
-public struct Job: Hashable, Sendable {
+/// a conflict. A job is immutable, and a class so that the many copies of its record share one allocation.
+public final class Job: Hashable, Sendable {
   /// The maximum number of environment variables of a new job.
   public static let maximumVariables = 1000
 
@@ -45,7 +45,8 @@ public struct Job: Hashable, Sendable {
   }
 
   public static func == (a: Job, b: Job) -> Bool {
-    a.id == b.id && a.runner == b.runner && a.executor == b.executor && a.timeoutSeconds == b.timeoutSeconds
+    if a === b { return true }
+    return a.id == b.id && a.runner == b.runner && a.executor == b.executor && a.timeoutSeconds == b.timeoutSeconds
       && a.callerID.isExactly(b.callerID) && a.contextID.isExactly(b.contextID) && a.payload.isExactly(b.payload)
       && a.environment.count == b.environment.count
       && a.environment.allSatisfy { name, value in b.environment[name]?.isExactly(value) ?? false }

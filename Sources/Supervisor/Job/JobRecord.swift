@@ -113,7 +113,11 @@ public struct JobRecord: Hashable, Sendable {
   /// Present exactly when `status.isFinal`, except in a list that omits it (`JobQuery.parts`).
   public var result: JobResult?
   /// Present while running, once the child exists.
-  public var process: ProcessIdentity?
+  public var process: ProcessIdentity? {
+    get { rareProcess.value }
+    set { rareProcess = Rare(newValue) }
+  }
+  private var rareProcess: Rare<ProcessIdentity>
   /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards.
   ///
   /// To create a job that is already queued, set it to `QueuePosition.first(of: generation)`, where the generation is
@@ -144,7 +148,7 @@ public struct JobRecord: Hashable, Sendable {
     self.startedAt = startedAt
     self.completedAt = completedAt
     self.result = result
-    self.process = process
+    rareProcess = Rare(process)
     self.position = position
     self.notBefore = notBefore
     rareLease = Rare(lease)

@@ -79,40 +79,49 @@ extension Runner {
   private func createAndStart(_ job: Job) async throws(SupervisorError) -> JobRecord? {
     beginWrite()
     defer { endWrite() }
-    let now = Timestamp.now
-    var first = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
-    first.position = QueuePosition.first(of: await queue.generation)
-    var output: JobOutput?
-    // Fast path: an echo job that can run immediately is stored as completed, with no intermediate states.
-    if case .echo? = try check(job), job.options == nil, await queue.isFree(for: name) {
-      output = JobOutput(stdout: Array(job.payload.utf8))
-      first.status = .completed
-      first.attempt = 1
-      first.startedAt = now
-      first.completedAt = now
-      first.result = .success(job.payload)
-    }
+    let first = try firstRecord(of: job)
     if !first.status.isFinal { try await context.refuseExcess(job) }
     let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await mappingFencedError(await context.store.create(first, output: output))
+      try await mappingFencedError(await context.store.create(first, output: nil))
     }
+    let record: JobRecord
     switch creation {
-    case .created(let record) where record.status.isFinal:
-      await context.dependencies.noteCreated(job.id)
-      context.measurements.started(record)
-      noteEnd(of: record, exitStatus: nil, reason: nil)
-      return record
-    case .created(let record):
-      await context.dependencies.noteCreated(job.id)
-      await enqueue(record)
-    case .existed(let present) where present.status.isFinal:
-      return present
-    case .existed(let present):
-      if present.status == .created { try await start(job.id) }
-      // Queued by a call whose response was lost.
-      if present.status == .queued { await enqueue(present) }
+    case .existed(let present): return try await continueExisting(present)
+    case .created(let new): record = new
     }
-    return nil
+    await context.dependencies.noteCreated(job.id)
+    guard record.status.isFinal else {
+      await enqueue(record)
+      return nil
+    }
+    context.measurements.started(record)
+    noteEnd(of: record, exitStatus: nil, reason: nil)
+    return record
+  }
+
+  /// Returns the record with which a submitted job is stored: queued, or already completed if it is an echo job that
+  /// can run immediately.
+  private func firstRecord(of job: Job) throws(SupervisorError) -> JobRecord {
+    let now = Timestamp.now
+    var record = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
+    record.position = QueuePosition.first(of: queue.assumeIsolated { $0.generation })
+    guard case .echo? = try check(job), job.options == nil, queue.assumeIsolated({ $0.isFree(for: name) }) else {
+      return record
+    }
+    record.status = .completed
+    record.attempt = 1
+    record.startedAt = now
+    record.completedAt = now
+    record.result = .success(job.payload)
+    return record
+  }
+
+  /// Continues with a job that an earlier call has stored, whose response may have been lost.
+  /// - Returns: the record if the job has ended already.
+  private func continueExisting(_ present: JobRecord) async throws(SupervisorError) -> JobRecord? {
+    if present.status == .created { try await start(present.job.id) }
+    if present.status == .queued { await enqueue(present) }
+    return present.status.isFinal ? present : nil
   }
 
   /// Ends an unfinished job as `failed` with the error `stopped`; returns when that is on disk.

@@ -55,7 +55,7 @@ extension Job: WireValue {
     writer.add(options?.text)
   }
 
-  public init(from reader: inout WireReader) throws(MalformedWire) {
+  public convenience init(from reader: inout WireReader) throws(MalformedWire) {
     self.init(
       id: try reader.value(), callerID: try reader.value(), contextID: try reader.value(), payload: try reader.value(),
       runner: try reader.value(), executor: try reader.value(), timeoutSeconds: try reader.value(),
