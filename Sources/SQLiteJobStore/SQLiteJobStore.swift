@@ -239,7 +239,7 @@ public actor SQLiteJobStore: JobStore {
   private func scheduleCommit() {
     guard !isCommitting, !isCommitScheduled else { return }
     isCommitScheduled = true
-    loop.execute { self.assumeIsolated { $0.commit() } }
+    loop.executeInNextTurn { self.assumeIsolated { $0.commit() } }
   }
 
   private func commit() {
