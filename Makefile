@@ -32,9 +32,12 @@ deps:  ## install the Debian packages that the build needs, if any is missing
 build: deps  ## debug build
 	swift build
 
+# A section for each function lets the linker drop the unused ones, also of dependencies.
+RELEASE = -c release --static-swift-stdlib --no-color-diagnostics -Xswiftc -Xfrontend -Xswiftc -function-sections
+
 release: deps  ## optimised build
-	swift build -c release --static-swift-stdlib --no-color-diagnostics --product hero-launcher
-	swift build -c release --static-swift-stdlib --no-color-diagnostics --product hero-supervisor
+	swift build $(RELEASE) --product hero-launcher
+	swift build $(RELEASE) --product hero-supervisor
 
 lint:  ## the checks that .ci/run fails on
 	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz

@@ -55,14 +55,14 @@ package enum ProgramArguments {
 }
 
 /// An argument in subcommand position that names no subcommand.
-package struct UnknownCommand {
+struct UnknownCommand {
   private let word: String
   /// The commands before `word`, starting with the program's name.
   private let group: [String]
   private let validCommands: [String]
 
   /// Finds the first unknown subcommand; returns `nil` if the arguments name a valid command or omit it.
-  package init?(_ arguments: [String], of root: any ParsableCommand.Type) {
+  init?(_ arguments: [String], of root: any ParsableCommand.Type) {
     var command = root
     var group: [String] = [root._commandName]
     for argument in arguments {
@@ -82,7 +82,7 @@ package struct UnknownCommand {
   }
 
   /// The usage error, which lists the valid commands and suggests a close match.
-  package var failure: CommandFailure {
+  var failure: CommandFailure {
     let suggestion = didYouMean(word, among: validCommands).map { "\($0) " } ?? ""
     return CommandFailure.usage(
       "\(group.joined(separator: " ")) has no command \(quoted(word))",

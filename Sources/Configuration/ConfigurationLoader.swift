@@ -145,6 +145,8 @@ package struct ConfigurationLoader {
   }
 
   private func applyEnvironment(to tree: inout SettingNode, _ findings: ConfigurationFindings) {
+    // Listing all settings takes a millisecond of each start.
+    guard environment.keys.contains(where: { $0.hasPrefix("HERO_") }) else { return }
     let known = ConfigurationSchema.known.compactMap { setting in
       setting.environmentName.map { (name: $0, path: setting.pattern.split(separator: ".").map(String.init)) }
     }

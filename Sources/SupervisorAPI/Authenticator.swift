@@ -1,5 +1,6 @@
 import COpenSSL
 import ExactText
+import Glibc
 import HTTPServer
 import JSONRPC
 import Logging
@@ -271,7 +272,7 @@ public struct Authenticator: Sendable {
   /// A new random key: 256 bits, in hexadecimal.
   public static func makeSecret() -> String {
     var bytes = [UInt8](repeating: 0, count: 32)
-    precondition(RAND_bytes(&bytes, Int32(bytes.count)) == 1, "OpenSSL could not generate random bytes for a key")
+    precondition(getentropy(&bytes, bytes.count) == 0, "the kernel gave no random bytes for a key")
     return bytes.hexadecimal
   }
 }

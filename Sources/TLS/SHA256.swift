@@ -8,13 +8,8 @@ public enum SHA256 {
   /// Returns the raw 32-byte hash of `bytes`.
   public static func digest(_ bytes: some Collection<UInt8>) -> [UInt8] {
     var digest = [UInt8](repeating: 0, count: digestBytes)
-    func hash(_ bytes: UnsafeRawBufferPointer) -> Bool {
-      EVP_Digest(bytes.baseAddress, bytes.count, &digest, nil, EVP_sha256(), nil) == 1
-    }
-    let isHashed =
-      bytes.withContiguousStorageIfAvailable { hash(UnsafeRawBufferPointer($0)) }
-      ?? Array(bytes).withUnsafeBytes { hash($0) }
-    precondition(isHashed, "SHA-256 failed")
+    func hash(_ bytes: UnsafeRawBufferPointer) { hero_sha256(bytes.baseAddress, bytes.count, &digest) }
+    bytes.withContiguousStorageIfAvailable { hash(UnsafeRawBufferPointer($0)) } ?? Array(bytes).withUnsafeBytes(hash)
     return digest
   }
 }

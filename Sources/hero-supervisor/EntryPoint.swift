@@ -17,10 +17,7 @@ enum EntryPoint {
     }
     do {
       try ProgramArguments.check()
-      if let unknown = UnknownCommand(Array(CommandLine.arguments.dropFirst()), of: HeroSupervisor.self) {
-        throw unknown.failure
-      }
-      var command = try await HeroSupervisor.asyncParseAsRoot()
+      var command = try await HeroSupervisor.command(from: Array(CommandLine.arguments.dropFirst()))
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {
