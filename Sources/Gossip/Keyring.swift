@@ -1,4 +1,5 @@
 import COpenSSL
+import Glibc
 
 // Packets are sealed with AES-256-GCM (NIST SP 800-38D), so that only members of the cluster can write or read them.
 // The cluster's name is authenticated with them, so that two clusters with one key do not mix.
@@ -20,6 +21,10 @@ public struct Keyring: Sendable {
   private static let format: UInt8 = 0x69
   private static let nonceBytes = 12
   private static let tagBytes = 16
+
+  /// Looked up once, since OpenSSL would otherwise search its providers for each packet.
+  // Safe to share: a fetched cipher is immutable (crypto(7)).
+  nonisolated(unsafe) private static let cipher = EVP_CIPHER_fetch(nil, "AES-256-GCM", nil)
 
   let keys: [[UInt8]]
   /// The cluster's name in UTF-8.
@@ -57,12 +62,12 @@ public struct Keyring: Sendable {
     // With random 96-bit nonces a key may seal 2³² packets (SP 800-38D, §8.3). All members share the key, so the limit
     // applies to their sum: over a year if the whole cluster sends 100 packets a second.
     var nonce = [UInt8](repeating: 0, count: Self.nonceBytes)
-    precondition(RAND_bytes(&nonce, Int32(Self.nonceBytes)) == 1, "no random numbers")
+    precondition(getentropy(&nonce, Self.nonceBytes) == 0, "no random numbers")
     var sealed = [UInt8](repeating: 0, count: packet.count)
     var tag = [UInt8](repeating: 0, count: Self.tagBytes)
     let isSealed = Self.withContext { context in
       var count: Int32 = 0
-      return EVP_EncryptInit_ex(context, EVP_aes_256_gcm(), nil, packetKeys[0], nonce) == 1
+      return EVP_EncryptInit_ex(context, Self.cipher, nil, packetKeys[0], nonce) == 1
         && EVP_EncryptUpdate(context, nil, &count, cluster, Int32(cluster.count)) == 1
         && EVP_EncryptUpdate(context, &sealed, &count, packet, Int32(packet.count)) == 1
         && EVP_EncryptFinal_ex(context, nil, &count) == 1
@@ -84,7 +89,7 @@ public struct Keyring: Sendable {
       var packet = [UInt8](repeating: 0, count: sealed.count)
       let isOpen = Self.withContext { context in
         var count: Int32 = 0
-        return EVP_DecryptInit_ex(context, EVP_aes_256_gcm(), nil, key, nonce) == 1
+        return EVP_DecryptInit_ex(context, Self.cipher, nil, key, nonce) == 1
           && EVP_DecryptUpdate(context, nil, &count, cluster, Int32(cluster.count)) == 1
           && EVP_DecryptUpdate(context, &packet, &count, sealed, Int32(sealed.count)) == 1
           && EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_GCM_SET_TAG, Int32(tag.count), &tag) == 1
