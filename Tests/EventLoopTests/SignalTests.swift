@@ -127,6 +127,22 @@ struct SignalTests {
     }
   }
 
+  @Test("a paused source leaves the signal to its default action, and takes it again when it resumes")
+  func pausing() async throws {
+    try await withLoop { loop in
+      var delivered = 0
+      let source = try SignalSource(SIGWINCH, on: loop) { delivered += 1 }
+      source.pause()
+      #expect(disposition(of: SIGWINCH) == .byDefault)
+      source.resume()
+      #expect(kill(getpid(), SIGWINCH) == 0)
+      #expect(await eventually { delivered == 1 })
+      source.close()
+      source.resume()
+      #expect(disposition(of: SIGWINCH) == .byDefault)
+    }
+  }
+
   private enum Disposition {
     case byDefault
     case ignored

@@ -53,8 +53,16 @@ public enum GuardProcess {
         }
         line.removeAll(keepingCapacity: true)
       }
+      if count < chunk.count { pauseReading(until: killDeadline) }
     }
     Orphans.kill(instance: instance, launchers: launchers)
+  }
+
+  /// Lets reports gather for a moment, so that the guard is not woken twice for every job. Returns at once when the
+  /// node ends, since poll(2) always reports a hang-up.
+  private static func pauseReading(until deadline: Int64?) {
+    var input = pollfd(fd: STDIN_FILENO, events: 0, revents: 0)
+    poll(&input, 1, Int32(min(20, deadline.map { max(0, $0 - nowMilliseconds) } ?? .max)))
   }
 
   /// Milliseconds since boot, with the time that the machine slept (CLOCK_BOOTTIME, clock_gettime(2)).

@@ -142,6 +142,8 @@ public actor ProcessGuard {
   private func scheduleSweep() {
     guard !isSweepDue, !isClosed else { return }
     isSweepDue = true
+    // The scan covers every child that exits until then, so their signals need not wake the node.
+    childSignals?.pause()
     let before = sweep
     sweep = Task(executorPreference: loop) { await self.killOrphans(after: .milliseconds(100), before) }
   }
@@ -150,6 +152,7 @@ public actor ProcessGuard {
     let isDue = (try? await loop.sleep(for: time)) != nil
     await before?.value
     isSweepDue = false
+    childSignals?.resume()
     if isDue { await killOrphans() }
   }
 
