@@ -238,6 +238,25 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     setIdling(true)
   }
 
+  /// Runs `body` after the loop has next polled for I/O. Call it on the loop.
+  public func executeAfterPoll(_ body: @escaping @Sendable () -> Void) {
+    // libuv runs timers, then deferred work, then polls. Only work that is deferred twice surely follows a poll.
+    executeInNextTurn { self.executeInNextTurn(body) }
+  }
+
+  /// Suspends until the loop has polled for I/O, so that long work lets clients be served. Any task may call this.
+  public func yieldToIO() async {
+    await withCheckedContinuation { continuation in runOrExecute { self.executeAfterPoll { continuation.resume() } } }
+  }
+
+  /// Whether other work waits to run before the loop polls again. Call it on the loop.
+  public var hasReadyWork: Bool { !ready.isEmpty }
+
+  /// Suspends until the work that is ready now has run. Any task may call this.
+  public func yieldToReadyWork() async {
+    await withCheckedContinuation { continuation in execute { continuation.resume() } }
+  }
+
   public func checkIsolated() { preconditionCurrent() }
   public func isIsolatingCurrentContext() -> Bool? { isCurrent }
 

@@ -134,6 +134,9 @@ actor HTTPConnection: ServedConnection {
     defer { _ = writer.share.hold(0) }
     while let entry = await next() {
       var (response, framing) = await answer(entry)
+      // When one commit ends many calls, build all their responses before writing any. Writes in a row wake the clients
+      // less often, and the kernel's code does not evict the handlers' from the caches.
+      if setup.loop.hasReadyWork, !reader.hasWork { await setup.loop.yieldToReadyWork() }
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
       writer.append(response, framing)

@@ -50,6 +50,37 @@ struct SleepTests {
     }
   }
 
+  @Test("input that has arrived is read during one yield to I/O, also from within a read callback")
+  func yieldToIO() async throws {
+    try await withLoop { loop in
+      let (ours, theirs) = try PipeStream.make(ourEnd: 0, on: loop)
+      defer { close(theirs) }
+      defer { ours.close() }
+      let firstRead = Promise<Void>(on: loop)
+      var reads = 0
+      ours.startReading { _ in
+        reads += 1
+        if reads == 1 { firstRead.resolve(()) }
+      }
+      #expect(write(theirs, "x", 1) == 1)
+      await firstRead.value()
+      #expect(write(theirs, "y", 1) == 1)
+      await loop.yieldToIO()
+      #expect(reads == 2)
+    }
+  }
+
+  @Test("a yield to ready work returns after that work")
+  func yieldToReadyWork() async throws {
+    try await withLoop { loop in
+      let hasRun = Shared(false)
+      loop.execute { hasRun.value = true }
+      #expect(loop.hasReadyWork && !hasRun.value)
+      await loop.yieldToReadyWork()
+      #expect(hasRun.value)
+    }
+  }
+
   @Test("the shorter sleep ends first, whichever began first")
   func order() async throws {
     try await withLoop { loop in
