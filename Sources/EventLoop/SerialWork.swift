@@ -12,6 +12,8 @@ public final class SerialWork: @unchecked Sendable {
   private let loop: EventLoop
   private var waiting: [Item] = []
   private var isRunning = false
+  /// The number of items that wait or run. Read it on the loop.
+  public private(set) var count = 0
   /// The batch size limit. No item completes until its whole batch has run.
   private static let maxBatchSize = 16
 
@@ -36,6 +38,7 @@ public final class SerialWork: @unchecked Sendable {
 
   private func add(_ item: @escaping Item) {
     waiting.append(item)
+    count += 1
     if !isRunning { submitBatch() }
   }
 
@@ -47,6 +50,7 @@ public final class SerialWork: @unchecked Sendable {
     loop.submit {
       let completions = batch.map { $0() }
       return {
+        self.count -= completions.count
         for complete in completions { complete() }
         self.submitBatch()
       }

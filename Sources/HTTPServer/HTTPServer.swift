@@ -16,6 +16,8 @@ public actor HTTPServer {
   private static let warningInterval: UInt64 = 10_000
   /// How long a sweep, the periodic check of all connections' timeouts, may occupy the loop at a time.
   private static let sweepSlice = Duration.microseconds(500)
+  /// How many steps of TLS handshakes may wait for their thread before the server stops accepting.
+  private static let maxWaitingHandshakes = 16
 
   private let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -28,6 +30,8 @@ public actor HTTPServer {
   /// The context for new TLS connections.
   private var tls: TLSContext?
   private let handshakes: TLSHandshakes
+  /// Computes the handshakes on one thread of the pool, which leaves the others to the store.
+  let handshakeWork: SerialWork
   private var connections: [ObjectIdentifier: any ServedConnection] = [:]
   /// Connections that stay open only to receive an error response.
   private var rejections: [ObjectIdentifier: HTTPConnection] = [:]
@@ -58,7 +62,8 @@ public actor HTTPServer {
     self.loop = loop
     self.configuration = configuration
     timeouts = TimeoutsInMilliseconds(configuration)
-    handshakes = TLSHandshakes(loop: loop, configuration: configuration)
+    handshakeWork = SerialWork(on: loop)
+    handshakes = TLSHandshakes(loop: loop, work: handshakeWork, configuration: configuration)
     awaitingLastClose = Waiters(on: loop)
     let (limit, unauthenticated) = (configuration.maxBufferedBytes, configuration.maxUnauthenticatedBytes)
     requestBudget = SharedBudget(limit: limit, unauthenticatedLimit: unauthenticated)
@@ -174,6 +179,7 @@ public actor HTTPServer {
       handshakes.countOverload()
       return stream.reset()
     }
+    if handshakeWork.count >= Self.maxWaitingHandshakes { acceptAfterHandshakes() }
     let peer = stream.peerAddress
     handshakes.begin(stream, tls) { [self] stream in
       guard let peer else { return stream.close() }
@@ -181,6 +187,17 @@ public actor HTTPServer {
     } failed: { [logger] error in
       logger.debug(
         "TLS handshake failed", metadata: ["peer": "\(peer?.description ?? "gone")", "reason": "\(error)"])
+    }
+  }
+
+  /// Leaves new TCP clients in the listen backlog until the handshakes that wait now are computed. If they were
+  /// accepted faster than that, a burst of them would evict each other from the handshake budget.
+  private func acceptAfterHandshakes() {
+    let listeners = listeners.filter { $0 is TCPListener }
+    for listener in listeners { listener.pause() }
+    Task(executorPreference: loop) { [handshakeWork] in
+      await handshakeWork.run {}
+      for listener in listeners { listener.resume() }
     }
   }
 
@@ -242,10 +259,7 @@ public actor HTTPServer {
     guard !isSweeping else { return }
     isSweeping = true
     let now = loop.nowMilliseconds
-    // libuv runs timers, then deferred work, then polls. Only work that is deferred twice follows the poll.
-    loop.executeInNextTurn { [self] in
-      loop.executeInNextTurn { self.assumeIsolated { $0.sweep($0.connectionIDs[...], now: now) } }
-    }
+    loop.executeAfterPoll { self.assumeIsolated { $0.sweep($0.connectionIDs[...], now: now) } }
   }
 
   private var connectionIDs: [ObjectIdentifier] { Array(connections.keys) + rejections.keys }

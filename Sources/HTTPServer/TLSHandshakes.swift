@@ -3,8 +3,7 @@ import TLS
 
 /// Manages a server's connections from accept(2) until their TLS handshake completes, fails or times out.
 ///
-/// A handshake needs no task, and the rest of the server sees a connection only after it succeeds. Make all calls on
-/// the loop.
+/// The rest of the server sees a connection only after its handshake succeeds. Make all calls on the loop.
 final class TLSHandshakes {
   private struct Entry {
     let tcp: TCPStream
@@ -27,6 +26,7 @@ final class TLSHandshakes {
   /// A lower bound on the keys of `entries`.
   private var firstNumber: UInt64 = 1
   private let budget: SharedBudget
+  private let work: SerialWork
   /// Runs while there are entries.
   private var sweeper: Timer?
   private(set) var counters = TLSHandshakeStatistics()
@@ -34,8 +34,10 @@ final class TLSHandshakes {
   /// How much input to read and drop from a peer after its handshake fails.
   private let maxDiscardedBytes: Int
 
-  init(loop: EventLoop, configuration: HTTPServerConfiguration) {
+  /// - Parameter work: computes the handshakes off the loop.
+  init(loop: EventLoop, work: SerialWork, configuration: HTTPServerConfiguration) {
     self.loop = loop
+    self.work = work
     timeouts = TimeoutsInMilliseconds(configuration)
     maxDiscardedBytes = configuration.maxDiscardedBytes
     budget = SharedBudget(limit: configuration.maxHandshakeBytes, unauthenticatedLimit: configuration.maxHandshakeBytes)
@@ -62,7 +64,7 @@ final class TLSHandshakes {
     entries[id] = Entry(
       tcp: tcp, stream: stream, failed: failed, share: share, deadline: loop.nowMilliseconds + timeouts.header)
     startSweeping()
-    stream.handshake { [unowned self, unowned stream] error in
+    stream.handshake(on: work) { [unowned self, unowned stream] error in
       guard let error else {
         entries[id] = nil
         counters.completed += 1

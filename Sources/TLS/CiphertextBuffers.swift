@@ -29,7 +29,7 @@ final class CiphertextBuffers {
 
   /// Lets OpenSSL read bytes during `body`, and keeps those that it leaves.
   func lend(_ bytes: UnsafeRawBufferPointer, during body: () -> Void) {
-    if isEmpty { lent = bytes } else { kept += bytes }
+    if isEmpty { lent = bytes } else { keep(bytes) }
     body()
     if !lent.isEmpty {
       kept = Array(lent)
@@ -37,6 +37,9 @@ final class CiphertextBuffers {
       lent = UnsafeRawBufferPointer(start: nil, count: 0)
     }
   }
+
+  /// Copies input for OpenSSL to read later.
+  func keep(_ bytes: UnsafeRawBufferPointer) { kept += bytes }
 
   /// Passes the pending output to `write`.
   /// - Returns: the number of bytes passed.

@@ -7,7 +7,8 @@ import EventLoop
 /// Memory is bounded in the same way: while reading is paused it keeps at most one read's worth of input, and output
 /// waits in the TCP write queue (`drained`).
 public final class TLSStream: DuplexStream, @unchecked Sendable {
-  // @unchecked: accessed on the loop's thread only; the TCP stream's entry points check that.
+  // @unchecked: accessed on the loop's thread only; the TCP stream's entry points check that. The exception is
+  // `handshakeStep`, during which the loop leaves `ssl`, `ciphertext` and `verification` alone.
 
   private let tcp: TCPStream
   /// Retained because OpenSSL's callbacks use it.
@@ -18,6 +19,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   /// Gets the outcome of the handshake; `nil` before and after it.
   private var onHandshake: ((TLSError?) -> Void)?
+  /// Where the handshake is computed; `nil` for the loop.
+  private var handshakeWork: SerialWork?
   private var handler: ((ByteStream.ReadEvent) -> Void)?
   private var isReading = false
   /// The handshake is done, and nothing has failed.
@@ -91,30 +94,53 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   // MARK: Handshake
 
   /// Begins the handshake. Nothing is delivered before it is done, and nothing may be written.
-  /// - Parameter done: receives `nil` on success, or the error; called once, unless the stream is deallocated. After an
-  ///   error the caller must close the TCP connection.
-  public func handshake(_ done: @escaping (TLSError?) -> Void) {
+  /// - Parameters:
+  ///   - work: computes the replies to the peer's messages off the loop, since each can take milliseconds.
+  ///   - done: receives `nil` on success, or the error; called once, unless the stream is deallocated. After an error
+  ///     the caller must close the TCP connection.
+  public func handshake(on work: SerialWork? = nil, _ done: @escaping (TLSError?) -> Void) {
     precondition(onHandshake == nil && !isOpen, "the handshake was already started")
     onHandshake = done
+    handshakeWork = work
     tcp.startReading { [self] in received($0) }
     // A server waits for the client's first bytes, because OpenSSL allocates about 40 KiB on the first step.
-    if !context.isServer { advanceHandshake() }
+    if !context.isServer { proceed(after: handshakeStep()) }
   }
 
-  private func advanceHandshake() {
+  private func advanceHandshake(with bytes: UnsafeRawBufferPointer) {
+    guard let handshakeWork else { return ciphertext.lend(bytes) { proceed(after: handshakeStep()) } }
+    ciphertext.keep(bytes)
+    tcp.stopReading()
+    Task(executorPreference: tcp.loop) { [self] in
+      let step = await handshakeWork.run { self.handshakeStep() }
+      guard !isClosed else { return }
+      tcp.startReading { [self] in received($0) }
+      proceed(after: step)
+    }
+  }
+
+  /// Lets OpenSSL process the input so far. May run on any thread.
+  /// - Returns: whether the handshake is complete.
+  private func handshakeStep() -> Result<Bool, TLSError> {
     OpenSSLErrors.clear()
     let result = SSL_do_handshake(ssl)
+    if result == 1 || SSL_get_error(ssl, result) == SSL_ERROR_WANT_READ { return .success(result == 1) }
+    return .failure(TLSError(.take(), verification))
+  }
+
+  private func proceed(after step: Result<Bool, TLSError>) {
     flush()
-    guard result != 1 else {
+    switch step {
+    case .failure(let error): fail(error)
+    case .success(false): break
+    case .success(true):
       isOpen = true
       tcp.stopReading()
       let wasReadRequested = isReading
       endHandshake(nil)
       // Honor a `startReading` call made during the handshake.
       if wasReadRequested { tcp.loop.execute { self.resumeReading() } }
-      return
     }
-    if SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ { fail(TLSError(.take(), verification)) }
   }
 
   private func endHandshake(_ error: TLSError?) {
@@ -136,7 +162,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   private func received(_ event: ByteStream.ReadEvent) {
     switch event {
-    case .bytes(let bytes): ciphertext.lend(bytes) { if onHandshake != nil { advanceHandshake() } else { decrypt() } }
+    case .bytes(let bytes) where onHandshake != nil: advanceHandshake(with: bytes)
+    case .bytes(let bytes): ciphertext.lend(bytes) { decrypt() }
     case .end: if !peerEnded { fail(.truncated) }
     case .failed(let error): fail(.transport(error))
     }
