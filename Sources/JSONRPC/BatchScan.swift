@@ -1,12 +1,16 @@
 /// Counts the calls and values in a body without parsing it.
-struct BatchScan {
+public struct BatchScan: Sendable {
+  /// Scanning more bytes than this can take a millisecond, and is worth another thread.
+  public static let offloadThreshold = 1 << 20
+
   /// The number of top-level array elements, counted by their commas; `nil` if the text is not an array. Exact for
   /// valid JSON, otherwise an estimate of what a parser would start to build.
   let calls: Int?
   /// The number of values, at any depth, that a parser would build; 0 for a small non-array text, which is not scanned.
   let values: Int
 
-  init(_ text: [UInt8]) {
+  /// Scans a body, in time linear in its size.
+  public init(_ text: [UInt8]) {
     (calls, values) = text.withUnsafeBytes(Self.count)
   }
 

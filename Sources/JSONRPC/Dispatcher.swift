@@ -43,15 +43,16 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// - Parameters:
   ///   - capacity: the memory budget. Response bytes stay reserved until the caller releases them; temporary
   ///     reservations are released here.
-  ///   - offload: parses a large body on another thread, so requests that are dispatched later may run before it. With
-  ///     `nil`, every body is parsed in the caller's task.
+  ///   - scan: the body's scan, if the caller has made it on another thread.
+  ///   - offload: parses and frees a large body on another thread, so requests that are dispatched later may run before
+  ///     it. With `nil`, every body is parsed in the caller's task.
   /// - Returns: `nil` if the body contained only notifications.
   public func dispatch(
     _ body: [UInt8], context: Context, capacity: any AnswerCapacity = UnboundedCapacity(),
-    offload: ParsedBody.Offload? = nil
+    scan: BatchScan? = nil, offload: ParsedBody.Offload? = nil
   ) async -> Answer? {
     // Check the limits before building the tree: an empty object takes three bytes as text and a hundred once parsed.
-    let scan = BatchScan(body)
+    let scan = scan ?? BatchScan(body)
     if let count = scan.calls, count > maximumBatch {
       return Answer(refusal(.batchTooBig(limit: maximumBatch, count: count)))
     }
@@ -61,7 +62,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       body.count > Cost.uncountedBytes && scan.values <= limit ? body.count + scan.values * Cost.perValue : 0
     guard treeBytes == 0 || capacity.take(treeBytes) else { return Answer(refusal(.budgetExhausted)) }
     defer { if treeBytes > 0 { capacity.giveBack(treeBytes) } }
-    let parsed: ParsedBody
+    var parsed: ParsedBody
     do throws(JSONParseError) {
       if let offload, body.count > ParsedBody.offloadThreshold {
         parsed = try await offload { ParsedBody.parse(body, maximumValues: limit) }.get()
@@ -71,11 +72,15 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     } catch {
       return Answer(refusal(.parseError(error)))
     }
-    guard case .array(let requests) = parsed.value else {
-      return await answer(to: parsed.value, parsed.ids?[0], context, capacity)
+    let response: Answer?
+    switch parsed.value {
+    case .array(let requests) where requests.isEmpty: response = Answer(refusal(.invalidRequest("the batch is empty")))
+    case .array(let requests):
+      response = await answer(toBatch: requests, parsed.ids, context, capacity).map { Answer($0) }
+    case let request: response = await answer(to: request, parsed.ids?[0], context, capacity)
     }
-    if requests.isEmpty { return Answer(refusal(.invalidRequest("the batch is empty"))) }
-    return await answer(toBatch: requests, parsed.ids, context, capacity).map { Answer($0) }
+    if let offload, scan.values > ParsedBody.manyValues { await parsed.free(by: offload) }
+    return response
   }
 
   /// Serializes an error response with a null id, for a body that was rejected as a whole.

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The body of a request or a batch as a JSON value.
 public struct ParsedBody: Sendable {
   /// Runs `parse` on another thread and returns its result.
@@ -8,8 +10,10 @@ public struct ParsedBody: Sendable {
 
   /// Bodies larger than this many bytes take a millisecond or more to parse, and are worth offloading.
   public static let offloadThreshold = 256 << 10
+  /// More values than this take a millisecond or more to free.
+  static let manyValues = 20_000
 
-  let value: JSON
+  private(set) var value: JSON
   /// The numeric request ids exactly as the client wrote them; `nil` if the ids in `value` can be echoed unchanged.
   let ids: WrittenIDs?
 
@@ -24,6 +28,15 @@ public struct ParsedBody: Sendable {
         if ids.isEmpty { throw error }
         return ParsedBody(value: try JSON.parse(ids.textWithZeroIDs, maximumValues: maximumValues), ids: ids)
       }
+    }
+  }
+
+  /// Frees the values on another thread, and leaves `value` null.
+  mutating func free(by offload: Offload) async {
+    let tree = Mutex(exchange(&value, with: .null))
+    _ = await offload { [empty = self] in
+      tree.withLock { $0 = .null }
+      return .success(empty)
     }
   }
 

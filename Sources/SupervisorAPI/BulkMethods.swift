@@ -17,6 +17,7 @@ extension SupervisorAPI {
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
         var answers = [JSON](repeating: .null, count: elements.count)
         var jobs: [Job] = []
+        jobs.reserveCapacity(elements.count)
         var indices: [Int] = []
         for (index, element) in elements.enumerated() {
           await registry.yieldBetweenBatches(at: index)

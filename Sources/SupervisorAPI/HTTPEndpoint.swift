@@ -7,7 +7,8 @@ import Supervisor
 /// Routes a node's HTTP requests: JSON-RPC by POST; probes, metrics, the OpenRPC document and the dashboard by GET.
 public struct HTTPEndpoint: Sendable {
   private let dispatcher: Dispatcher<APICall>
-  /// Parses large bodies off the loop, one at a time, so that the other pool threads stay free for the store.
+  /// Scans and parses large bodies off the loop, one at a time, so that the other pool threads stay free for the store.
+  private let parsing: SerialWork
   private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
   private let metrics: Metrics
@@ -34,8 +35,8 @@ public struct HTTPEndpoint: Sendable {
     notice: @escaping @Sendable () async -> String? = { nil }
   ) {
     self.dispatcher = dispatcher
-    let parsing = SerialWork(on: loop)
-    offload = { await parsing.run($0) }
+    parsing = SerialWork(on: loop)
+    offload = { [parsing] in await parsing.run($0) }
     self.authenticator = authenticator
     self.metrics = metrics
     self.audit = audit
@@ -117,7 +118,9 @@ public struct HTTPEndpoint: Sendable {
     }
     let call = APICall(request)
     let capacity: any AnswerCapacity = request.capacity ?? UnboundedCapacity()
-    let answer = await dispatcher.dispatch(request.body, context: call, capacity: capacity, offload: offload)
+    let body = request.body
+    let scan = body.count > BatchScan.offloadThreshold ? await parsing.run { BatchScan(body) } : nil
+    let answer = await dispatcher.dispatch(body, context: call, capacity: capacity, scan: scan, offload: offload)
     if !call.wrongKeys.isEmpty { await authenticator.delayResponse(call) }
     guard let answer else { return .empty(200) }
     var response = HTTPResponse.json(answer.bytes)

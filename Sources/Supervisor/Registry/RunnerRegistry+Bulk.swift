@@ -5,8 +5,8 @@ import EventLoop
 
 extension RunnerRegistry {
   /// The limits of one batch: the number of jobs and their payload bytes. The runners' owner handles a batch without
-  /// yielding its event loop, at about 10 µs a job.
-  private static var batchJobs: Int { 250 }
+  /// yielding its event loop, at about 20 µs a job.
+  private static var batchJobs: Int { 125 }
   private static var batchBytes: Int { 4 << 20 }
   /// An estimate of a job's encoded size without its payload.
   private static var overheadBytesPerJob: Int { 500 }
@@ -26,7 +26,7 @@ extension RunnerRegistry {
   /// clients.
   /// - Parameter index: the position of the element that the caller is about to handle.
   public nonisolated func yieldBetweenBatches(at index: Int) async {
-    if index > 0, index.isMultiple(of: Self.batchJobs) { try? await context.loop.sleep(for: .zero) }
+    if index > 0, index.isMultiple(of: Self.batchJobs) { await context.loop.yieldToIO() }
   }
 
   private func carryOut(_ operation: BulkOperation, with jobs: [Job]) async -> [SupervisorError?] {
@@ -36,6 +36,7 @@ extension RunnerRegistry {
     var rest: [Int] = []
     let blocked = operation == .start ? [] : await blockedByCycle(jobs)
     for (index, job) in jobs.enumerated() {
+      await yieldBetweenBatches(at: index)
       if blocked.contains(job.id) {
         errors[index] = Self.cycleError
       } else if let owner = try? router.owner(of: job.runner), view.isPresent(owner.member),
@@ -126,6 +127,8 @@ extension RunnerRegistry {
         return bytes < Self.batchBytes
       }
       rest = rest.dropFirst(part.count)
+      // Serve other clients between the end of one batch and the start of the next.
+      if !answers.isEmpty { await context.loop.yieldToIO() }
       let sent = part.map { jobs[$0] }
       do throws(SupervisorError) {
         let errors = try await router.ask(owner, "\(sent.count) jobs") {

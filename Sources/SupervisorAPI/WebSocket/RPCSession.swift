@@ -99,8 +99,10 @@ actor RPCSession {
     let opener = Subscriptions.Opener(subscriptions, message: lastMessageNumber)
     let call = APICall(opening, bearer: bearer, capacity: message.capacity, subscriptions: opener)
     if await authenticate(message, call, parsed: parsed) {
-      let answer = await service.dispatcher.dispatch(message.bytes, context: call, capacity: message.capacity) {
-        [parsing = service.parsing] parse in
+      let (bytes, parsing) = (message.bytes, service.parsing)
+      let scan = bytes.count > BatchScan.offloadThreshold ? await parsing.run { BatchScan(bytes) } : nil
+      let answer = await service.dispatcher.dispatch(bytes, context: call, capacity: message.capacity, scan: scan) {
+        parse in
         let body = await parsing.run(parse)
         parsed?.resolve(())
         return body
