@@ -9,6 +9,7 @@ import re
 import resource
 import statistics
 import subprocess
+import tempfile
 import time
 
 from .. import processes
@@ -25,7 +26,7 @@ SECURE = "list_runners by TLS, 32 connections"
 ECHO, ECHO_ALONE = "job.run echo, 64 connections", "job.run echo, 1 connection"
 TRUE, TRUE_ALONE = "job.run /bin/true, 64 connections", "job.run /bin/true, 1 connection"
 BACKLOG = f"/bin/true from a filled queue, {IN_FLIGHT} at a time"
-BARE, LAUNCHED = "posix_spawn (C)", "launcher (C)"
+BARE, LAUNCHED, HOUSED = "posix_spawn (C)", "launcher (C)", "launcher and workspace (C)"
 START = "start with a new data directory"
 
 
@@ -108,7 +109,10 @@ def measure_round(options, figures, nodes, n, stack):
         ask(figure, calls, connections, '"result":', lambda node: job_run(node.secret, executor), are_jobs=True)
     binary = options.builds[0].binary
     figures.add(BACKLOG, BARE, spawned(3000 // part))
-    figures.add(BACKLOG, LAUNCHED, spawned(3000 // part, launcher_of(binary), nodes["node"].control_groups()))
+    means = launcher_of(binary), nodes["node"].control_groups()
+    figures.add(BACKLOG, LAUNCHED, spawned(3000 // part, *means))
+    with tempfile.TemporaryDirectory() as workspaces:
+        figures.add(BACKLOG, HOUSED, spawned(3000 // part, *means, WORKSPACES=workspaces))
     for build in in_turn(options.builds, n):
         figures.add(BACKLOG, build.name, ran_backlog(build.binary, 4000 // part, options.quick))
 
@@ -117,7 +121,7 @@ def launcher_of(binary):
     return os.path.join(os.path.dirname(os.path.realpath(binary)), "hero-launcher")
 
 
-def spawned(total, *means):
+def spawned(total, *means, **variables):
     """What a C program takes to run /bin/true, by itself or by the same means as a node: the launcher, and the directory of
     control groups if the node makes any. It has ended, so that its whole processor time is known."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -125,6 +129,7 @@ def spawned(total, *means):
         [os.path.join(PROGRAMS, "spawn_limit"), str(total), str(IN_FLIGHT), *filter(None, means)],
         capture_output=True,
         text=True,
+        env=os.environ | variables,
     )
     if run.returncode:
         raise SystemExit(f"spawn_limit: {run.stderr}")
@@ -177,6 +182,7 @@ def show_ratios(figures):
     ratio("job.status / ceiling: calls/s", STATUS, CEILING, "0.45", "rate")
     ratio("job.run echo / list_runners: calls/s", ECHO, LISTING, "0.167", "rate", "node")
     ratio("/bin/true from a filled queue / launcher (C): jobs/s", BACKLOG, BACKLOG, "0.85", "rate", LAUNCHED)
+    ratio(f"/bin/true from a filled queue / {HOUSED}: jobs/s", BACKLOG, BACKLOG, "-", "rate", HOUSED)
     ratio("/bin/true from a filled queue / posix_spawn (C): jobs/s", BACKLOG, BACKLOG, "0.5", "rate", BARE)
     ratio("list_runners / ceiling: processor time", LISTING, CEILING, "2.0", "cpu")
     ratio("list_runners by TLS / list_runners: processor time", SECURE, LISTING, "-", "cpu", "node")
@@ -184,6 +190,9 @@ def show_ratios(figures):
     ratio("job.run echo / ceiling: processor time", ECHO, CEILING, "9", "cpu")
     ratio("/bin/true from a filled queue / launcher (C): processor time", BACKLOG, BACKLOG, "-", "cpu", LAUNCHED)
     ratio("/bin/true from a filled queue / posix_spawn (C): processor time", BACKLOG, BACKLOG, "-", "cpu", BARE)
+    for who, aim in (("node", "150"), (HOUSED, "-")):
+        added = [a - b for a, b in zip(figures.of(BACKLOG, who, "cpu"), figures.of(BACKLOG, LAUNCHED, "cpu"))]
+        row(f"/bin/true from a filled queue: what {who} adds to {LAUNCHED}", added, aim, " us")
 
 
 def show_restarts(build, rounds):
