@@ -4,7 +4,7 @@ import Supervisor
 /// Reads pages of one runner's backlog (docs/decisions/0022). Only the first page costs more as the backlog grows: it
 /// skips the delayed jobs in an index, and holds all resident jobs.
 struct BacklogPages {
-  /// Returns the clauses that select a runner's queued jobs, written so that only the three indexes for paging can serve
+  /// Returns the clauses that select a runner's queued jobs, written so that only the indexes for paging can serve
   /// them, and no other query uses those (see `Schema.isWaiting`).
   private static func waiting(for runner: String = "$1") -> String {
     "FROM hero_jobs AS j WHERE ('' || runner) = \(runner) AND (status - 0) = 1"
@@ -26,13 +26,21 @@ struct BacklogPages {
     case .first(let now):
       let future = now + .milliseconds(1)
       try await addDelayed(from: future, limit: limit, to: &page)
-      let found = try await pool.read([priorities, residents], within: SessionSettings.readTimeout)
+      let found = try await pool.read(
+        [priorities, residents, firstDeadline(after: .min)], within: SessionSettings.readTimeout)
       let positions = Dictionary(uniqueKeysWithValues: found[0].rows.map { (Int($0.int(0)!), Int64.min) })
       try await addJobs(after: positions, delayedBefore: future, limit: limit, to: &page)
       page.jobs += found[1].rows.map { WaitingJob($0) }
+      page.nextDeadline = found[2].first?.int(0).map(Timestamp.init(milliseconds:))
     case .next(let positions, let time):
       try await addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
     case .delayed(let time): try await addDelayed(from: time, limit: limit, to: &page)
+    case .expired(let time):
+      let found = try await pool.read([expired(at: time, limit: limit), firstDeadline(after: time.milliseconds)])
+      page.jobs = found[0].rows.map { WaitingJob($0) }
+      page.nextDeadline =
+        page.jobs.count == limit
+        ? page.jobs.last?.timing.value?.startBefore : found[1].first?.int(0).map(Timestamp.init(milliseconds:))
     }
     return page
   }
@@ -103,6 +111,23 @@ struct BacklogPages {
       name: "delayed jobs",
       sql: "SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND not_before >= $2 ORDER BY not_before LIMIT $3",
       parameters: [runner, .time(time.milliseconds), .int(Int64(limit))])
+  }
+
+  func expired(at time: Timestamp, limit: Int) -> Statement {
+    Statement(
+      name: "expired jobs",
+      sql: """
+        SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.hasDeadline) AND \(Schema.deadline) <= $2
+        ORDER BY \(Schema.deadline) LIMIT $3
+        """, parameters: [runner, .int(time.milliseconds), .int(Int64(limit))])
+  }
+
+  func firstDeadline(after milliseconds: Int64) -> Statement {
+    Statement(
+      name: "first deadline",
+      sql: """
+        SELECT \(Schema.deadline) \(Self.waiting()) AND \(Schema.hasDeadline) AND \(Schema.deadline) > $2 ORDER BY 1 LIMIT 1
+        """, parameters: [runner, .int(milliseconds)])
   }
 
   /// Counts the jobs of some runners that have a higher priority, or the same one and a lower position.

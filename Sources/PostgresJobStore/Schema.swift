@@ -194,7 +194,21 @@ enum Schema {
         CREATE INDEX IF NOT EXISTS hero_jobs_delayed ON hero_jobs (('' || runner), not_before)
         WHERE (status - 0) = 1 AND not_before IS NOT NULL
         """,
-        "CREATE INDEX IF NOT EXISTS hero_jobs_resident ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_resident ON hero_jobs (('' || runner))
+        WHERE (status - 0) = 1 AND options ~ '(^| )(start_before|after)='
+        """,
+      ], allowsOlderWriters: true),
+    // Jobs with a start deadline are no longer resident, and are found by that time instead. Dropping an index blocks
+    // reads until the commit, so it comes last.
+    Migration(
+      statements: [
+        "CREATE INDEX IF NOT EXISTS hero_jobs_dependent ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_by_deadline ON hero_jobs (('' || runner), (\(deadline)))
+        WHERE (status - 0) = 1 AND \(hasDeadline)
+        """,
+        "DROP INDEX IF EXISTS hero_jobs_resident",
       ], allowsOlderWriters: true),
   ]
 
@@ -204,8 +218,11 @@ enum Schema {
   static let priority = "COALESCE(CAST(substring(options FROM '(?:^| )priority=(-?[0-9]+)') AS BIGINT), 0)"
   /// When a job's delay ends; before all times if it has none.
   static let dueAt = "COALESCE(not_before, '-infinity')"
-  /// SQL for `JobTiming.isResident`: the job has a start deadline or dependencies, so its queue keeps it in memory.
-  static let isResident = "options ~ '(^| )(start_before|after)='"
+  /// SQL for `JobTiming.isResident`: the job has dependencies, so its queue keeps it in memory.
+  static let isResident = "options ~ '(^| )after='"
+  static let hasDeadline = "options ~ '(^| )start_before='"
+  /// The start deadline of a job that has one, in milliseconds since 1970.
+  static let deadline = "CAST(substring(options FROM '(?:^| )start_before=(-?[0-9]+)') AS BIGINT)"
 
   /// How many bytes of a `caller_id` or `context_id` are indexed.
   private static let indexedLabelBytes = 256

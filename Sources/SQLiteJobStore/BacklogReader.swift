@@ -9,6 +9,8 @@ struct BacklogReader {
   private static let byTime = "FROM jobs INDEXED BY jobs_delayed WHERE status = 1 AND runner = ?1 AND not_before >= ?2"
   private static let residents =
     "FROM jobs INDEXED BY jobs_resident WHERE status = 1 AND runner = ?1 AND \(Schema.isResident)"
+  private static let byDeadline =
+    "FROM jobs INDEXED BY jobs_by_deadline WHERE status = 1 AND runner = ?1 AND \(Schema.hasDeadline)"
 
   private let runner: BoundValue
   private let database: Database
@@ -31,7 +33,7 @@ struct BacklogReader {
   /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
   ///
   /// The first page also contains all resident jobs, however many there are, and later pages contain none. A job is
-  /// resident if it has a start deadline or dependencies, because its queue then always keeps it in memory.
+  /// resident if it has dependencies, because its queue then always keeps it in memory.
   func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
     var page = BacklogPage()
     switch query {
@@ -41,10 +43,23 @@ struct BacklogReader {
       let firstPositions = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
       try addJobs(after: firstPositions, delayedBefore: future, limit: limit, to: &page)
       page.jobs += try jobs(Self.residents, [])
+      page.nextDeadline = try firstDeadline(after: .min)
     case .next(let positions, let time): try addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
     case .delayed(let time): try addDelayed(from: time, limit: limit, to: &page)
+    case .expired(let time):
+      page.jobs = try jobs(
+        "\(Self.byDeadline) AND \(Schema.deadline) <= ?2 ORDER BY \(Schema.deadline) LIMIT ?3",
+        [.integer(time.milliseconds), .integer(Int64(limit))])
+      page.nextDeadline =
+        try page.jobs.count == limit
+        ? page.jobs.last?.timing.value?.startBefore : firstDeadline(after: time.milliseconds)
     }
     return page
+  }
+
+  private func firstDeadline(after milliseconds: Int64) throws -> Timestamp? {
+    let sql = "SELECT \(Schema.deadline) \(Self.byDeadline) AND \(Schema.deadline) > ?2 ORDER BY 1 LIMIT 1"
+    return try database.int(sql, [runner, .integer(milliseconds)]).map(Timestamp.init(milliseconds:))
   }
 
   /// Returns the priorities of the waiting jobs, with one seek for each.

@@ -21,8 +21,11 @@ enum Schema {
     CASE WHEN instr(' ' || options, ' priority=') > 0
     THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
     """
-  /// SQL for `JobTiming.isResident`: the job has a start deadline or dependencies, so its queue keeps it in memory.
-  static let isResident = "(instr(' ' || options, ' start_before=') > 0 OR instr(' ' || options, ' after=') > 0)"
+  /// SQL for `JobTiming.isResident`: the job has dependencies, so its queue keeps it in memory.
+  static let isResident = "instr(' ' || options, ' after=') > 0"
+  static let hasDeadline = "instr(' ' || options, ' start_before=') > 0"
+  /// The start deadline of a job that has one. The 13 is the length of `start_before=`.
+  static let deadline = "CAST(substr(options, instr(' ' || options, ' start_before=') + 13) AS INTEGER)"
 
   static let migrations = [
     """
@@ -196,7 +199,13 @@ enum Schema {
     DROP INDEX jobs_with_options;
     CREATE INDEX jobs_by_priority ON jobs (runner, \(priority), queue_order, not_before) WHERE status = 1;
     CREATE INDEX jobs_delayed ON jobs (runner, not_before) WHERE status = 1 AND not_before IS NOT NULL;
+    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND (\(hasDeadline) OR \(isResident));
+    """,
+    // Jobs with a start deadline are no longer resident, and are found by that time instead.
+    """
+    DROP INDEX jobs_resident;
     CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isResident);
+    CREATE INDEX jobs_by_deadline ON jobs (runner, \(deadline)) WHERE status = 1 AND \(hasDeadline);
     """,
   ]
 

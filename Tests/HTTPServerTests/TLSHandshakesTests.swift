@@ -40,7 +40,7 @@ struct TLSHandshakesTests {
     final class Flag: Sendable { let isSet = Atomic(false) }
     try await ServerFixture.run(tls: TestAuthority().server()) { fixture in
       let (server, released) = (fixture.server, Flag())
-      let work = await server.handshakeWork
+      let work = server.handshakeWork
       let blocker = Task { await work.run { while !released.isSet.load(ordering: .acquiring) { usleep(1000) } } }
       func waiting() async -> Int { await Task(executorPreference: fixture.loop) { work.count }.value }
       func accepted() async -> Int {

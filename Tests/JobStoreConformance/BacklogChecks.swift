@@ -30,11 +30,12 @@ extension StoreCheck {
       #expect(try await page(.next(after: [0: .min], delayedFrom: .at(500)), of: store).ids == ["1", "3", "8"])
       #expect(try await page(.next(after: [0: .min], delayedFrom: nil), of: store).ids == ["0", "1", "2"])
     },
-    StoreCheck("jobs with a deadline or dependencies all come with the first page, and with no other") { under in
+    StoreCheck("jobs with dependencies all come with the first page, and with no other") { under in
       let store = under.store
       for number in 0..<8 {
         var options = JobOptions()
-        if number.isMultiple(of: 2) { options.startBefore = .at(9000) } else { options.after = [JobID(trusted: "x")] }
+        options.after = [JobID(trusted: "x")]
+        if number.isMultiple(of: 2) { options.startBefore = .at(9000) }
         var record = JobRecord.queued(.sample("\(number)", runner: "a", options: options))
         record.notBefore = number < 2 ? .at(700) : nil
         _ = try await store.create(record)
@@ -43,6 +44,25 @@ extension StoreCheck {
       #expect(ids.sorted() == (0..<8).map(String.init))
       #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
       #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
+    },
+    StoreCheck("jobs with a start deadline are paged, and are found by that time once it has passed") { under in
+      let store = under.store
+      for (number, time) in [Int64(900), nil, 500, 400, 100, 600, 600, 50].enumerated() {
+        var options = JobOptions()
+        (options.startBefore, options.runAt) = (time.map { .at($0) }, number == 4 ? .at(10) : nil)
+        _ = try await store.create(.queued(.sample("\(number)", runner: "a", options: options)))
+      }
+      _ = try await store.transition(JobID(trusted: "7"), .start(at: .at(1)))
+      let (ids, first) = try await page(.first(now: .at(0)), of: store)
+      #expect(ids == ["0", "1", "2"] && first.nextDeadline == .at(100))
+      let (few, early) = try await page(.expired(at: .at(400)), of: store)
+      #expect(few == ["4", "3"] && early.nextDeadline == .at(500))
+      // More have expired than fit, so the next deadline has passed too.
+      let (many, full) = try await page(.expired(at: .at(1000)), of: store)
+      #expect(many == ["4", "3", "2"] && full.nextDeadline == .at(500))
+      for id in many + ["5", "6"] { try await store.delete(JobID(trusted: id)) }
+      let (rest, last) = try await page(.expired(at: .at(1000)), of: store)
+      #expect(rest == ["0"] && last.nextDeadline == nil)
     },
     StoreCheck("a key that looks like another option changes neither priority nor residence") { under in
       let store = under.store
@@ -55,7 +75,8 @@ extension StoreCheck {
         _ = try await store.create(.queued(.sample("\(number)", runner: "a", options: options)))
       }
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
-      #expect(ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100])
+      #expect(
+        ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100] && first.nextDeadline == nil)
       #expect(
         try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
     },

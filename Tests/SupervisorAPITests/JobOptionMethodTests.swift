@@ -111,6 +111,21 @@ struct JobOptionMethodTests {
     }
   }
 
+  @Test func `jobs fail at their deadline also far back in a long queue, which is only in the store`() async throws {
+    try await TestNode.run { node async throws in
+      try await node.start(job("runs", "sleep 600"))
+      let plain = (0..<2200).map { job("plain-\($0)") }
+      let late = (0..<1200).map { with(job("late-\($0)"), ["start_before": time(1)]) }
+      let patient = with(job("patient"), ["start_before": time(3600)])
+      _ = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": .array(plain + late + [patient])])
+      for number in late.indices {
+        let result = try await node.call("job.result", [.string("late-\(number)")])
+        try #require(result["error"] == "it was not started in time (start_before)")
+      }
+      for id in ["plain-2199", "patient"] { #expect(try await node.status(id) == "queued") }
+    }
+  }
+
   @Test func `of two jobs with one unique key the second is refused, however they come`() async throws {
     try await TestNode.run { node async throws in
       let key: JSONObject = ["unique": ["key": "sync"]]

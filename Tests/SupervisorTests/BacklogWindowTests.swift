@@ -26,7 +26,9 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
     if next.count > limit { page.delayedFrom = next[limit].notBefore }
     found += next.filter { ticket in page.delayedFrom.map { ticket.notBefore! < $0 } ?? true }
   }
+  // The jobs that are listed whether or not they are resident.
   var residents: [Backlog.Ticket] = []
+  let expiring = waiting.filter { $0.startBefore != nil }.sorted { $0.startBefore! < $1.startBefore! }
   switch query {
   case .first(let now):
     addDelayed(from: now + .milliseconds(1))
@@ -34,6 +36,10 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
       after: Dictionary(waiting.map { ($0.priority, .min) }, uniquingKeysWith: min),
       delayedBefore: now + .milliseconds(1))
     residents = waiting.filter(\.isResident)
+    page.nextDeadline = expiring.first?.startBefore
+  case .expired(let time):
+    residents = Array(expiring.prefix(limit).filter { $0.startBefore! <= time })
+    page.nextDeadline = expiring.dropFirst(residents.count).first?.startBefore
   case .next(let positions, let time): addJobs(after: positions, delayedBefore: time)
   case .delayed(let time): addDelayed(from: time)
   }
@@ -51,10 +57,11 @@ extension BacklogPage {
 
 extension Backlog.Ticket {
   fileprivate var notBefore: Timestamp? { timing.value?.notBefore }
+  fileprivate var startBefore: Timestamp? { timing.value?.startBefore }
 
   fileprivate func delayed(until time: Timestamp?) -> Self {
     var options = JobOptions()
-    (options.priority, options.startBefore) = (priority, timing.value?.startBefore)
+    (options.priority, options.startBefore) = (priority, startBefore)
     var ticket = self
     ticket.timing = Rare(JobTiming(options, notBefore: time))
     return ticket
@@ -98,11 +105,14 @@ private struct WindowModel {
   var latest = Timestamp(milliseconds: 1000)
   /// One in so many jobs is delayed.
   let delayRarity: Int
+  /// One in so many jobs has a start deadline.
+  let deadlineRarity: Int
 
   init(seed: UInt64) {
     random = SeededGenerator(seed: seed)
     size = Int.random(in: 2...8, using: &random)
     delayRarity = [1, 2, 5, 1000].randomElement(using: &random)!
+    deadlineRarity = [1, 3, 12, 1000].randomElement(using: &random)!
     backlog = Backlog(window: size)
     restart()
   }
@@ -132,7 +142,9 @@ private struct WindowModel {
     if Int.random(in: 0..<8, using: &random) > 0 { lastPosition += 1 }
     var options = JobOptions()
     options.priority = Int.random(in: 0..<2, using: &random) == 0 ? [-5, 5].randomElement(using: &random)! : 0
-    if Int.random(in: 0..<12, using: &random) == 0 { options.startBefore = Timestamp(milliseconds: 1 << 40) }
+    if Int.random(in: 0..<deadlineRarity, using: &random) == 0 {
+      options.startBefore = Bool.random(using: &random) ? someTime() : Timestamp(milliseconds: 1 << 40)
+    }
     let notBefore = Int.random(in: 0..<delayRarity, using: &random) == 0 ? someTime() : nil
     let ticket = Backlog.Ticket(
       id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!, executor: .shell,
@@ -145,8 +157,34 @@ private struct WindowModel {
     Timestamp(milliseconds: now.milliseconds / 10 * 10 + 10 * Int64.random(in: -1...6, using: &random))
   }
 
+  /// Fails the jobs that the backlog reports as late.
+  private mutating func expire(_ tickets: [Backlog.Ticket]) {
+    for ticket in tickets {
+      let place = Int(ticket.id.rawValue)!
+      if ticket.startBefore! > latest { violations.append("\(ticket.id) expired before its deadline") }
+      if rows[place].status == .running { violations.append("\(ticket.id) expired while it ran") }
+      guard rows[place].status == .queued else { continue }
+      rows[place].status = .timeout
+      rows[place].wanted -= 1
+      // A snapshot or a page that is under way may list it, and the clock may leap back before that arrives.
+      rows[place].hasStaleTicket = true
+    }
+  }
+
+  /// Reads all that the backlog asks for, without starting a job. No job may wait past its deadline then.
+  private mutating func checkExpiry() {
+    for _ in 0..<rows.count * 20 {
+      expire(backlog.elapsed(at: now))
+      guard asked != nil || backlog.wantsMore else { break }
+      read()
+    }
+    for row in rows where row.status == .queued && row.isTold && row.ticket.startBefore.map({ $0 <= now }) == true {
+      violations.append("\(row.ticket.id) waits past its deadline")
+    }
+  }
+
   mutating func start() {
-    _ = backlog.elapsed(at: now)
+    expire(backlog.elapsed(at: now))
     while let start = backlog.next(at: .now) {
       let place = Int(start.ticket.id.rawValue)!
       guard rows[place].status == .queued else {
@@ -160,6 +198,7 @@ private struct WindowModel {
       if let time = rows[place].ticket.notBefore, time > latest, !rows[place].isLate {
         violations.append("\(start.ticket.id) started before its time")
       }
+      if let time = start.ticket.startBefore, time <= now { violations.append("\(start.ticket.id) started too late") }
       for row in rows where row.status == .queued && row.isTold && rank(row.ticket) < rank(start.ticket) {
         if let time = row.ticket.notBefore, time > now { continue }
         violations.append("\(start.ticket.id) started before \(row.ticket.id)")
@@ -239,6 +278,7 @@ private struct WindowModel {
       // The earlier owner queues a job again, of which this node learns only that it no longer runs.
       if let place = pick(\.isElsewhere) { rows[place].status = .queued }
     case 97..<104: reload()
+    case 104: checkExpiry()
     default: read()
     }
     start()
@@ -276,7 +316,7 @@ private struct WindowModel {
   /// One step of a reading: the question, the look, the answer.
   mutating func read() {
     if let answer {
-      backlog.takePages(answer, at: now)
+      expire(backlog.takePages(answer, at: now))
       for runner in runners where !backlog.awaitsFirstPage(runner) { backlog.markLoaded(runner) }
       (self.asked, self.answer) = (nil, nil)
     } else if let asked {
@@ -413,6 +453,30 @@ struct BacklogWindowTests {
     return Backlog.Ticket(
       id: JobID(trusted: "\(position)"), runner: runner, executor: .shell, position: position,
       timing: Rare(JobTiming(options, notBefore: nil)))
+  }
+
+  @Test func `jobs with a start deadline stay in the store, and expire there a page at a time`() {
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: false, isLoaded: true)
+    var waiting = plain(1000)
+    for place in waiting.indices.dropFirst(100) {
+      var options = JobOptions()
+      options.startBefore = Timestamp(milliseconds: place < 500 ? 9 : 5)
+      waiting[place].timing = Rare(JobTiming(options, notBefore: nil))
+    }
+    for ticket in waiting { backlog.insert(ticket) }
+    #expect(backlog.count <= 21 && backlog.due == Timestamp(milliseconds: 5) && !backlog.wantsMore)
+    for (time, left) in [(Int64(5), 500), (9, 100)] {
+      let now = Timestamp(milliseconds: time)
+      for _ in 0..<100 where backlog.elapsed(at: now).isEmpty && backlog.wantsMore {
+        let (queries, limit) = backlog.beginPages(at: now)
+        let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
+        waiting.removeAll { expired.map(\.id).contains($0.id) }
+        #expect(expired.count == 10 && backlog.count <= 21)
+      }
+      #expect(waiting.count == left)
+    }
+    #expect(backlog.due == nil && !backlog.wantsMore)
   }
 
   @Test func `an eviction does not strand the jobs that a key holds back`() throws {

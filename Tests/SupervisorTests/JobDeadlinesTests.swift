@@ -11,4 +11,16 @@ struct JobDeadlinesTests {
     let taken = [early, early, late].map { deadlines.take(at: $0)?.isStartDeadline }
     #expect(taken == [true, nil, false])
   }
+
+  @Test func `the deadlines of jobs that have started do not pile up`() {
+    let runner = sampleTicket(0).runner
+    var backlog = Backlog()
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
+    for number in Int64(1)...1000 {
+      backlog.insert(sampleTicket(number) { $0.startBefore = Timestamp(milliseconds: number) })
+      _ = backlog.elapsed(at: Timestamp(milliseconds: 0))
+      if let start = backlog.next(at: .now) { backlog.drop(start.ticket.id) }
+    }
+    #expect(backlog.isEmpty && backlog.due! > Timestamp(milliseconds: 900))
+  }
 }

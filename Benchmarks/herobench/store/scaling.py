@@ -115,6 +115,13 @@ def scheduled_jobs(run, size):
         return *echo_cost(node), node.ready_ms
 
 
+def deadline_jobs(run, size):
+    with with_backlog(
+        run, "deadlines", size, options=f"'start_before=' || ({filling.now_ms() + 86_400_000} + i)"
+    ) as node:
+        return *echo_cost(node), node.ready_ms
+
+
 def shared_jobs(run, size):
     """A third of the jobs are scheduled, and a third have a priority. A worker takes and finishes the others first."""
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
@@ -233,6 +240,7 @@ DIMENSIONS = (
     Dimension("ended", "ended jobs", JOBS, ended_jobs),
     Dimension("waiting", "waiting jobs", JOBS, waiting_jobs),
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
+    Dimension("deadlines", "jobs with a start deadline", JOBS, deadline_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
     Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),

@@ -305,7 +305,7 @@ public struct JobTiming: Hashable, Sendable {
   /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
   /// Whether the job's queue must keep it in memory, even if the backlog is so long that most of it is only in the
-  /// store. That holds for a job with a start deadline or dependencies, which must be watched while it waits.
+  /// store. That holds for a job with dependencies, which must be watched while it waits.
   public let isResident: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
@@ -317,7 +317,7 @@ public struct JobTiming: Hashable, Sendable {
     after = options?.after ?? []
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
-    isResident = startBefore != nil || !after.isEmpty
-    if priority == 0 && notBefore == nil && !isResident && limit == nil { return nil }
+    isResident = !after.isEmpty
+    if priority == 0 && notBefore == nil && startBefore == nil && !isResident && limit == nil { return nil }
   }
 }

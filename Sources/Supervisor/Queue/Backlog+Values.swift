@@ -16,7 +16,7 @@ extension Backlog {
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
-    /// Whether the ticket stays in memory however long the backlog is: the job has a start deadline or dependencies.
+    /// Whether the ticket stays in memory however long the backlog is: the job has dependencies.
     var isResident: Bool { timing.value?.isResident ?? false }
 
     /// The ticket once its dependencies are met.

@@ -201,7 +201,6 @@ struct Backlog: Sendable {
     }
     if deferred.delayed.count > capacity.delayed {
       window.evict(deferred.evictDelayed(keeping: window.size, where: isEvictable))
-      deadlines.removeDelays { [deferred] in deferred.delayed[$0.id] != $0 }
       capacity.delayed = doubled(deferred.delayed.count)
     }
   }
@@ -249,29 +248,34 @@ struct Backlog: Sendable {
   // MARK: Time
 
   /// When `elapsed` is to be called; `nil` for never.
-  var due: Timestamp? {
-    guard let inStore = window.due else { return deadlines.next }
-    return min(inStore, deadlines.next ?? inStore)
-  }
+  var due: Timestamp? { .earlier(window.due, deadlines.next) }
 
   /// Makes the delayed jobs that are due eligible to start.
   /// - Returns: the jobs that missed their start deadline, which have been removed.
   mutating func elapsed(at now: Timestamp) -> [Ticket] {
     var late: [Ticket] = []
     while let deadline = deadlines.take(at: now) {
-      let ticket = deadline.ticket
-      let isDelayed = deferred.delayed[ticket.id] == ticket
-      if deadline.isStartDeadline {
-        let isDependent = deferred.dependent[ticket.id]?.position == ticket.position
-        let isReady = ready.position(of: ticket.id) == ticket.position
-        if isDelayed || isDependent || isReady, withdraw(ticket.id) { late.append(ticket) }
-      } else if isDelayed {
-        makeDue(ticket.id)
+      guard isCurrent(deadline) else { continue }
+      if !deadline.isStartDeadline {
+        makeDue(deadline.ticket.id)
+      } else if withdraw(deadline.ticket.id) {
+        late.append(deadline.ticket)
       }
     }
     evictIfFull()
+    // The entries of jobs that have started or were evicted would otherwise pile up until their time.
+    if deadlines.count > 4 * count + 64 { deadlines = deadlines.filter(isCurrent) }
     window.markOverdue(at: now)
     return late
+  }
+
+  /// Whether the job of an entry still waits in memory for that time.
+  private func isCurrent(_ deadline: JobDeadlines.Deadline) -> Bool {
+    let ticket = deadline.ticket
+    guard deadline.isStartDeadline else { return deferred.delayed[ticket.id] == ticket }
+    let position =
+      ready.position(of: ticket.id) ?? (deferred.delayed[ticket.id] ?? deferred.dependent[ticket.id])?.position
+    return position == ticket.position
   }
 
   /// Ends a job's delay ahead of time.
@@ -408,8 +412,11 @@ struct Backlog: Sendable {
 
   // MARK: Paging
 
-  /// Whether to read another page: the store has jobs that are due, and those in memory do not suffice.
-  var wantsMore: Bool { !window.hasAllDueJobs && !window.isReading && (window.isBlocked || isLow || ready.needsPage) }
+  /// Whether to read another page.
+  var wantsMore: Bool { !window.isReading && (lacksJobs || window.hasExpiredJobs) }
+
+  /// Whether the store has jobs that are due, and those in memory do not suffice.
+  private var lacksJobs: Bool { !window.hasAllDueJobs && (window.isBlocked || isLow || ready.needsPage) }
 
   private var isLow: Bool { ready.count < window.size / 2 }
 
@@ -422,6 +429,7 @@ struct Backlog: Sendable {
   /// Begins a page read; `takePages` or `cancelPages` must follow.
   /// - Returns: the arguments for `JobStore.backlog`.
   mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
+    guard lacksJobs else { return (window.beginReadingExpired(started: Set(held.keys), at: now), window.size) }
     let all = window.horizons
     // If few ready jobs are left or the window is blocked, let the window read for all runners that need it. Otherwise
     // memory has enough jobs, but `takeFirst` lacked a particular one that is only in the store. Then read only beyond
@@ -440,14 +448,18 @@ struct Backlog: Sendable {
   mutating func cancelPages() { window.cancelReading() }
 
   /// Completes a page read and inserts its jobs.
-  mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) {
+  /// - Returns: the jobs that have missed their start deadline while they were only in the store.
+  @discardableResult
+  mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) -> [Ticket] {
     let lackedFirst = ready.lacksFirst && !window.isBlocked
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
-    insert(window.endReading(pages, at: now))
+    let (waiting, expired) = window.endReading(pages, at: now)
+    insert(waiting)
     // Raise `capacity` so that the jobs just read are not evicted. They were needed to find a job that can start, and
     // would be read again at once.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }
+    return expired.filter { !knows($0.id) }
   }
 
   // MARK: Reading the store

@@ -4,7 +4,8 @@
 /// A runner's jobs of one priority form a *sequence*, ordered by position. A sequence that continues in the store has a
 /// *horizon*: its jobs up to that position are in memory, or about to be inserted by the call that enqueued them. A
 /// runner's delayed jobs have a horizon in time, and join their sequence when they are due. Resident jobs
-/// (`JobTiming.isResident`) are always in memory.
+/// (`JobTiming.isResident`) are always in memory. Of the start deadlines of jobs in the store only the earliest is kept;
+/// when it passes, the expired jobs are read.
 struct BacklogWindow: Sendable {
   typealias Ticket = Backlog.Ticket
 
@@ -55,11 +56,17 @@ struct BacklogWindow: Sendable {
   private var firstHorizon: Horizon?
   /// The horizon with the lowest position: no due job up to that position is missing from memory.
   private(set) var oldestHorizon: Horizon?
-  /// When `markOverdue` is to be called; `nil` for never.
-  private(set) var due: Timestamp?
+  /// The earliest horizon in time.
+  private var timeHorizon: Timestamp?
+  /// No job that is only in the store has a start deadline before this time, unless expired jobs are yet to be read.
+  private var deadline: Timestamp?
+  /// Whether `deadline` has passed, so that `beginReadingExpired` is to be called.
+  private(set) var hasExpiredJobs = false
 
   init(size: Int) { self.size = size }
 
+  /// When `markOverdue` is to be called; `nil` for never.
+  var due: Timestamp? { .earlier(timeHorizon, deadline) }
   /// Whether the whole backlog is in memory.
   var isComplete: Bool { extents.isEmpty }
   /// Whether all jobs that are due are in memory.
@@ -97,6 +104,7 @@ struct BacklogWindow: Sendable {
   mutating func admit(_ ticket: Ticket) -> Bool {
     if covers(ticket) { return true }
     reading?.queued[ticket.id] = ticket
+    deadline = .earlier(deadline, ticket.timing.value?.startBefore)
     return false
   }
 
@@ -117,13 +125,16 @@ struct BacklogWindow: Sendable {
         extent.positions[ticket.priority] = min(extent.positions[ticket.priority] ?? .max, ticket.position - 1)
       }
       extents[ticket.runner] = extent
+      deadline = .earlier(deadline, ticket.timing.value?.startBefore)
     }
     summarize()
   }
 
-  /// Marks each runner that has due jobs beyond its horizon in time. The queue is blocked until they are read.
+  /// Marks each runner that has due jobs beyond its horizon in time. The queue is blocked until they are read. Also
+  /// notes whether jobs in the store may have missed their start deadline.
   mutating func markOverdue(at now: Timestamp) {
-    guard let due, due <= now else { return }
+    if let time = deadline, time <= now { (deadline, hasExpiredJobs) = (nil, true) }
+    guard let timeHorizon, timeHorizon <= now else { return }
     for (runner, extent) in extents where extent.state == .current && extent.time.map({ $0 <= now }) == true {
       extents[runner]!.state = .overdue
     }
@@ -171,17 +182,34 @@ struct BacklogWindow: Sendable {
     return queries
   }
 
+  /// Begins a read of the jobs that have missed their start deadline, and returns the query for each runner.
+  /// - Parameter started: jobs that run, or are about to.
+  mutating func beginReadingExpired(started: Set<JobID>, at now: Timestamp) -> [RunnerName: BacklogQuery] {
+    let queries = extents.mapValues { _ in BacklogQuery.expired(at: now) }
+    hasExpiredJobs = false
+    reading = Reading(queries: queries, removed: started)
+    return queries
+  }
+
   /// Abandons a failed page read.
-  mutating func cancelReading() { reading = nil }
+  mutating func cancelReading() {
+    for case .expired in (reading.take()?.queries ?? [:]).values { hasExpiredJobs = true }
+  }
 
   /// Completes a page read and moves the horizons.
-  /// - Returns: the jobs to `admit`.
-  mutating func endReading(_ pages: [RunnerName: BacklogPage], at now: Timestamp) -> [Ticket] {
-    guard let reading = reading.take() else { return [] }
-    var tickets = Array(reading.queued.values)
+  /// - Returns: the jobs to `admit`, and those that have missed their start deadline.
+  mutating func endReading(
+    _ pages: [RunnerName: BacklogPage], at now: Timestamp
+  ) -> (waiting: [Ticket], expired: [Ticket]) {
+    guard let reading = reading.take() else { return ([], []) }
+    var (tickets, expired) = (Array(reading.queued.values), [Ticket]())
     for (runner, query) in reading.queries {
       guard let page = pages[runner], var extent = extents[runner] else { continue }
+      let found = page.jobs.filter { !reading.removed.contains($0.id) && reading.queued[$0.id] == nil }
+        .map { Ticket($0, at: now) }
+      if case .expired = query { expired += found } else { tickets += found }
       switch query {
+      case .expired: break
       case .first: extent = Extent(positions: page.ends, time: page.delayedFrom)
       case .next(let positions, _): for priority in positions.keys { extent.positions[priority] = page.ends[priority] }
       case .delayed(let from):
@@ -191,20 +219,23 @@ struct BacklogWindow: Sendable {
         extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }
       extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
-      for job in page.jobs where !reading.removed.contains(job.id) && reading.queued[job.id] == nil {
-        tickets.append(Ticket(job, at: now))
-      }
+      if extents[runner] != nil { deadline = .earlier(deadline, page.nextDeadline) }
     }
     summarize()
-    return tickets
+    return (tickets, expired)
   }
 
-  /// Recomputes `firstHorizon`, `oldestHorizon`, `isBlocked` and `due` from `extents`.
+  /// Recomputes `firstHorizon`, `oldestHorizon`, `isBlocked` and `timeHorizon` from `extents`.
   private mutating func summarize() {
     let all = horizons
     firstHorizon = all.min { $0.rank < $1.rank }
     oldestHorizon = all.min { $0.position < $1.position }
     isBlocked = extents.values.contains { $0.state != .current }
-    due = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()
+    timeHorizon = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()
   }
+}
+
+extension Timestamp? {
+  /// Returns the earlier of two times, where `nil` stands for never.
+  static func earlier(_ a: Timestamp?, _ b: Timestamp?) -> Timestamp? { if let a, let b { min(a, b) } else { a ?? b } }
 }

@@ -3,18 +3,18 @@ import HeapModule
 /// A min-heap of the due times and start deadlines of waiting jobs. Entries stay when their job leaves the backlog, so
 /// the caller of `take` must skip stale ones.
 struct JobDeadlines: Sendable {
-  struct Deadline: Comparable, Sendable {
+  struct Deadline: Comparable, Hashable, Sendable {
     let at: Timestamp
     let ticket: Backlog.Ticket
     /// `true` for a start deadline, `false` for the end of a delay.
     let isStartDeadline: Bool
 
-    static func == (a: Deadline, b: Deadline) -> Bool { a.at == b.at }
     static func < (a: Deadline, b: Deadline) -> Bool { a.at < b.at }
   }
 
-  private var deadlines = Heap<Deadline>()
+  private(set) var deadlines = Heap<Deadline>()
 
+  var count: Int { deadlines.count }
   /// The time of the earliest entry.
   var next: Timestamp? { deadlines.min?.at }
 
@@ -24,9 +24,9 @@ struct JobDeadlines: Sendable {
     if let time = timing.startBefore { deadlines.insert(Deadline(at: time, ticket: ticket, isStartDeadline: true)) }
   }
 
-  /// Removes the due times, but not the start deadlines, of the tickets that satisfy `isStale`.
-  mutating func removeDelays(where isStale: (Backlog.Ticket) -> Bool) {
-    deadlines = Heap(deadlines.unordered.filter { $0.isStartDeadline || !isStale($0.ticket) })
+  /// Returns the entries that satisfy `isCurrent`, without duplicates.
+  func filter(_ isCurrent: (Deadline) -> Bool) -> JobDeadlines {
+    JobDeadlines(deadlines: Heap(Set(deadlines.unordered.filter(isCurrent))))
   }
 
   /// Removes and returns the earliest entry if it is due.

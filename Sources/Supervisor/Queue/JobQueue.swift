@@ -20,6 +20,9 @@ public actor JobQueue {
   private var store: any JobStore { context.store }
   /// The page read in flight.
   private var pageReading: Task<Void, Never>?
+  /// How many expired jobs are being failed in the store; `expiryEnds` resumes when that number falls.
+  private var expiring = 0
+  private let expiryEnds: Waiters
   /// Whether the last page read failed.
   private var isUnreadable = false
   /// Wakes the queue to check for due and expired jobs.
@@ -52,6 +55,7 @@ public actor JobQueue {
     self.name = name
     self.context = context
     let settings = context.settings
+    expiryEnds = Waiters(on: context.loop)
     dueAlarm = Alarm(on: context.loop)
     rateAlarm = Alarm(on: context.loop)
     backlog = Backlog(
@@ -363,9 +367,11 @@ public actor JobQueue {
   }
 
   private func read(_ queries: [RunnerName: BacklogQuery], limit: Int) async {
+    // Do not read expired jobs faster than they can be failed.
+    await expiryEnds.waitUnlessCancelled(while: { expiring >= Self.page / 2 })
     do throws(JobStoreError) {
       let pages = try await store.backlog(queries, limit: limit)
-      backlog.takePages(pages, at: store.time.now)
+      expire(backlog.takePages(pages, at: store.time.now))
       isUnreadable = false
     } catch {
       backlog.cancelPages()
@@ -432,14 +438,25 @@ public actor JobQueue {
   private func handleDueJobs() {
     guard !isClosed else { return }
     let now = store.time.now
-    for ticket in backlog.elapsed(at: now) {
-      dependencies.assumeIsolated { $0.forget(ticket.id) }
-      guard runners[ticket.runner] != nil else { continue }
-      // This may run inside an unrelated client's call. Clear the origin, so that the job's history does not name that
-      // client as the one who ended the job.
-      ClusterSystem.$origin.withValue(nil) { fail(ticket.id, "it was not started in time (start_before)") }
-    }
+    expire(backlog.elapsed(at: now))
     dueAlarm.set(to: backlog.due, delay: { min(now.duration(to: $0), Self.longestSleep) }, handler { $0.pump() })
+  }
+
+  /// Fails jobs that have missed their start deadline and are no longer in the backlog.
+  private func expire(_ tickets: [Backlog.Ticket]) {
+    for ticket in tickets { dependencies.assumeIsolated { $0.forget(ticket.id) } }
+    let ids = tickets.filter { runners[$0.runner] != nil }.map(\.id)
+    guard !ids.isEmpty, !isClosed else { return }
+    expiring += ids.count
+    // This may run inside an unrelated client's call. Clear the origin, so that the jobs' histories do not name that
+    // client as the one who ended them.
+    ClusterSystem.$origin.withValue(nil) { _ = Task(executorPreference: loop) { await self.failExpired(ids) } }
+  }
+
+  private func failExpired(_ ids: [JobID]) async {
+    await context.fail(ids, "it was not started in time (start_before)")
+    expiring -= ids.count
+    expiryEnds.resumeAll()
   }
 
   private func fail(_ id: JobID, _ reason: String) {

@@ -8,6 +8,8 @@ public enum BacklogQuery: Hashable, Sendable {
   case next(after: [Int: Int64], delayedFrom: Timestamp?)
   /// The delayed jobs that are due at this time or next after it.
   case delayed(from: Timestamp)
+  /// The jobs whose start deadline is at or before this time, earliest first.
+  case expired(at: Timestamp)
 }
 
 /// The answer to a `BacklogQuery`.
@@ -18,6 +20,9 @@ public struct BacklogPage: Hashable, Sendable {
   public var ends: [Int: Int64] = [:]
   /// The earliest start time of the delayed jobs that were left out; `nil` if there are none, or none were queried.
   public var delayedFrom: Timestamp?
+  /// No start deadline of a job that was left out is before this time; `nil` if none has a deadline. Set only for
+  /// `first` and `expired`.
+  public var nextDeadline: Timestamp?
 
   /// Creates the page of an empty backlog.
   public init() {}
