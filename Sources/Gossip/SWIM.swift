@@ -127,13 +127,7 @@ public struct SWIM: Sendable {
 
   /// The time at which `advance` must next be called.
   public var nextDeadline: Duration {
-    min(nextRound, nextPushPull, nextProbe, detector.nextDeadline ?? nextPushPull)
-  }
-
-  /// When the next gossip round is due. One without news waits up to an interval for the next probe, so that an idle
-  /// member wakes once for both.
-  private var nextRound: Duration {
-    hasPendingGossip ? nextGossip : max(nextGossip, min(nextProbe, nextGossip + settings.gossipInterval))
+    min(nextGossip, nextPushPull, nextProbe, detector.nextDeadline ?? nextGossip)
   }
 
   /// Runs the timeouts, probes, gossip and push-pulls that are due. A late call does not make up for missed rounds.
@@ -160,8 +154,8 @@ public struct SWIM: Sendable {
   /// Advances the clock at the start of every call. If the call is very late, the process was stopped, suspended or
   /// starved, so the failure detector's deadlines are extended.
   private mutating func proceed(to time: Duration) {
-    // A call is due at `nextRound` at the latest, so any time beyond it is time in which this process did not run.
-    let lateness = time - nextRound
+    // A call is due at `nextGossip` at the latest, so any time beyond it is time in which this process did not run.
+    let lateness = time - nextGossip
     context.proceed(to: time)
     guard lateness > settings.pauseTolerance else { return }
     context.health.add(1)

@@ -157,26 +157,6 @@ struct SWIMTests {
     #expect(swim[MemberName("b")]?.state == .failed)
   }
 
-  @Test("an idle member wakes only for its probes, and gossips news within an interval")
-  func idle() {
-    var swim = member("a", "b", "c", "d")
-    var (time, wakeUpsWithoutProbe) = (Duration.zero, 0)
-    while time < .seconds(20) {
-      time = swim.nextDeadline
-      var hasProbed = false
-      for case .send(let packet, let address) in swim.advance(to: time) {
-        guard case .ping(let number, _)? = packet.message else { continue }
-        hasProbed = true
-        _ = swim.receive(Packet(.acknowledge(number)), from: address, at: time)
-      }
-      if time > .seconds(10), !hasProbed { wakeUpsWithoutProbe += 1 }
-    }
-    // One may be a push-pull.
-    #expect(wakeUpsWithoutProbe <= 1 && swim.healthScore == 0)
-    _ = receive(&swim, update("e", .alive), at: time)
-    #expect(swim.nextDeadline <= time + swim.settings.gossipInterval)
-  }
-
   @Test("a member that never answers is asked directly, through others, by the peer link, and then suspected")
   func probes() throws {
     var swim = member("a", "b", "c", "d")
