@@ -134,9 +134,6 @@ actor HTTPConnection: ServedConnection {
     defer { _ = writer.share.hold(0) }
     while let entry = await next() {
       var (response, framing) = await answer(entry)
-      // When one commit ends many calls, build all their responses before writing any. Writes in a row wake the clients
-      // less often, and the kernel's code does not evict the handlers' from the caches.
-      if setup.loop.hasReadyWork, !reader.hasWork { await setup.loop.yieldToReadyWork() }
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
       writer.append(response, framing)
@@ -172,6 +169,7 @@ actor HTTPConnection: ServedConnection {
       writer.beginHandling(requestBytes: entry.bytes, hasValidKey: hasValidKey)
       if peerEnded { transport.armHalfCloseTimeout() }
       let response = await setup.handler(request)
+      if mayWaitForOthers(response) { await setup.loop.yieldToReadyWork() }
       writer.endPhase()
       reader.releaseFreedBytes()
       if peerEnded { transport.clearHalfCloseTimeout() }
@@ -181,6 +179,14 @@ actor HTTPConnection: ServedConnection {
         response.rest != nil || writer.reserve(framing.sendsBody(of: response) ? response.body.count : 0, for: request)
       return (fits ? response : budgetExhaustedResponse(), framing)
     }
+  }
+
+  /// Whether a response waits for those that are being built, as when one commit ends many calls. Writes in a row wake
+  /// the clients less often, and the kernel's code does not evict the handlers' from the caches. A large response does
+  /// not wait, since they would all need the budget at once; pipelined ones are coalesced anyway.
+  private func mayWaitForOthers(_ response: HTTPResponse) -> Bool {
+    setup.loop.hasReadyWork && !reader.hasWork && response.rest == nil
+      && response.body.count <= setup.configuration.uncountedBytes
   }
 
   /// The next request in order; nil when there will be none.

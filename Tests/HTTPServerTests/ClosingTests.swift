@@ -1,3 +1,4 @@
+import EventLoop
 import Glibc
 import HTTPServer
 import Synchronization
@@ -114,6 +115,19 @@ struct ClosingTests {
       #expect(try await busy.isAtEnd())
       await shutdown.value
       #expect(throws: RawClient.Failure.self) { _ = try fixture.client() }
+    }
+  }
+
+  @Test("a shutdown that begins just as a response is finished does not drop it")
+  func shutdownAtEnd() async throws {
+    let running = Mutex<(HTTPServer, EventLoop)?>(nil)
+    try await ServerFixture.run { _ in
+      let (server, loop) = running.withLock { $0.take()! }
+      Task(executorPreference: loop) { await server.shutdown(grace: .seconds(60)) }
+      return .text("done")
+    } _: { fixture in
+      running.withLock { $0 = (fixture.server, fixture.loop) }
+      #expect(try await fixture.ask("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").text == "done")
     }
   }
 
