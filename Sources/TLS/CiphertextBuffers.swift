@@ -7,7 +7,7 @@ import COpenSSL
 final class CiphertextBuffers {
   /// The unread part of the borrowed input; valid only while `lend` runs.
   private var lent = UnsafeRawBufferPointer(start: nil, count: 0)
-  /// Input left unread because the reader paused.
+  /// Input left unread because the reader paused, or that a handshake reads on another thread.
   private var kept: [UInt8] = []
   private var keptReadOffset = 0
   /// Ciphertext waiting to be sent.

@@ -1,5 +1,6 @@
 import COpenSSL
 import EventLoop
+import Synchronization
 
 /// A TLS connection over a `TCPStream`. OpenSSL works in memory, and the loop does the I/O. After the handshake, it
 /// reads and writes like a `TCPStream`.
@@ -21,6 +22,10 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   private var onHandshake: ((TLSError?) -> Void)?
   /// Where the handshake is computed; `nil` for the loop.
   private var handshakeWork: SerialWork?
+  /// Whether a step of the handshake is with `handshakeWork`.
+  private var isComputing = false
+  /// Set on closing, so that a step that still waits for its thread is skipped.
+  private let isAbandoned = Atomic(false)
   private var handler: ((ByteStream.ReadEvent) -> Void)?
   private var isReading = false
   /// The handshake is done, and nothing has failed.
@@ -111,9 +116,11 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     guard let handshakeWork else { return ciphertext.lend(bytes) { proceed(after: handshakeStep()) } }
     ciphertext.keep(bytes)
     tcp.stopReading()
+    isComputing = true
     Task(executorPreference: tcp.loop) { [self] in
-      let step = await handshakeWork.run { self.handshakeStep() }
-      guard !isClosed else { return }
+      let step = await handshakeWork.run { self.isAbandoned.load(ordering: .relaxed) ? nil : self.handshakeStep() }
+      isComputing = false
+      guard let step, onHandshake != nil else { return }
       tcp.startReading { [self] in received($0) }
       proceed(after: step)
     }
@@ -302,8 +309,8 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     guard failure == nil, !isClosed else { return }
     failure = error
     isOpen = false
-    // Send the alert that tells the peer why.
-    flush()
+    // Send the alert that tells the peer why. A write can fail during a step, whose output is not to be touched.
+    if !isComputing { flush() }
     isReading = false
     tcp.stopReading()
     if onHandshake != nil { endHandshake(error) } else { handler?(.failed(error.asStreamError)) }
@@ -325,6 +332,7 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
 
   private func end() {
     isClosed = true
+    isAbandoned.store(true, ordering: .relaxed)
     isReading = false
     handler = nil
     endHandshake(.closed)
