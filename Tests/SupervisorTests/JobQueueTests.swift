@@ -67,6 +67,20 @@ private final class Consumer: QueueConsumer {
     }
   }
 
+  @Test func `expired jobs in the store are read, also if another first page is loaded meanwhile`() async throws {
+    try await withContext { context, store in
+      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      await queue.add(consumer, isOpen: false)
+      var page = BacklogPage()
+      (page.delayedFrom, page.nextDeadline) = (.now + .seconds(3600), Timestamp(milliseconds: 1))
+      await queue.take(page, of: consumer.name)
+      await queue.take(BacklogPage(), of: RunnerName(trusted: "other"))
+      // The first read is superseded, so there has to be a second one.
+      #expect(await eventually { await store.steps == ["page", "page"] })
+      await queue.close()
+    }
+  }
+
   @Test func `a queue on hold starts one trial, and reports when it is closed`() async throws {
     try await withQueue { queue, consumer in
       let isClosed = Mutex(false)

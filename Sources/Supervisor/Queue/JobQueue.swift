@@ -352,6 +352,8 @@ public actor JobQueue {
 
   /// Loads the first page of a runner's backlog at node startup.
   func take(_ page: BacklogPage, of runner: RunnerName) {
+    // A read that the previous runner's page has caused is superseded, and is begun again afterwards.
+    backlog.cancelPages()
     backlog.restart(runner)
     let now = store.time.now
     _ = backlog.beginPages(at: now)
@@ -367,7 +369,7 @@ public actor JobQueue {
   }
 
   private func read(_ queries: [RunnerName: BacklogQuery], limit: Int) async {
-    // Do not read expired jobs faster than they can be failed.
+    // Any page may have expired jobs, so read none faster than they can be failed.
     await expiryEnds.waitUnlessCancelled(while: { expiring >= Self.page / 2 })
     do throws(JobStoreError) {
       let pages = try await store.backlog(queries, limit: limit)
