@@ -3,6 +3,7 @@ import array
 import json
 import os
 import subprocess
+import time
 import typing
 
 from .figures import percentile
@@ -152,8 +153,11 @@ class JobCount:
         self._before = self._ended()
 
     def expect(self, completed):
-        after = self._ended()
-        if after != (self._before[0] + completed, self._before[1]):
+        expected, deadline = (self._before[0] + completed, self._before[1]), time.monotonic() + 10
+        # A node caches large counts of PostgreSQL for a moment.
+        while (after := self._ended()) != expected and time.monotonic() < deadline:
+            time.sleep(0.02)
+        if after != expected:
             raise SystemExit(
                 f"no figure: {completed} jobs were asked for, {after[0] - self._before[0]} completed and "
                 f"{after[1] - self._before[1]} failed"
