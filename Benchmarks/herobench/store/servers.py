@@ -1,6 +1,7 @@
 """The servers that a run starts, each in a directory below `home`; all end with the run."""
 import os
 import subprocess
+import tempfile
 
 import psycopg
 from .. import processes
@@ -55,8 +56,7 @@ def redis(home, libraries, stack):
 def beanstalkd(home, stack):
     """With a log of which every write is on disk before it is answered. Answers the port, and the process."""
     port = free_port()
-    directory = os.path.join(home, "beanstalkd")
-    os.makedirs(directory)
+    directory = tempfile.mkdtemp(prefix="beanstalkd-", dir=home)
     # It says on its standard error that clients hung up.
     process = processes.start(
         ["beanstalkd", "-l", "127.0.0.1", "-p", str(port), "-b", directory, "-f", "0"], stderr=subprocess.DEVNULL
