@@ -5,7 +5,7 @@ PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libs
 PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
-.PHONY: help run cluster check test test-long build release deps lint format bench bench-cluster bench-store python install clean
+.PHONY: help run cluster check test test-long build release simulator deps lint format bench bench-cluster bench-store python install clean
 
 help:  ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -38,6 +38,9 @@ RELEASE = -c release --static-swift-stdlib --no-color-diagnostics -Xswiftc -Xfro
 release: deps  ## optimised build
 	swift build $(RELEASE) --product hero-launcher
 	swift build $(RELEASE) --product hero-supervisor
+
+simulator: deps  ## optimised build of the gossip simulator
+	swift build $(RELEASE) --product gossip-simulator
 
 lint:  ## the checks that .ci/run fails on
 	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz

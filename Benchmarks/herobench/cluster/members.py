@@ -8,8 +8,8 @@ SIZES = (3, 10, 32, 100, 320, 1000, 3200, 10_000)
 
 def measure(options, *_):
     sizes = SIZES[:4] if options.quick else SIZES
-    command = ["swift", "run", "-c", "release", "--static-swift-stdlib", "--quiet", "gossip-simulator", "scale", "1"]
-    output = subprocess.check_output([*command, *map(str, sizes)], text=True)
+    subprocess.run(["make", "--silent", "simulator"], stdout=subprocess.DEVNULL, check=True)
+    output = subprocess.check_output([".build/release/gossip-simulator", "scale", "1", *map(str, sizes)], text=True)
     headings, *lines = (line.split("\t") for line in output.splitlines())
     rows = [dict(zip(headings, line)) for line in lines]
     for row in rows:
