@@ -31,7 +31,7 @@ public actor HTTPServer {
   private var tls: TLSContext?
   private let handshakes: TLSHandshakes
   /// Computes the handshakes on one thread of the pool, which leaves the others to the store.
-  let handshakeWork: SerialWork
+  nonisolated let handshakeWork: SerialWork
   private var connections: [ObjectIdentifier: any ServedConnection] = [:]
   /// Connections that stay open only to receive an error response.
   private var rejections: [ObjectIdentifier: HTTPConnection] = [:]

@@ -127,7 +127,8 @@ struct ClosingTests {
       return .text("done")
     } _: { fixture in
       running.withLock { $0 = (fixture.server, fixture.loop) }
-      #expect(try await fixture.ask("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").text == "done")
+      let answer = try await fixture.ask("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+      #expect(answer.text == "done")
     }
   }
 

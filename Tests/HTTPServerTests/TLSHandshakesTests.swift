@@ -42,7 +42,11 @@ struct TLSHandshakesTests {
       let (server, released) = (fixture.server, Flag())
       let work = server.handshakeWork
       let blocker = Task { await work.run { while !released.isSet.load(ordering: .acquiring) { usleep(1000) } } }
-      func waiting() async -> Int { await Task(executorPreference: fixture.loop) { work.count }.value }
+      func waiting() async -> Int {
+        await withCheckedContinuation { continuation in
+          fixture.loop.execute { continuation.resume(returning: work.count) }
+        }
+      }
       func accepted() async -> Int {
         await server.statistics.handshakeBudget.unauthenticated / TLSStream.handshakeBytes
       }
