@@ -7,13 +7,17 @@ import Testing
 
 /// A runner with one slot that only records the positions of the jobs that it is given.
 private final class Consumer: QueueConsumer {
-  let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: QueueName(trusted: "q"), concurrency: 1)
+  let settings: RunnerSettings
   let epoch: UInt64 = 1
   let allowedExecutors: Set<ExecutorName>? = nil
   let executors = [ExecutorName.echo]
   private let positions = Mutex<[Int64]>([])
   var name: RunnerName { settings.name }
   var started: [Int64] { positions.withLock { $0 } }
+
+  init(_ name: String = "r") {
+    settings = RunnerSettings(name: RunnerName(trusted: name), queue: QueueName(trusted: "q"), concurrency: 1)
+  }
 
   func handle(_ event: QueueEvent) {
     if case .dequeued(let ticket) = event { positions.withLock { $0.append(ticket.position) } }
@@ -70,7 +74,7 @@ private final class Consumer: QueueConsumer {
   @Test func `expired jobs in the store are read, also if another first page is loaded meanwhile`() async throws {
     try await withContext { context, store in
       let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
-      await queue.add(consumer, isOpen: false)
+      for runner in [consumer, Consumer("other")] { await queue.add(runner, isOpen: false) }
       var page = BacklogPage()
       (page.delayedFrom, page.nextDeadline) = (.now + .seconds(3600), Timestamp(milliseconds: 1))
       await queue.take(page, of: consumer.name)
