@@ -377,6 +377,28 @@ struct BacklogWindowTests {
     #expect(jobs > 40 * Int(count))
   }
 
+  @Test func `a snapshot does not bring back the delay of a job that was put back`() throws {
+    var options = JobOptions()
+    options.runAt = Timestamp(milliseconds: 70)
+    var delayed = plain(1)[0]
+    delayed.timing = Rare(JobTiming(options, notBefore: options.runAt))
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
+    backlog.insert(delayed)
+    let reading = backlog.beginReading()
+    _ = backlog.elapsed(at: Timestamp(milliseconds: 70))
+    let start = backlog.next(at: .now)
+    let ticket = try #require(start).ticket
+    // It is put back while the backlog is read anew, after the clock has leapt back.
+    backlog.restart(runner)
+    backlog.putBack(ticket)
+    let now = Timestamp(milliseconds: 50)
+    let (queries, limit) = backlog.beginPages(at: now)
+    backlog.apply(Backlog.Snapshot(waiting: [delayed]), of: [runner], since: reading)
+    backlog.takePages(queries.mapValues { page($0, of: [ticket], limit: limit) }, at: now)
+    #expect(backlog.next(at: .now)?.ticket.id == ticket.id)
+  }
+
   private let runner = RunnerName(trusted: "r")
 
   /// Reads the pages that the backlog asks for, and returns how many jobs they had.

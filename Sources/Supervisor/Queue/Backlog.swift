@@ -369,6 +369,8 @@ struct Backlog: Sendable {
     // The start does not count against rate limits either.
     if let runner = held[ticket.id]?.runner { slots[runner]?.recentStarts.refundStart() }
     ready.refundStart(ticket)
+    // The start has ended its delay, which a snapshot that is under way may still have.
+    noteRescheduled(ticket.id)
     drop(ticket.id)
     insert(ticket)
   }
