@@ -501,6 +501,20 @@ struct BacklogWindowTests {
     #expect(backlog.due == nil && !backlog.wantsMore)
   }
 
+  @Test func `a job that was evicted still expires`() {
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 1, executors: nil, isOpen: false, isLoaded: true)
+    var (waiting, options) = (plain(30), JobOptions())
+    let now = Timestamp(milliseconds: 5)
+    options.startBefore = now
+    waiting[15].timing = Rare(JobTiming(options, notBefore: nil))
+    for ticket in waiting { backlog.insert(ticket) }
+    #expect(backlog.elapsed(at: now).isEmpty && backlog.wantsMore)
+    let (queries, limit) = backlog.beginPages(at: now)
+    let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
+    #expect(expired.map(\.id) == [waiting[15].id])
+  }
+
   @Test func `an eviction does not strand the jobs that a key holds back`() throws {
     var backlog = Backlog(window: 4)
     backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
