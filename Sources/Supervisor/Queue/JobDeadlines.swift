@@ -12,7 +12,7 @@ struct JobDeadlines: Sendable {
     static func < (a: Deadline, b: Deadline) -> Bool { a.at < b.at }
   }
 
-  private(set) var deadlines = Heap<Deadline>()
+  private var deadlines = Heap<Deadline>()
 
   var count: Int { deadlines.count }
   /// The time of the earliest entry.
@@ -26,7 +26,9 @@ struct JobDeadlines: Sendable {
 
   /// Returns the entries that satisfy `isCurrent`, without duplicates.
   func filter(_ isCurrent: (Deadline) -> Bool) -> JobDeadlines {
-    JobDeadlines(deadlines: Heap(Set(deadlines.unordered.filter(isCurrent))))
+    var current = JobDeadlines()
+    current.deadlines = Heap(Set(deadlines.unordered.filter(isCurrent)))
+    return current
   }
 
   /// Removes and returns the earliest entry if it is due.
