@@ -199,7 +199,8 @@ enum Schema {
     DROP INDEX jobs_with_options;
     CREATE INDEX jobs_by_priority ON jobs (runner, \(priority), queue_order, not_before) WHERE status = 1;
     CREATE INDEX jobs_delayed ON jobs (runner, not_before) WHERE status = 1 AND not_before IS NOT NULL;
-    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND (\(hasDeadline) OR \(isResident));
+    CREATE INDEX jobs_resident ON jobs (runner)
+      WHERE status = 1 AND (instr(' ' || options, ' start_before=') > 0 OR instr(' ' || options, ' after=') > 0);
     """,
     // Jobs with a start deadline are no longer resident, and are found by that time instead.
     """
