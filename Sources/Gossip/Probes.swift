@@ -29,13 +29,22 @@ struct Probes: Sendable {
 
   /// Probes the next member.
   mutating func start(_ context: inout ProtocolContext) {
-    guard let target = context.takeProbeTarget(), !inFlight.contains(where: { $0.target == target }) else { return }
+    guard let target = takeTarget(&context) else { return }
     let number = context.takeProbeNumber()
     inFlight.append(
       Probe(
         number: number, target: target, directUntil: context.now + context.health.scaled(context.settings.probeTimeout),
         until: context.now + context.health.scaled(context.settings.probeInterval)))
     context.ping(target, number)
+  }
+
+  /// Returns the next member that is not being probed. A new round may begin with those that ended the last one.
+  private func takeTarget(_ context: inout ProtocolContext) -> MemberName? {
+    for _ in 0...inFlight.count {
+      guard let target = context.takeProbeTarget() else { return nil }
+      if !inFlight.contains(where: { $0.target == target }) { return target }
+    }
+    return nil
   }
 
   /// Starts indirect probes of targets that have not responded, and ends probes that have timed out.

@@ -73,7 +73,10 @@ public struct SWIM: Sendable {
   /// All known members, including this one, sorted by name.
   public var members: [Member] { context.members.all }
   /// The local view of a member; `nil` if it is unknown or forgotten.
-  public subscript(name: MemberName) -> Member? { context.members[name] }
+  public subscript(name: MemberName) -> Member? {
+    // Inlined, or each forwarded call would copy the whole state.
+    @inline(__always) get { context.members[name] }
+  }
   /// The number of alive and suspected members, including this one.
   public var present: Int { context.members.presentCount }
   /// The winning claims, sorted by runner name, including removals that have not expired.
@@ -127,16 +130,23 @@ public struct SWIM: Sendable {
 
   /// The time at which `advance` must next be called.
   public var nextDeadline: Duration {
-    min(nextGossip, nextPushPull, nextProbe, detector.nextDeadline ?? nextGossip)
+    let periodic = min(nextPushPull, nextProbe)
+    return isAtRest ? periodic : min(periodic, nextGossip, detector.nextDeadline ?? nextGossip)
   }
+
+  /// Whether there is nothing to gossip and no timeout runs, so that gossip rounds need not wake this member.
+  private var isAtRest: Bool { !hasPendingGossip && detector.nextDeadline == nil }
 
   /// Runs the timeouts, probes, gossip and push-pulls that are due. A late call does not make up for missed rounds.
   public mutating func advance(to time: Duration) -> [Directive] {
     proceed(to: time)
     while let update = detector.advance(&context) { apply(update) }
     if context.now >= nextProbe {
-      detector.startProbe(&context)
-      nextProbe = context.now + context.health.scaled(settings.probeInterval) / settings.parallelProbes
+      // Probes go out together, because waking up costs more than a packet. An unhealthy member spaces them evenly
+      // instead, or its stretched interval would leave it without any probe for many seconds.
+      let count = healthScore > 0 ? 1 : max(1, min(settings.parallelProbes, present - 1))
+      for _ in 0..<count { detector.startProbe(&context) }
+      nextProbe = context.now + context.health.scaled(settings.probeInterval) * count / settings.parallelProbes
     }
     if context.now >= nextGossip {
       context.gossip()
@@ -154,6 +164,8 @@ public struct SWIM: Sendable {
   /// Advances the clock at the start of every call. If the call is very late, the process was stopped, suspended or
   /// starved, so the failure detector's deadlines are extended.
   private mutating func proceed(to time: Duration) {
+    // The rounds that a member at rest has slept through were empty, and count as done.
+    while nextGossip <= min(time, nextProbe), isAtRest { nextGossip += settings.gossipInterval }
     // A call is due at `nextGossip` at the latest, so any time beyond it is time in which this process did not run.
     let lateness = time - nextGossip
     context.proceed(to: time)

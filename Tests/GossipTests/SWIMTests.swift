@@ -157,6 +157,68 @@ struct SWIMTests {
     #expect(swim[MemberName("b")]?.state == .failed)
   }
 
+  /// Runs a member whose peers all answer at once, and returns when it woke up and whom it pinged each time.
+  private func idle(_ swim: inout SWIM, until end: Duration) -> [(time: Duration, targets: [MemberName])] {
+    var wakeUps: [(time: Duration, targets: [MemberName])] = []
+    while case let time = swim.nextDeadline, time < end {
+      wakeUps.append((time, []))
+      for case .send(let packet, let address) in swim.advance(to: time) {
+        guard case .ping(let number, let target)? = packet.message else { continue }
+        wakeUps[wakeUps.count - 1].targets.append(target)
+        _ = swim.receive(Packet(.acknowledge(number)), from: address, at: time)
+      }
+    }
+    return wakeUps
+  }
+
+  @Test("an idle member wakes once a second for its four probes, and gossips news within an interval")
+  func rests() {
+    var swim = member("a", "b", "c", "d")
+    _ = idle(&swim, until: .seconds(10))
+    let wakeUps = idle(&swim, until: .seconds(20))
+    // One more may be for a push-pull.
+    #expect((10...11).contains(wakeUps.count) && swim.healthScore == 0)
+    for name in ["a", "b", "c", "d"] { #expect(wakeUps.flatMap(\.targets).count { $0 == MemberName(name) } == 10) }
+    let later = wakeUps.last!.time + .milliseconds(750)
+    _ = receive(&swim, update("e", .alive), at: later)
+    #expect(swim.nextDeadline <= later + swim.settings.gossipInterval && swim.healthScore == 0)
+  }
+
+  @Test("a member with one peer probes it four times a second")
+  func onePeer() {
+    var swim = member("a")
+    _ = idle(&swim, until: .seconds(10))
+    #expect(idle(&swim, until: .seconds(20)).flatMap(\.targets).count == 40)
+  }
+
+  @Test("a member at rest notices that it was paused")
+  func pausedAtRest() {
+    var swim = member("a", "b", "c", "d")
+    _ = idle(&swim, until: .seconds(10))
+    let awake = swim.nextDeadline + .seconds(2)
+    var number: ProbeNumber?
+    for case .send(let packet, _) in swim.advance(to: awake) {
+      guard case .ping(let sent, _)? = packet.message else { continue }
+      #expect(number == nil, "an unhealthy member sends one probe at a time")
+      number = sent
+    }
+    #expect(swim.healthScore == 1 && number != nil)
+  }
+
+  @Test("probes that span two rounds still go to every peer")
+  func acrossRounds() {
+    var swim = member("a", "b", "c", "d")
+    _ = idle(&swim, until: .seconds(10))
+    // The single probe after a pause shifts all later ones against the rounds.
+    let awake = swim.nextDeadline + .seconds(2)
+    for case .send(let packet, let address) in swim.advance(to: awake) {
+      guard case .ping(let number, _)? = packet.message else { continue }
+      _ = swim.receive(Packet(.acknowledge(number)), from: address, at: awake)
+    }
+    let bursts = idle(&swim, until: .seconds(40)).map { Set($0.targets).count }.filter { $0 > 0 }
+    #expect(bursts.count > 20 && bursts.allSatisfy { $0 == 4 }, "\(bursts)")
+  }
+
   @Test("a member that never answers is asked directly, through others, by the peer link, and then suspected")
   func probes() throws {
     var swim = member("a", "b", "c", "d")
