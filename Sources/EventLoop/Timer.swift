@@ -27,6 +27,11 @@ public final class Timer: LoopHandle, @unchecked Sendable {
       }, time.loopMilliseconds, repeating?.milliseconds ?? 0)
   }
 
+  /// The time until the timer fires; `nil` if it is not scheduled. Read it on the loop.
+  public var remaining: Duration? {
+    isClosed || handler == nil ? nil : .milliseconds(uv_timer_get_due_in(pointer()))
+  }
+
   private func fire() {
     let handler = handler
     // Release a one-shot handler before calling it, because it may schedule the timer again.

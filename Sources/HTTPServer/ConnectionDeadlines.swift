@@ -56,6 +56,9 @@ struct ConnectionDeadlines: Sendable {
   /// The bytes that were queued when `writeDeadline` was last set.
   private var unwritten = 0
 
+  /// When the idle timeout expires; `nil` if it is not armed.
+  var idleDeadline: UInt64? { reading == .idle ? readDeadline : nil }
+
   mutating func idle(until deadline: UInt64) {
     reading = .idle
     readDeadline = deadline

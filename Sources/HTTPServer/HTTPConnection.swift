@@ -35,6 +35,10 @@ actor HTTPConnection: ServedConnection {
   /// Whether the peer has closed its sending half, which it may do in any state.
   private var peerEnded = false
   private var isFlushScheduled = false
+  /// Whether a deferred flush has left something for `next` to do.
+  private var needsCheck = false
+  /// Whether the server was told that it need not sweep this connection (`rest`).
+  private var isResting = false
 
   init(_ stream: any DuplexStream, from peer: HTTPPeer, server: HTTPServer, setup: ConnectionSetup) {
     self.server = server
@@ -94,6 +98,13 @@ actor HTTPConnection: ServedConnection {
     }
   }
 
+  /// Between requests only the idle timeout can expire. TLS is excluded: an incomplete record causes no read event.
+  func rest() -> UInt64 {
+    guard isIdle, transport.stream is ByteStream, let deadline = transport.idleDeadline else { return 0 }
+    isResting = true
+    return deadline
+  }
+
   // MARK: reading
 
   /// Whether no request or response is in progress.
@@ -107,6 +118,7 @@ actor HTTPConnection: ServedConnection {
   }
 
   private func onRead(_ event: ByteStream.ReadEvent) {
+    if exchange(&isResting, with: false) { server.assumeIsolated { $0.resumeSweeping() } }
     switch event {
     case .bytes(let bytes):
       transport.counters.bytesIn &+= UInt64(bytes.count)

@@ -42,6 +42,12 @@ public actor HTTPServer {
   /// Periodically checks the timeouts of all connections.
   private var sweeper: Timer?
   private var isSweeping = false
+  /// The loop time until which no connection needs a sweep, as far as the current or the last sweep has found.
+  private var restEnd: UInt64 = 0
+  /// Whether sweeps are put off, because all connections are idle.
+  private var isResting: Bool { restEnd > 0 && !isSweeping }
+  /// The time until the next sweep; `nil` if none is scheduled.
+  var nextSweep: Duration? { sweeper?.remaining }
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
   /// The earliest time of the next warning about a refused unix socket user, in loop milliseconds.
@@ -215,6 +221,7 @@ public actor HTTPServer {
       if case .user = peer { localConnections += 1 }
     }
     if connections.count + rejections.count == 1 { startSweeping(everyMilliseconds: timeouts.sweepInterval) }
+    resumeSweeping()
     connection.assumeIsolated { $0.start(refusing: refusal) }
   }
 
@@ -246,11 +253,19 @@ public actor HTTPServer {
     totals.refused[status, default: 0] += 1
   }
 
-  private func startSweeping(everyMilliseconds interval: UInt64) {
+  /// - Parameter delay: the time until the first sweep, if that is longer than the interval.
+  private func startSweeping(everyMilliseconds interval: UInt64, after delay: UInt64 = 0) {
     let sweeper = self.sweeper ?? Timer(on: loop)
     self.sweeper = sweeper
-    let pause = Duration.milliseconds(Int64(interval))
-    sweeper.schedule(after: pause, repeating: pause) { [self] in assumeIsolated { $0.sweepAfterPoll() } }
+    sweeper.schedule(after: .milliseconds(max(interval, delay)), repeating: .milliseconds(interval)) { [self] in
+      assumeIsolated { $0.sweepAfterPoll() }
+    }
+  }
+
+  /// Returns to the regular interval of sweeps, because a connection is new or no longer rests.
+  func resumeSweeping() {
+    if isResting, !isShutDown { startSweeping(everyMilliseconds: timeouts.sweepInterval) }
+    restEnd = 0
   }
 
   /// Starts a sweep after the loop's next poll for I/O. Input that arrived while this process was paused is thus read
@@ -258,6 +273,7 @@ public actor HTTPServer {
   private func sweepAfterPoll() {
     guard !isSweeping else { return }
     isSweeping = true
+    restEnd = .max
     let now = loop.nowMilliseconds
     loop.executeAfterPoll { self.assumeIsolated { $0.sweep($0.connectionIDs[...], now: now) } }
   }
@@ -270,13 +286,16 @@ public actor HTTPServer {
     let sliceEnd = ContinuousClock.now + Self.sweepSlice
     while let id = rest.popFirst() {
       if now >= shutdownDeadline { connections[id]?.abortOnLoop() }
-      (connections[id] ?? rejections[id])?.sweepOnLoop(now: now)
+      if let end = (connections[id] ?? rejections[id])?.sweepOnLoop(now: now) { restEnd = min(restEnd, end) }
       // Read the clock only for every 16th connection.
       if rest.count.isMultiple(of: 16), ContinuousClock.now >= sliceEnd {
         return loop.executeInNextTurn { [self, rest] in assumeIsolated { $0.sweep(rest, now: now) } }
       }
     }
     isSweeping = false
+    if restEnd > now, restEnd < .max, !isShutDown, !connections.isEmpty {
+      startSweeping(everyMilliseconds: timeouts.sweepInterval, after: restEnd - now)
+    }
     logBudgetRefusals(now: now)
   }
 

@@ -9,6 +9,8 @@ protocol ServedConnection: Actor {
   func abort()
   /// Handles expired timeouts.
   func sweep(now: UInt64)
+  /// Returns the loop time until which this connection needs no sweep, unless it calls `HTTPServer.resumeSweeping`.
+  func rest() -> UInt64
 }
 
 // Synchronous entry points for the server, which runs on the same loop.
@@ -16,5 +18,11 @@ extension ServedConnection {
   nonisolated var countersOnLoop: ConnectionCounters { assumeIsolated { $0.counters } }
   nonisolated func drainOnLoop() { assumeIsolated { $0.drain() } }
   nonisolated func abortOnLoop() { assumeIsolated { $0.abort() } }
-  nonisolated func sweepOnLoop(now: UInt64) { assumeIsolated { $0.sweep(now: now) } }
+  /// - Returns: as `rest`.
+  nonisolated func sweepOnLoop(now: UInt64) -> UInt64 {
+    assumeIsolated {
+      $0.sweep(now: now)
+      return $0.rest()
+    }
+  }
 }

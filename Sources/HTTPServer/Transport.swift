@@ -22,6 +22,9 @@ final class Transport {
     deadlines.expired(now: now, unwritten: stream.queuedBytes)
   }
 
+  /// When the idle timeout expires; `nil` if it is not armed.
+  var idleDeadline: UInt64? { deadlines.idleDeadline }
+
   func armIdleTimeout() { deadlines.idle(until: now + setup.timeouts.idle) }
 
   func armHeadTimeout() { deadlines.readingHead(now: now, timeout: setup.timeouts.header) }

@@ -315,6 +315,9 @@ public actor WebSocketConnection: ServedConnection {
     }
   }
 
+  /// A WebSocket never rests, since the server may write to it at any time.
+  func rest() -> UInt64 { 0 }
+
   // MARK: Closing
 
   /// Stops delivering messages and closes once those being handled are finished.
