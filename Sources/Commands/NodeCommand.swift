@@ -4,7 +4,7 @@ import Logging
 import Node
 
 /// `hero-supervisor node`: runs a node until it is told to stop.
-struct NodeCommand: AsyncParsableCommand {
+struct NodeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "node",
     abstract: "Run a node in the foreground.",
@@ -22,12 +22,12 @@ struct NodeCommand: AsyncParsableCommand {
 
   @OptionGroup var options: NodeOptions
 
-  func run() async throws {
+  func run() throws {
     let loaded = try options.load()
     let log = loaded.configuration.log
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "configuration")
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    try await Node.run(loaded.configuration)
+    try Node.run(loaded.configuration)
   }
 }

@@ -131,6 +131,22 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     remote.withLock { $0.ownThread = ownThread }
   }
 
+  /// Starts the loop, runs `body` on it and stops it, while the calling thread waits. `body` must close every handle.
+  ///
+  /// Unlike `start` and `stop`, this does not use Swift's global executor, whose threads take time to start and wake
+  /// the process every second.
+  /// - Throws: what `body` throws.
+  public func runToCompletion(_ body: @escaping @Sendable () async throws -> Void) throws {
+    let failure = Mutex<(any Error)?>(nil)
+    start()
+    Task(executorPreference: self) {
+      do { try await body() } catch { failure.withLock { $0 = error } }
+      self.execute { self.beginStop() }
+    }
+    if let ownThread = remote.withLock({ $0.ownThread.take() }) { pthread_join(ownThread, nil) }
+    if let error = failure.withLock({ $0 }) { throw error }
+  }
+
   /// Runs on the calling thread until `stop`.
   public func run() {
     let isFirst = thread.compareExchange(expected: 0, desired: UInt(pthread_self()), ordering: .relaxed).exchanged

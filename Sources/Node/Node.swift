@@ -37,8 +37,8 @@ package actor Node {
   /// Why the node must stop although no signal asked it to (`mustStop`); `nil` otherwise.
   private var failure: CommandFailure?
 
-  /// Runs a node until SIGTERM or SIGINT, then shuts it down.
-  package static func run(_ configuration: NodeConfiguration) async throws {
+  /// Runs a node until SIGTERM or SIGINT, then shuts it down. Blocks the calling thread.
+  package static func run(_ configuration: NodeConfiguration) throws {
     let logger = Logger(label: "node")
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
       throw CommandFailure.usage(
@@ -55,15 +55,16 @@ package actor Node {
           "connections": "\(files.connections)", "kept_for_jobs": "\(files.reserved)",
         ])
     }
+    files.preallocate()
     var configuration = configuration
     configuration.api.server.maxConnections = files.connections
     let loop = try EventLoop()
-    loop.start()
     let node = Node(configuration, loop: loop, logger: logger)
-    let result = await Task(executorPreference: loop) { try await node.runUntilStopped() }.result
-    await node.audit?.close()
-    await loop.stop()
-    try result.get()
+    try loop.runToCompletion {
+      let result = await Task(executorPreference: loop) { try await node.runUntilStopped() }.result
+      await node.audit?.close()
+      try result.get()
+    }
   }
 
   private init(_ configuration: NodeConfiguration, loop: EventLoop, logger: Logger) {

@@ -18,6 +18,8 @@ struct OpenFiles: Equatable {
   private static let baseReserve = 256
   /// The upper bound of `HTTPServerConfiguration.maxRejections`.
   private static let maximumRejections = 256
+  /// A table for this many descriptors takes half a MiB.
+  private static let maximumPreallocated = 65_536
 
   /// - Parameters:
   ///   - wanted: connections that the configuration allows.
@@ -49,5 +51,15 @@ struct OpenFiles: Equatable {
       if setrlimit(resource, &limit) != 0 { limit.rlim_cur = before }
     }
     return OpenFiles(limit: Int(min(limit.rlim_cur, rlim_t(Int32.max))), connections: connections, slots: slots)
+  }
+
+  /// Grows the kernel's table of descriptors to its final size. Call it while the process has one thread.
+  ///
+  /// With several threads, each doubling of the table waits for an RCU grace period (`expand_fdtable` in Linux), which
+  /// would hold the event loop in accept(2) for some 10 ms. If this fails, the table just grows when it has to.
+  func preallocate() {
+    let highest = min(limit, connections + Self.maximumRejections + reserved, Self.maximumPreallocated) - 1
+    let descriptor = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, Int32(highest))
+    if descriptor >= 0 { close(descriptor) }
   }
 }

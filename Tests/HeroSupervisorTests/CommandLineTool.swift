@@ -19,7 +19,7 @@ final class CommandLineTool {
   private let terminal: Int32?
   private let readsTerminal: Bool
   private let writesTerminal: Bool
-  private var pid: pid_t = 0
+  private(set) var pid: pid_t = 0
   /// What waitpid(2) said at its end.
   private var end: Int32?
 

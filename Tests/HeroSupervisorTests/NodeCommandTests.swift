@@ -16,6 +16,34 @@ struct NodeCommandTests {
     return (node, ["HERO_DATA_DIR": node.directoryPath])
   }
 
+  @Test("start none of the threads of Swift's global executor, which would wake an idle node every second")
+  func threads() async throws {
+    let (node, environment) = try await startNode()
+    #expect(try await CommandLineTool.run("runner", "register", "r", environment: environment).status == 0)
+    #expect(try await CommandLineTool.run("job", "run", "-r", "r", "true", environment: environment).status == 0)
+    let tasks = "/proc/\(node.pid)/task"
+    let names = try FileManager.default.contentsOfDirectory(atPath: tasks).map {
+      try String(contentsOfFile: "\(tasks)/\($0)/comm", encoding: .utf8)
+    }
+    // libdispatch names its threads after their queues, such as `com.apple.root.default-qos`.
+    #expect(names.contains("hero-loop\n") && !names.contains { $0.contains("qos") }, "\(names)")
+    node.terminate()
+    #expect(await node.outcome().status == 0)
+  }
+
+  @Test("start with a table of descriptors that need not grow when clients connect")
+  func descriptorTable() async throws {
+    let (node, _) = try await startNode()
+    let status = try String(contentsOfFile: "/proc/\(node.pid)/status", encoding: .utf8)
+    let size = try #require(status.firstMatch(of: /FDSize:\s+(\d+)/).flatMap { Int($0.1) })
+    let limits = try String(contentsOfFile: "/proc/\(node.pid)/limits", encoding: .utf8)
+    let limit = try #require(limits.firstMatch(of: /Max open files\s+(\d+)/).flatMap { Int($0.1) })
+    // The default of `api.max_connections`.
+    #expect(size >= min(limit, 10_000))
+    node.terminate()
+    #expect(await node.outcome().status == 0)
+  }
+
   @Test("run a job with the node's own key, and end as the job ends")
   func jobs() async throws {
     let (node, environment) = try await startNode()
