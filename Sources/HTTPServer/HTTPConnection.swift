@@ -144,7 +144,8 @@ actor HTTPConnection: ServedConnection {
   private func serve() async {
     // Release the response reservation on every exit path.
     defer { _ = writer.share.hold(0) }
-    while let entry = await next() {
+    while var entry = await next() {
+      if case .unjudged(let request, let framing) = entry.work { entry = await judge(request, framing, entry.bytes) }
       var (response, framing) = await answer(entry)
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
@@ -163,12 +164,33 @@ actor HTTPConnection: ServedConnection {
     if state != .closed { await finish() }
   }
 
+  /// Lets the key judge decide on a large request. Returns the request or its refusal, which does not retain the body.
+  private func judge(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) async -> RequestQueue.Entry {
+    // The body stays reserved during the wait, even if the connection closes.
+    writer.beginHandling(requestBytes: bytes, hasValidKey: false)
+    reader.awaitsKey = true
+    let judgement = await setup.configuration.keyJudge?.judge(request) ?? .needsNoKey
+    reader.awaitsKey = false
+    transport.clearHalfCloseTimeout()
+    switch judgement {
+    case .needsNoKey: return .init(work: .request(request, framing, hasValidKey: false), bytes: bytes)
+    case .hasValidKey:
+      writer.share.markAuthenticated()
+      return .init(work: .request(request, framing, hasValidKey: true), bytes: bytes)
+    case .refused(let response, let delay):
+      writer.endPhase()
+      reader.releaseFreedBytes()
+      return .init(work: .answer(response, framing, after: delay), bytes: 0)
+    }
+  }
+
   @inline(__always)
   private func answer(_ entry: RequestQueue.Entry) async -> (HTTPResponse, ResponseFraming) {
     switch entry.work {
     case .answer(let response, let framing, let delay):
       if delay > .zero { try? await setup.loop.sleep(for: delay) }
       return (response, framing)
+    case .unjudged: preconditionFailure("a large request has bypassed the key judge")
     case .upgrade where reader.isStopped:
       // The bytes after the request exceeded the budget and were dropped, so the WebSocket would lack its beginning.
       return (Refusal.budgetExhausted.response(setup.configuration), ResponseFraming(closes: true))

@@ -7,8 +7,8 @@ public protocol KeyJudge: Sendable {
   func hasValidKey(_ headers: HTTPHeaders) -> Bool
 
   /// Checks a complete request that exceeds `unauthenticatedRequestBytes` and has no valid key in its
-  /// headers, before the handler decodes its body.
-  func judge(_ request: HTTPRequest) -> KeyJudgement
+  /// headers, before the handler decodes its body. Meanwhile the request counts as unauthenticated.
+  func judge(_ request: HTTPRequest) async -> KeyJudgement
 }
 
 /// The decision on a large request that has no valid key in its headers.

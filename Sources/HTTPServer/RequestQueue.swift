@@ -3,6 +3,8 @@ struct RequestQueue: Sendable {
   enum Work: Sendable {
     /// A request for the handler. `hasValidKey` is true if the server has already verified its key.
     case request(HTTPRequest, ResponseFraming, hasValidKey: Bool)
+    /// A large request that must pass the key judge before the handler sees it.
+    case unjudged(HTTPRequest, ResponseFraming)
     // The rare cases are large; `indirect` keeps them from enlarging every entry.
     /// A response to send after a delay, without calling the handler.
     indirect case answer(HTTPResponse, ResponseFraming, after: Duration = .zero)

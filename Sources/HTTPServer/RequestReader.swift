@@ -41,6 +41,8 @@ final class RequestReader {
   /// The reservation for buffered requests. `hasReservation` tells whether it is in use.
   private let requestShare: BudgetShare
   private var hasReservation = false
+  /// Whether a request is being searched for its key. Reading pauses, or later ones would count as unauthenticated.
+  var awaitsKey = false
 
   /// - Parameters:
   ///   - consumer: resumed whenever work is queued.
@@ -92,7 +94,7 @@ final class RequestReader {
   func read(_ bytes: UnsafeRawBufferPointer) {
     guard case .stopped(let discardedBytes) = state else {
       // The previous read may have ended with the request that filled the queue.
-      return queue.isFull ? pause(as: .paused(unparsed: Array(bytes))) : parse(bytes)
+      return queue.isFull || awaitsKey ? pause(as: .paused(unparsed: Array(bytes))) : parse(bytes)
     }
     state = .stopped(discardedBytes: discardedBytes + bytes.count)
     if !isReading { transport.stream.stopReading() }
@@ -154,8 +156,10 @@ final class RequestReader {
         client: client(of: head), origin: origin(of: head), capacity: writer.share)
       if parser.offersUpgrade, let work = upgrade(request, framing) {
         enqueue(work, bytes)
+      } else if needsJudge(request) {
+        enqueue(.unjudged(request, framing), bytes)
       } else {
-        enqueueAfterKeyCheck(request, framing, bytes)
+        enqueue(.request(request, framing, hasValidKey: hasValidKey ?? false), bytes)
       }
     }
     if framing.closes, case .parsing = state { state = .stopped(discardedBytes: 0) }
@@ -163,20 +167,9 @@ final class RequestReader {
     releaseFreedBytes()
   }
 
-  /// Enqueues a request. A large one with no key in its headers first goes to the key judge, which may reject it.
-  private func enqueueAfterKeyCheck(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) {
-    guard request.body.count > setup.configuration.unauthenticatedRequestBytes,
-      let judge = setup.configuration.keyJudge,
-      !isAuthenticated()
-    else { return enqueue(.request(request, framing, hasValidKey: hasValidKey ?? false), bytes) }
-    switch judge.judge(request) {
-    case .needsNoKey: enqueue(.request(request, framing, hasValidKey: false), bytes)
-    case .refused(let response, let delay): enqueue(.answer(response, framing, after: delay))
-    case .hasValidKey:
-      hasValidKey = true
-      guard updateReservation(adding: bytes) else { return refuse(.budgetExhausted) }
-      enqueue(.request(request, framing, hasValidKey: true), bytes)
-    }
+  /// Whether a request is large and has no key in its headers, so that the key judge must see it first.
+  private func needsJudge(_ request: HTTPRequest) -> Bool {
+    request.body.count > setup.configuration.unauthenticatedRequestBytes && !isAuthenticated()
   }
 
   /// Returns the upgrade, or its rejection, for a WebSocket request to a WebSocket path; `nil` for other requests.
@@ -270,10 +263,9 @@ final class RequestReader {
   }
 
   /// Updates the budget reservation for buffered requests.
-  /// - Parameter more: bytes of a request that is neither in the parser nor in the queue.
   /// - Returns: whether they fit; if not, the previous reservation remains.
-  private func updateReservation(adding more: Int = 0) -> Bool {
-    let held = heldBytes + more
+  private func updateReservation() -> Bool {
+    let held = heldBytes
     guard held > setup.configuration.uncountedBytes else {
       guard hasReservation else { return true }
       hasReservation = false

@@ -196,8 +196,10 @@ package actor Node {
     let dispatcher = Dispatcher(
       methods: methods.methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
+    // HTTP and WebSocket share one thread of the pool for parsing, so that others stay free for the store.
+    let parsing = SerialWork(on: loop)
     let endpoint = HTTPEndpoint(
-      loop: loop, dispatcher: dispatcher, authenticator: auth, metrics: metrics,
+      dispatcher: dispatcher, authenticator: auth, metrics: metrics, parsing: parsing,
       audit: trail, members: { MemberSite.all(in: registry) },
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }
@@ -212,11 +214,13 @@ package actor Node {
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
     var options = api.server
-    let keys = RequestKeys(authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail)
+    let keys = RequestKeys(
+      authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail, scanning: SerialWork(on: loop))
     options.keyJudge = keys
     options.webSockets =
       RPCWebSockets(
-        loop: loop, dispatcher: dispatcher, authenticator: auth, keys: keys, members: { MemberSite.all(in: registry) }
+        loop: loop, dispatcher: dispatcher, authenticator: auth, keys: keys, parsing: parsing,
+        members: { MemberSite.all(in: registry) }
       ).admission
     options.errorBody = HTTPEndpoint.errorBody(maxRequestBytes: options.maxRequestBytes)
     let server = HTTPServer(loop: loop, configuration: options, logger: logger, handler: endpoint.answer)

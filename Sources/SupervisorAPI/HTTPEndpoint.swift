@@ -5,9 +5,8 @@ import JSONRPC
 import Supervisor
 
 /// Routes a node's HTTP requests: JSON-RPC by POST; probes, metrics, the OpenRPC document and the dashboard by GET.
-public struct HTTPEndpoint: Sendable {
+public final class HTTPEndpoint: Sendable {
   private let dispatcher: Dispatcher<APICall>
-  /// Scans and parses large bodies off the loop, one at a time, so that the other pool threads stay free for the store.
   private let parsing: SerialWork
   private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
@@ -25,18 +24,19 @@ public struct HTTPEndpoint: Sendable {
 
   /// Creates the router.
   /// - Parameters:
+  ///   - parsing: scans and parses large bodies off the loop.
   ///   - members: returns the members to which the dashboard may fail over.
   ///   - unreadiness: returns why the node is not ready, or `nil` if it is.
   ///   - notice: returns a warning to append to a successful `/ready` response.
   public init(
-    loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics,
+    dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, parsing: SerialWork,
     audit: AuditTrail? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
     unreadiness: @escaping @Sendable () async -> String?,
     notice: @escaping @Sendable () async -> String? = { nil }
   ) {
     self.dispatcher = dispatcher
-    parsing = SerialWork(on: loop)
-    offload = { [parsing] in await parsing.run($0) }
+    self.parsing = parsing
+    offload = { await parsing.run($0) }
     self.authenticator = authenticator
     self.metrics = metrics
     self.audit = audit

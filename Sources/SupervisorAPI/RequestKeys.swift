@@ -1,3 +1,4 @@
+import EventLoop
 import HTTPServer
 import JSONRPC
 
@@ -10,10 +11,17 @@ public struct RequestKeys: KeyJudge {
   private let metrics: Metrics
   private let maximumBatch: Int
   private let audit: AuditTrail?
+  private let scanning: SerialWork
 
   /// Creates a judge that reports its rejections to `metrics` and `audit`.
-  /// - Parameter maximumBatch: how many keys to check per request; a larger batch is rejected anyway.
-  public init(authenticator: Authenticator, metrics: Metrics, maximumBatch: Int, audit: AuditTrail? = nil) {
+  /// - Parameters:
+  ///   - maximumBatch: how many keys to check per request; a larger batch is rejected anyway.
+  ///   - scanning: searches large bodies off the loop. They count as unauthenticated meanwhile, so it should have no
+  ///     other work.
+  public init(
+    authenticator: Authenticator, metrics: Metrics, maximumBatch: Int, audit: AuditTrail? = nil, scanning: SerialWork
+  ) {
+    self.scanning = scanning
     self.authenticator = authenticator
     self.metrics = metrics
     self.maximumBatch = maximumBatch
@@ -26,21 +34,18 @@ public struct RequestKeys: KeyJudge {
   }
 
   /// Scans the body for a valid key and decides whether the request may be parsed.
-  public func judge(_ request: HTTPRequest) -> KeyJudgement {
+  public func judge(_ request: HTTPRequest) async -> KeyJudgement {
     // Only JSON-RPC bodies are ever parsed.
     guard HTTPEndpoint.isRPC(request) else { return .needsNoKey }
-    return judge(request.body, APICall(request))
+    return await judge(request.body, APICall(request))
   }
 
   /// Authenticates a large JSON-RPC body whose sender has not yet presented a valid key.
-  func judge(_ text: [UInt8], _ call: APICall) -> KeyJudgement {
-    var wrongKeys: [Authenticator.KeyState] = []
-    if let bearer = call.bearer { wrongKeys.append(authenticator.keyState(of: bearer)) }
-    let scan = SecretScan(text, maximumKeys: maximumBatch) { key in
-      let keyState = authenticator.keyState(of: key)
-      if !keyState.isValid { wrongKeys.append(keyState) }
-      return keyState.isValid
-    }
+  func judge(_ text: [UInt8], _ call: APICall) async -> KeyJudgement {
+    let bearer = call.bearer
+    let (scan, wrongKeys) =
+      text.count > ParsedBody.offloadThreshold
+      ? await scanning.run { self.scan(text, bearer) } : self.scan(text, bearer)
     switch scan.finding {
     case .key: return .hasValidKey
     case .duplicate(let error): return refuse(.parseError(error), scan)
@@ -54,6 +59,18 @@ public struct RequestKeys: KeyJudge {
       let pause = authenticator.guesses.pause(for: call.client, reasons: reasons)
       return refuse(.unauthorized(last.message), scan, after: pause)
     }
+  }
+
+  /// Looks for a valid key, and returns the states of the invalid ones too. Any thread may call this.
+  private func scan(_ text: [UInt8], _ bearer: String?) -> (SecretScan, wrongKeys: [Authenticator.KeyState]) {
+    var wrongKeys: [Authenticator.KeyState] = []
+    if let bearer { wrongKeys.append(authenticator.keyState(of: bearer)) }
+    let scan = SecretScan(text, maximumKeys: maximumBatch) { key in
+      let keyState = authenticator.keyState(of: key)
+      if !keyState.isValid { wrongKeys.append(keyState) }
+      return keyState.isValid
+    }
+    return (scan, wrongKeys)
   }
 
   private func refuse(_ error: JSONRPCError, _ scan: SecretScan, after pause: Duration = .zero) -> KeyJudgement {

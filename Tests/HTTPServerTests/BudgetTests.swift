@@ -68,6 +68,83 @@ struct BudgetTests {
     }
   }
 
+  /// Finds a key in every body, once `gate` is open.
+  private struct SlowJudge: KeyJudge {
+    let asked = Gate()
+    let gate = Gate()
+    func hasValidKey(_ headers: HTTPHeaders) -> Bool { false }
+    func judge(_ request: HTTPRequest) async -> KeyJudgement {
+      asked.open()
+      // Like the scan of a body, this ignores cancellation.
+      await Task { await gate.wait() }.value
+      return .hasValidKey
+    }
+  }
+
+  @Test("a body stays counted while its key is searched for, and others are served", arguments: [true, false])
+  func slowJudge(isReset: Bool) async throws {
+    let judge = SlowJudge()
+    try await ServerFixture.run(Self.limits(judge), handler: Self.size) { fixture in
+      let client = try fixture.client()
+      await client.send(Self.post(900_000))
+      await judge.asked.wait()
+      if isReset {
+        client.reset()
+        #expect(await eventually { await fixture.server.statistics.open == 0 })
+      }
+      #expect(try await fixture.ask(Self.post(100)).text == "100")
+      #expect(await fixture.server.statistics.requestBudget.unauthenticated >= 900_000)
+      judge.gate.open()
+      if !isReset { #expect(try await client.answer().text == "900000") }
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
+      #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
+    }
+  }
+
+  @Test("a pipelined body is not read, and so not refused, while the key of the one before is searched for")
+  func pipelinedBehindJudge() async throws {
+    let judge = SlowJudge()
+    var configuration = Self.limits(judge)
+    configuration.maxUnauthenticatedBytes = 1 << 20
+    try await ServerFixture.run(configuration, handler: Self.size) { fixture in
+      let client = try fixture.client()
+      await client.send(Self.post(1_000_000))
+      await judge.asked.wait()
+      let before = await fixture.server.statistics.bytesIn
+      // The socket's buffers take this much, which would not fit the budget beside the first body.
+      await client.send(Self.post(100_000, sent: 10_000))
+      #expect(await eventually { await fixture.server.statistics.bytesIn > before })
+      await client.send(String(repeating: "x", count: 90_000))
+      #expect(try await fixture.ask(Self.post(100)).text == "100")
+      judge.gate.open()
+      #expect(try await client.answer().text == "1000000")
+      #expect(try await client.answer().text == "100000")
+    }
+  }
+
+  @Test("a WebSocket message that is being handled stays counted after its connection is reset")
+  func messageAfterReset() async throws {
+    let (received, gate) = (Gate(), Gate())
+    var configuration = HTTPServerConfiguration.echoing { connection in
+      guard let message = await connection.next() else { return }
+      received.open()
+      await Task { await gate.wait() }.value
+      await connection.finish(message)
+    }
+    configuration.keyJudge = Judge()
+    try await ServerFixture.run(configuration) { fixture in
+      let client = try fixture.client()
+      try await client.open()
+      await client.send(ClientFrame(opcode: 2, payload: [UInt8](repeating: 1, count: 500_000)).bytes)
+      await received.wait()
+      client.reset()
+      #expect(await eventually { await fixture.server.statistics.open == 0 })
+      #expect(await fixture.server.statistics.requestBudget.unauthenticated >= 500_000)
+      gate.open()
+      #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
+    }
+  }
+
   @Test("a body that comes too slowly gives back what it held")
   func deadline() async throws {
     var configuration = Self.limits()

@@ -38,7 +38,7 @@ struct ConnectionParts {
     var work: [String] = []
     while reader.hasWork {
       switch reader.takeWork().work {
-      case .request(let request, _, _): work.append(request.target)
+      case .request(let request, _, _), .unjudged(let request, _): work.append(request.target)
       case .answer(let response, _, _): work.append("\(response.status)")
       case .upgrade: work.append("upgrade")
       }

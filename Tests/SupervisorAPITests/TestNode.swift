@@ -150,8 +150,9 @@ struct TestNode {
       methods: api.methods.merging(options.methods) { $1 }, maximumBatch: options.maxBatch,
       maximumResponseBytes: options.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
+    let parsing = SerialWork(on: loop)
     let endpoint = HTTPEndpoint(
-      loop: loop, dispatcher: dispatcher, authenticator: authenticator, metrics: metrics,
+      dispatcher: dispatcher, authenticator: authenticator, metrics: metrics, parsing: parsing,
       audit: options.audit,
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }
@@ -160,10 +161,12 @@ struct TestNode {
     var limits = options.http
     limits.maxRequestBytes = options.maxRequestBytes
     let judge = RequestKeys(
-      authenticator: api.authenticator, metrics: metrics, maximumBatch: options.maxBatch, audit: options.audit)
+      authenticator: api.authenticator, metrics: metrics, maximumBatch: options.maxBatch, audit: options.audit,
+      scanning: SerialWork(on: loop))
     limits.keyJudge = judge
     limits.webSockets =
-      RPCWebSockets(loop: loop, dispatcher: dispatcher, authenticator: authenticator, keys: judge).admission
+      RPCWebSockets(loop: loop, dispatcher: dispatcher, authenticator: authenticator, keys: judge, parsing: parsing)
+      .admission
     limits.errorBody = HTTPEndpoint.errorBody(maxRequestBytes: options.maxRequestBytes)
     return HTTPServer(loop: loop, configuration: limits, logger: .silent) { await endpoint.answer($0) }
   }

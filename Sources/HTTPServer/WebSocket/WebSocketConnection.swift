@@ -34,6 +34,7 @@ public actor WebSocketConnection: ServedConnection {
   private var assembler: MessageAssembler
   private var messages = MessageQueue()
   private var input = Input.paused
+  private var awaitsKey = false
   /// The reservation for received messages. It also records whether the client has shown a valid key.
   private let requestShare: BudgetShare
   /// The reservation for output that the peer has not read, when the `capacity` passed to `send` does not cover it.
@@ -92,14 +93,19 @@ public actor WebSocketConnection: ServedConnection {
   /// Marks a message as handled and releases its bytes from the budget. Call it once for each message from `next`.
   public func finish(_ message: WebSocketMessage) {
     messages.finish(bytes: message.bytes.count)
-    guard state.canSend else { return }
     _ = updateReservation()
-    closeIfIdle()
+    if state.canSend { closeIfIdle() }
   }
 
   /// Returns whether the message must carry a key, because it is large and the client is not yet authenticated.
   public func needsKey(_ message: WebSocketMessage) -> Bool {
     message.bytes.count > setup.configuration.unauthenticatedRequestBytes && !requestShare.hasValidKey
+  }
+
+  /// Pauses reading while a message is searched for its key. Later messages would otherwise count as unauthenticated.
+  public func setAwaitsKey(_ awaitsKey: Bool) {
+    self.awaitsKey = awaitsKey
+    if !awaitsKey { resumeReading() } else if input == .reading, state.canReceive { pauseReading() }
   }
 
   private func onRead(_ event: ByteStream.ReadEvent) {
@@ -170,7 +176,7 @@ public actor WebSocketConnection: ServedConnection {
   }
 
   private func resumeReading() {
-    guard input == .paused, state.canSend, messages.hasCapacity else { return }
+    guard input == .paused, !awaitsKey, state.canSend, messages.hasCapacity else { return }
     // Time spent with reading paused does not count as silence.
     heartbeat.reset(now: setup.loop.nowMilliseconds)
     armReadDeadline()
@@ -382,7 +388,8 @@ public actor WebSocketConnection: ServedConnection {
     assembler = MessageAssembler(limit: 0)
     transport.clearReadTimeout()
     transport.clearHalfCloseTimeout()
-    _ = requestShare.hold(0)
+    // Messages that are being handled stay in memory, and so stay counted until `finish`.
+    _ = updateReservation()
     task?.cancel()
     receivers.resumeAll()
     senders.resumeAll()

@@ -81,7 +81,8 @@ actor RPCSession {
 
   private func refuse(_ message: WebSocketMessage) async {
     // The scan only serves to find the request id, so it accepts no key.
-    let scan = SecretScan(message.bytes) { _ in false }
+    let find = { @Sendable [bytes = message.bytes] in SecretScan(bytes) { _ in false } }
+    let scan = message.bytes.count > ParsedBody.offloadThreshold ? await service.parsing.run(find) : find()
     if !scan.isNotification {
       let error = JSONRPCError.unavailable(
         "too many calls on this connection (\(running)), or the node is short of request memory",
@@ -122,7 +123,10 @@ actor RPCSession {
   /// Authenticates a large message before parsing. Sends any error response and returns `false` if it is rejected.
   private func authenticate(_ message: WebSocketMessage, _ call: APICall, parsed: Promise<Void>?) async -> Bool {
     guard await connection.needsKey(message) else { return true }
-    switch service.keys.judge(message.bytes, call) {
+    await connection.setAwaitsKey(true)
+    let judgement = await service.keys.judge(message.bytes, call)
+    await connection.setAwaitsKey(false)
+    switch judgement {
     case .needsNoKey: return true
     case .hasValidKey:
       message.capacity.markAuthenticated()

@@ -10,7 +10,6 @@ public struct RPCWebSockets: Sendable {
   let dispatcher: Dispatcher<APICall>
   let authenticator: Authenticator
   let keys: RequestKeys
-  /// Parses large messages off the loop, one at a time.
   let parsing: SerialWork
   private let members: @Sendable () -> [MemberSite]
 
@@ -19,9 +18,11 @@ public struct RPCWebSockets: Sendable {
   ///   - loop: the HTTP server's event loop.
   ///   - dispatcher: the dispatcher that also serves HTTP.
   ///   - keys: authenticates large messages whose sender has not presented a key yet.
+  ///   - parsing: scans and parses large messages off the loop.
   ///   - members: returns the members whose dashboards may fail over to this node.
   public init(
     loop: EventLoop, dispatcher: Dispatcher<APICall>, authenticator: Authenticator, keys: RequestKeys,
+    parsing: SerialWork,
     members: @escaping @Sendable () -> [MemberSite] = { [] }
   ) {
     self.members = members
@@ -29,7 +30,7 @@ public struct RPCWebSockets: Sendable {
     self.dispatcher = dispatcher
     self.authenticator = authenticator
     self.keys = keys
-    parsing = SerialWork(on: loop)
+    self.parsing = parsing
   }
 
   /// Accepts a WebSocket upgrade at `/`, `/rpc` or `/ws`, and returns `nil` for other paths. Pass it to
