@@ -268,11 +268,6 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// Whether other work waits to run before the loop polls again. Call it on the loop.
   public var hasReadyWork: Bool { !ready.isEmpty }
 
-  /// Suspends until the work that is ready now has run. Any task may call this.
-  public func yieldToReadyWork() async {
-    await withCheckedContinuation { continuation in execute { continuation.resume() } }
-  }
-
   public func checkIsolated() { preconditionCurrent() }
   public func isIsolatingCurrentContext() -> Bool? { isCurrent }
 

@@ -155,7 +155,7 @@ actor HTTPConnection: ServedConnection {
         guard state != .closed else { return }
       }
       if framing.closes { return await finish() }
-      if reader.hasWork { scheduleFlush() } else { writer.flush() }
+      if reader.hasWork || mayWaitForOthers(response) { scheduleFlush() } else { writer.flush() }
       if transport.stream.queuedBytes > 0 { await awaitDrain() }
       _ = writer.share.hold(0)
       if reader.resume() { startReading() }
@@ -203,7 +203,6 @@ actor HTTPConnection: ServedConnection {
       writer.beginHandling(requestBytes: entry.bytes, hasValidKey: hasValidKey)
       if peerEnded { transport.armHalfCloseTimeout() }
       let response = await setup.handler(request)
-      if mayWaitForOthers(response) { await setup.loop.yieldToReadyWork() }
       writer.endPhase()
       reader.releaseFreedBytes()
       if peerEnded { transport.clearHalfCloseTimeout() }
@@ -215,23 +214,27 @@ actor HTTPConnection: ServedConnection {
     }
   }
 
-  /// Whether a response waits for those that are being built, as when one commit ends many calls. Writes in a row wake
-  /// the clients less often, and the kernel's code does not evict the handlers' from the caches. A large response does
-  /// not wait, since they would all need the budget at once; pipelined ones are coalesced anyway.
+  /// Whether a response waits for those that are being built for other connections. Writes in a row wake the clients
+  /// less often, and the kernel's code does not evict the handlers' from the caches. A response that counts against the
+  /// budget does not wait.
   private func mayWaitForOthers(_ response: HTTPResponse) -> Bool {
-    setup.loop.hasReadyWork && !reader.hasWork && response.rest == nil
-      && response.body.count <= setup.configuration.uncountedBytes
+    setup.loop.hasReadyWork && response.rest == nil && response.body.count <= setup.configuration.uncountedBytes
   }
 
   /// The next request in order; nil when there will be none.
   @inline(__always)
   private func next() async -> RequestQueue.Entry? {
     while !reader.hasWork {
+      if exchange(&needsCheck, with: false), state != .closed, transport.stream.queuedBytes > 0 {
+        await awaitDrain()
+        _ = writer.share.hold(0)
+        continue
+      }
       if state == .closed || peerEnded || reader.isStopped || (state == .draining && reader.isBetweenRequests) {
         return nil
       }
       reader.sendDeferredContinue()
-      await requestWaiters.wait(while: { !reader.hasWork && state != .closed && !peerEnded })
+      await requestWaiters.wait(while: { !reader.hasWork && state != .closed && !peerEnded && !needsCheck })
     }
     return reader.takeWork()
   }
@@ -281,7 +284,7 @@ actor HTTPConnection: ServedConnection {
     }
   }
 
-  /// Coalesces responses to pipelined requests by flushing after the work that is ready on the loop.
+  /// Flushes after the work that is ready on the loop, which also coalesces responses to pipelined requests.
   private func scheduleFlush() {
     if writer.isFull { return writer.flush() }
     guard !isFlushScheduled, !writer.isFlushed else { return }
@@ -290,6 +293,9 @@ actor HTTPConnection: ServedConnection {
       assumeIsolated {
         $0.isFlushScheduled = false
         $0.writer.flush()
+        // `serve` may be waiting for a request by now, and has to see to unsent bytes and to a shutdown.
+        $0.needsCheck = $0.transport.stream.queuedBytes > 0 || $0.state == .draining
+        if $0.needsCheck { $0.requestWaiters.resumeAll() }
       }
     }
   }

@@ -45,7 +45,7 @@ final class RequestReader {
   var awaitsKey = false
 
   /// - Parameters:
-  ///   - consumer: resumed whenever work is queued.
+  ///   - consumer: resumed once work is queued, after the loop's current poll.
   ///   - onRefusal: called for each request that the server itself rejects.
   init(
     _ transport: Transport, from peer: HTTPPeer, writer: ResponseWriter, share: BudgetShare, setup: ConnectionSetup,
@@ -199,8 +199,10 @@ final class RequestReader {
   }
 
   private func enqueue(_ work: RequestQueue.Work, _ bytes: Int = 0) {
+    // Serve only once all connections of this poll are read. Handlers that run in a row find the processor's caches
+    // and branch predictors warm, whereas a system call between them evicts much of that.
+    if queue.isEmpty, !consumer.isEmpty { setup.loop.executeInNextTurn { [consumer] in consumer.resumeAll() } }
     queue.append(work, bytes: bytes)
-    consumer.resumeAll()
   }
 
   // MARK: Pausing and stopping
@@ -307,7 +309,7 @@ final class RequestReader {
 
   /// Sends 100 (Continue) now, or after the pending responses.
   private func sendOrDeferContinue() {
-    if queue.isEmpty, writer.isIdle, writer.isFlushed { writer.writeContinue() } else { wantsContinue = true }
+    if queue.isEmpty, writer.isIdle { writer.writeContinue() } else { wantsContinue = true }
   }
 
   /// Sends a 100 (Continue) that had to wait for earlier responses, if there is one.

@@ -96,7 +96,9 @@ final class ResponseWriter {
     }
   }
 
+  /// Writes a 100 (Continue), after any responses that are still buffered.
   func writeContinue() {
+    flush()
     transport.write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
   }
 

@@ -70,14 +70,13 @@ struct SleepTests {
     }
   }
 
-  @Test("a yield to ready work returns after that work")
-  func yieldToReadyWork() async throws {
+  @Test("enqueued work counts as ready until it runs")
+  func readyWork() async throws {
     try await withLoop { loop in
-      let hasRun = Shared(false)
-      loop.execute { hasRun.value = true }
-      #expect(loop.hasReadyWork && !hasRun.value)
-      await loop.yieldToReadyWork()
-      #expect(hasRun.value)
+      loop.execute {}
+      #expect(loop.hasReadyWork)
+      await loop.yieldToIO()
+      #expect(!loop.hasReadyWork)
     }
   }
 
