@@ -40,6 +40,8 @@ final class RequestParser {
   /// llhttp's parser state.
   private let raw: UnsafeMutablePointer<llhttp_t>
   private var body: [UInt8] = []
+  /// The `Content-Length` of the current message; 0 if it is chunked.
+  private var declaredBytes = 0
   /// The head, or the trailers, of a message whose bytes come in more than one read.
   private var partialLines: [UInt8] = []
   /// The bytes received for the body, including chunk framing.
@@ -201,8 +203,10 @@ final class RequestParser {
     phase = .body
     wireBytesOfBody = 0
     chunks = 0
+    declaredBytes = 0
     if case .length(let length) = head.framing {
       guard length <= UInt64(limits.maxRequestBytes) else { throw tooLargeBody }
+      declaredBytes = Int(length)
     }
   }
 
@@ -253,6 +257,8 @@ final class RequestParser {
 
   fileprivate func onBody(_ bytes: UnsafeRawBufferPointer) -> Int32 {
     guard body.count + bytes.count <= limits.maxRequestBytes else { return Int32(HPE_USER.rawValue) }
+    // Growing by doubling would copy megabytes on the loop. The length alone is not trusted with an allocation.
+    if body.count + bytes.count >= declaredBytes / 16 { body.reserveCapacity(declaredBytes) }
     body.append(contentsOf: bytes)
     return 0
   }
