@@ -10,15 +10,16 @@ extension SupervisorAPI {
 
   var bulkMethods: [String: Method<APICall>] {
     [
-      "jobs.submit": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+      "jobs.submit": Method<APICall>(parameters: ["params"], tooBigHint: "submit fewer jobs in a call") {
+        (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], params, call, fields: ["secret", "jobs", "start", "atomic"])
         let starts = try params.bool("start", default: true)
         let isAtomic = try params.bool("atomic", default: false)
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
-        var answers = [JSON](repeating: .null, count: elements.count)
+        // The outcome of each element that is not a valid job, by its index.
+        var invalid: [Int: JSON] = [:]
         var jobs: [Job] = []
         jobs.reserveCapacity(elements.count)
-        var indices: [Int] = []
         for (index, element) in elements.enumerated() {
           await registry.yieldBetweenBatches(at: index)
           do throws(JSONRPCError) {
@@ -28,12 +29,11 @@ extension SupervisorAPI {
             let job = try Params(object, path: params.field("jobs[\(index)]")).asJob().traced(by: call.trace)
             try authorize(job, grant)
             jobs.append(job)
-            indices.append(index)
           } catch {
-            answers[index] = ["id": element["id"] ?? .null, "error": error.json]
+            invalid[index] = ["id": element["id"] ?? .null, "error": error.json]
           }
         }
-        if answers.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
+        if invalid.values.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
           audit?.refusedInPart("jobs.submit", params, call, authenticator)
         }
         try authenticator.countCall(creating: jobs)
@@ -43,11 +43,20 @@ extension SupervisorAPI {
           guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
         }
-        for (index, (job, error)) in zip(indices, zip(jobs, errors)) {
+        // Write the outcomes one by one, since serializing and freeing a tree of all would hold up the loop.
+        var outcomes = zip(jobs, errors).makeIterator()
+        bytes.append(UInt8(ascii: "["))
+        for index in elements.indices {
           await registry.yieldBetweenBatches(at: index)
-          answers[index] = .outcome(job.id, error.map { JSONRPCError($0) })
+          if index > 0 { bytes.append(UInt8(ascii: ",")) }
+          if let outcome = invalid[index] {
+            outcome.write(into: &bytes)
+          } else {
+            let (job, error) = outcomes.next()!
+            JSON.outcome(job.id, error.map { JSONRPCError($0) }).write(into: &bytes)
+          }
         }
-        return .array(answers)
+        bytes.append(UInt8(ascii: "]"))
       },
       "jobs.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], params, call, fields: ["secret", "ids"])

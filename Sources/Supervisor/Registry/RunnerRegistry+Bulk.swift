@@ -5,8 +5,8 @@ import EventLoop
 
 extension RunnerRegistry {
   /// The limits of one batch: the number of jobs and their payload bytes. The runners' owner handles a batch without
-  /// yielding its event loop, at about 20 µs a job.
-  private static var batchJobs: Int { 125 }
+  /// yielding its event loop, at 20 to 45 µs a job.
+  private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
   /// An estimate of a job's encoded size without its payload.
   private static var overheadBytesPerJob: Int { 500 }
