@@ -6,11 +6,17 @@ struct FinishedJobs: RowCount {
   private(set) var count = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
 
-  /// Counts the finished jobs (`JobStatus.number` 3 and up) from an index.
+  /// Counts the finished jobs (`JobStatus.number` 3 and up). A loose index scan, which skips the unfinished ones.
   init(in database: Database) throws {
-    try database.run("SELECT runner, status, count(*) FROM jobs WHERE status >= 3 GROUP BY runner, status") {
-      add(Int($0.int(2)!), RunnerName(trusted: $0.text(0)!), JobStatus(number: $0.int(1)!))
-    }
+    let jobs = "FROM jobs INDEXED BY jobs_by_runner"
+    let sql = """
+      WITH RECURSIVE names (name) AS (
+        SELECT min(runner) \(jobs)
+        UNION ALL SELECT (SELECT min(runner) \(jobs) WHERE runner > name) FROM names WHERE name NOT NULL)
+      SELECT name, column1, (SELECT count(*) \(jobs) WHERE runner = name AND status = column1)
+      FROM names, (VALUES (3), (4), (5)) WHERE name NOT NULL
+      """
+    try database.run(sql) { add(Int($0.int(2)!), RunnerName(trusted: $0.text(0)!), JobStatus(number: $0.int(1)!)) }
   }
 
   mutating func replace(_ before: JobRecord?, by after: JobRecord?) {
