@@ -32,8 +32,10 @@ deps:  ## install the Debian packages that the build needs, if any is missing
 build: deps  ## debug build
 	swift build
 
-# A section for each function lets the linker drop the unused ones, also of dependencies.
-RELEASE = -c release --static-swift-stdlib --no-color-diagnostics -Xswiftc -Xfrontend -Xswiftc -function-sections
+# A section for each function lets the linker drop the unused ones, also of dependencies. The other two options spare each
+# start the runtime's search for types and conformances by name.
+FRONTEND = -function-sections -prespecialize-generic-metadata -disable-concrete-type-metadata-mangled-name-accessors
+RELEASE = -c release --static-swift-stdlib --disable-local-rpath --no-color-diagnostics $(FRONTEND:%=-Xswiftc -Xfrontend -Xswiftc %)
 
 release: deps  ## optimised build
 	swift build $(RELEASE) --product hero-launcher

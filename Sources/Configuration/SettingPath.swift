@@ -24,11 +24,19 @@ struct SettingPath: Hashable, Sendable, CustomStringConvertible {
     for component in components {
       switch component {
       case .index(let index): text += "[\(index)]"
-      case .key(let key) where key.isEmpty || key.contains { !($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-") }:
+      case .key(let key) where key.isEmpty || !key.allSatisfy(Self.needsNoQuotes):
         text += "[\(quoted(key))]"
       case .key(let key): text += text.isEmpty ? key : ".\(key)"
       }
     }
     return text
+  }
+
+  private static func needsNoQuotes(_ character: Character) -> Bool {
+    // ASCII first: searching Unicode's tables for the names of all settings takes a millisecond of each start.
+    switch character.asciiValue.map(Unicode.Scalar.init) {
+    case ("a"..."z")?, "_"?, "-"?: true
+    default: character.isLetter || character.isNumber
+    }
   }
 }
