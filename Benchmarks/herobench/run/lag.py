@@ -1,9 +1,11 @@
 """How long the event loop is held up by big JSON bodies, TLS handshakes and wrong keys.
 
 The node samples hero_loop_lag_seconds once a second, so in a run under 1,000 s its p99.9 is the worst sample. A probe
-therefore also requests /health every millisecond. Its latency is an upper bound of the lag.
+therefore also requests /health every millisecond. Its latency is an upper bound of the lag. A second probe
+asks the C ceiling in the same seconds, and so shows what the machine itself adds under that load.
 """
 import collections
+import concurrent.futures
 import itertools
 import json
 import math
@@ -12,10 +14,11 @@ import os
 import re
 import time
 
-from .. import report
-from ..figures import latency_cells
-from ..load import job
-from ..node import Node, call
+from .. import processes, report
+from ..connection import Connection
+from ..figures import latency_cells, number, percentile
+from ..load import PROGRAMS, job
+from ..node import Node, call, free_port, wait_for
 
 PROBE_SECONDS = 0.001
 
@@ -39,7 +42,9 @@ def observe(node, load, seconds):
     before = lag_buckets(node)
     generator.start()
     try:
-        latencies = probe(node, seconds)
+        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+            control = pool.submit(probe_ceiling, seconds)
+            latencies = probe(node, seconds)
         buckets = {bound: count - before[bound] for bound, count in lag_buckets(node).items()}
         if not generator.is_alive():
             raise SystemExit("no figure: the load failed")
@@ -49,7 +54,8 @@ def observe(node, load, seconds):
     samples = buckets[math.inf]
     bound = min(bound for bound, count in buckets.items() if count >= 0.999 * samples)
     cells = {"requests": requests.value, "lag samples": samples, "lag p99.9, ms": f"<= {bound * 1000:g}"}
-    return cells | latency_cells("probe", latencies, 99.9)
+    ceiling = number(percentile(sorted(control.result()), 99.9) * 1000)
+    return cells | latency_cells("probe", latencies, 99.9) | {"C ceiling p99.9, ms": ceiling}
 
 
 def lag_buckets(node):
@@ -58,11 +64,21 @@ def lag_buckets(node):
     return {float(bound): int(count) for bound, count in found}
 
 
-def probe(node, seconds):
+def probe_ceiling(seconds):
+    port = free_port()
+    server = processes.start([os.path.join(PROGRAMS, "http_limit"), str(port)])
+    try:
+        wait_for(port, server)
+        return probe(Connection("127.0.0.1", port, None), seconds)
+    finally:
+        processes.end(server)
+
+
+def probe(server, seconds):
     """Returns latencies, including those of the probes that were due during a stall (coordinated omission)."""
     latencies, deadline = [], time.monotonic() + seconds
     while (sent := time.monotonic()) < deadline:
-        node.request("GET", "/health")
+        server.request("GET", "/health")
         latency = time.monotonic() - sent
         latencies += [latency - n * PROBE_SECONDS for n in range(math.ceil(latency / PROBE_SECONDS))]
         time.sleep(max(0, PROBE_SECONDS - latency))
