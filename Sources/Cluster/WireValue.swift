@@ -169,10 +169,9 @@ extension String: WireValue {
   @inlinable
   public init(from reader: inout WireReader) throws(MalformedWire) {
     let count = try reader.count(ofAtLeast: 1)
-    guard let text = String(validating: try reader.raw(count), as: UTF8.self) else {
-      throw MalformedWire("invalid UTF-8")
-    }
-    self = text
+    let bytes = try reader.raw(count)
+    // Unlike `String(validating:as:)`, this needs no generic metadata at run time.
+    do { self.init(copying: try UTF8Span(validating: bytes.span)) } catch { throw MalformedWire("invalid UTF-8") }
   }
 }
 

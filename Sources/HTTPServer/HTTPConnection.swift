@@ -20,7 +20,8 @@ actor HTTPConnection: ServedConnection {
   }
 
   nonisolated let setup: ConnectionSetup
-  nonisolated var unownedExecutor: UnownedSerialExecutor { setup.loop.asUnownedSerialExecutor() }
+  // Stored, because every hop reads it.
+  nonisolated let unownedExecutor: UnownedSerialExecutor
   private let server: HTTPServer
   /// The directly connected client or proxy.
   nonisolated let peer: HTTPPeer
@@ -43,6 +44,7 @@ actor HTTPConnection: ServedConnection {
   init(_ stream: any DuplexStream, from peer: HTTPPeer, server: HTTPServer, setup: ConnectionSetup) {
     self.server = server
     self.setup = setup
+    unownedExecutor = setup.loop.asUnownedSerialExecutor()
     self.peer = peer
     requestWaiters = Waiters(on: setup.loop)
     let transport = Transport(stream, setup: setup)

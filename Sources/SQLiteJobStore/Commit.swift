@@ -3,7 +3,8 @@ import Supervisor
 
 /// An accepted change to one job that is not committed yet, and the caller that waits for it.
 struct PendingStep: QueuedStep {
-  enum Kind {
+  /// Indirect, because a step is copied several times and a record is large.
+  indirect enum Kind {
     case create(JobRecord, JobOutput?)
     case transition(JobTransition)
     case delete
@@ -12,7 +13,7 @@ struct PendingStep: QueuedStep {
     /// Deletes the job and records that it moved to another node, if its status and attempt number still match.
     case move(MovedJob, JobStatus, attempt: Int)
     /// Inserts a job transferred from another node.
-    indirect case admit(IncomingJob)
+    case admit(IncomingJob)
   }
   let id: JobID
   let kind: Kind

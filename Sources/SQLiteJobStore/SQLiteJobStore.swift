@@ -26,7 +26,8 @@ public actor SQLiteJobStore: JobStore {
   }
 
   nonisolated let loop: EventLoop
-  public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  // Stored, because every call reads it.
+  public nonisolated let unownedExecutor: UnownedSerialExecutor
   /// The random identity of this database, generated when the file is created.
   public nonisolated let instance: String
 
@@ -73,6 +74,7 @@ public actor SQLiteJobStore: JobStore {
 
   init(_ opened: OpenedDatabase, loop: EventLoop, options: Options, logger: Logger) {
     self.loop = loop
+    unownedExecutor = loop.asUnownedSerialExecutor()
     self.options = options
     self.logger = logger
     lock = opened.lock

@@ -30,7 +30,7 @@ extension [Scope] {
 }
 
 /// Validates API keys and enforces their scopes and rate limits.
-public struct Authenticator: Sendable {
+public final class Authenticator: Sendable {
   static let missingKey = "params.secret or the header Authorization: Bearer is missing"
 
   private let keys: [(scope: Scope, secret: [UInt8])]
@@ -243,13 +243,11 @@ public struct Authenticator: Sendable {
     let given = Array(secret.utf8)
     var scopes: Set<Scope> = []
     var label: KeyState.Label?
-    var counts: [Scope: Int] = [:]
     // Compare against every key in constant time, so that timing reveals nothing but their lengths.
-    for key in keys {
-      counts[key.scope, default: 0] += 1
+    for (index, key) in keys.enumerated() {
       guard key.secret.count == given.count, CRYPTO_memcmp(key.secret, given, given.count) == 0 else { continue }
       scopes.insert(key.scope)
-      label = label ?? .configured(key.scope, number: counts[key.scope]!)
+      label = label ?? .configured(key.scope, number: keys[...index].count { $0.scope == key.scope })
     }
     if let label { return .valid(scopes, .everything, label: label) }
     switch created.find(secret) {
