@@ -33,7 +33,9 @@ actor HTTPConnection: ServedConnection {
   private var task: Task<Void, Never>?
 
   private var state = State.open
-  /// Whether the peer has closed its sending half, which it may do in any state.
+  /// Whether the peer has closed its sending half, which it may do in any state. Some of its input may be unread.
+  private var hasHungUp = false
+  /// Whether the peer has hung up and all of its input is read.
   private var peerEnded = false
   private var isFlushScheduled = false
   /// Whether a deferred flush has left something for `next` to do.
@@ -85,7 +87,7 @@ actor HTTPConnection: ServedConnection {
   /// Handles expired timeouts.
   func sweep(now: UInt64) {
     // While reading is paused, no read event reports a disconnect.
-    if writer.isHandling, !peerEnded, !reader.isReading, transport.stream.peerHasEnded { notePeerEnded() }
+    if writer.isHandling, !hasHungUp, !reader.isReading, transport.stream.peerHasEnded { noteHangUp() }
     // An incomplete TLS record causes no read event either, but it holds memory.
     if transport.stream.undeliveredBytes > 0, !reader.isStopped, !reader.reserveOrRefuse() { return }
     switch transport.expiredTimeout(now: now) {
@@ -129,15 +131,16 @@ actor HTTPConnection: ServedConnection {
     case .end:
       if state == .lingering { return close() }
       reader.endOfStream()
-      notePeerEnded()
+      peerEnded = true
+      if !hasHungUp { noteHangUp() }
       requestWaiters.resumeAll()
     case .failed:
       close()
     }
   }
 
-  private func notePeerEnded() {
-    peerEnded = true
+  private func noteHangUp() {
+    hasHungUp = true
     if writer.isHandling { transport.armHalfCloseTimeout() }
   }
 
@@ -147,7 +150,13 @@ actor HTTPConnection: ServedConnection {
     // Release the response reservation on every exit path.
     defer { _ = writer.share.hold(0) }
     while var entry = await next() {
-      if case .unjudged(let request, let framing) = entry.work { entry = await judge(request, framing, entry.bytes) }
+      if case .unjudged(let request, let framing) = entry.work {
+        entry = await judge(request, framing, entry.bytes)
+        guard state != .closed else {
+          writer.endPhase()
+          return reader.releaseFreedBytes()
+        }
+      }
       var (response, framing) = await answer(entry)
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
@@ -203,11 +212,11 @@ actor HTTPConnection: ServedConnection {
     case .request(let request, let framing, let hasValidKey):
       transport.counters.requests &+= 1
       writer.beginHandling(requestBytes: entry.bytes, hasValidKey: hasValidKey)
-      if peerEnded { transport.armHalfCloseTimeout() }
+      if hasHungUp { transport.armHalfCloseTimeout() }
       let response = await setup.handler(request)
       writer.endPhase()
       reader.releaseFreedBytes()
-      if peerEnded { transport.clearHalfCloseTimeout() }
+      if hasHungUp { transport.clearHalfCloseTimeout() }
       // A complete response replaces what the handler reserved with its own size. A streamed response, whose size is
       // unknown, keeps the handler's reservation, which `send` enlarges as needed.
       let fits =
@@ -228,8 +237,10 @@ actor HTTPConnection: ServedConnection {
   private func next() async -> RequestQueue.Entry? {
     while !reader.hasWork {
       if exchange(&needsCheck, with: false), state != .closed, transport.stream.queuedBytes > 0 {
+        if reader.isBetweenRequests { transport.clearReadTimeout() }
         await awaitDrain()
         _ = writer.share.hold(0)
+        if !reader.hasWork { armIdleTimeoutIfBetweenRequests() }
         continue
       }
       if state == .closed || peerEnded || reader.isStopped || (state == .draining && reader.isBetweenRequests) {
@@ -316,7 +327,7 @@ actor HTTPConnection: ServedConnection {
   /// Transfers the stream to a WebSocket, along with any bytes read after the upgrade request.
   private func upgrade(with handshake: WebSocketHandshake) {
     guard state != .closed else { return }
-    guard !peerEnded else { return close() }
+    guard !hasHungUp else { return close() }
     writer.flush()
     transport.write(handshake.response)
     let rest = reader.unparsed ?? []

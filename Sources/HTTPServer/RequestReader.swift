@@ -237,8 +237,8 @@ final class RequestReader {
   private func pause(as paused: State) {
     state = paused
     transport.clearReadTimeout()
-    transport.stream.stopReading()
-    _ = reserveOrRefuse()
+    // After a refusal, input is read and dropped.
+    if reserveOrRefuse() { transport.stream.stopReading() }
   }
 
   /// Parses the input that was left over when the queue filled up, if the queue has capacity again.

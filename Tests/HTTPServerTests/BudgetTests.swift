@@ -84,7 +84,12 @@ struct BudgetTests {
   @Test("a body stays counted while its key is searched for, and others are served", arguments: [true, false])
   func slowJudge(isReset: Bool) async throws {
     let judge = SlowJudge()
-    try await ServerFixture.run(Self.limits(judge), handler: Self.size) { fixture in
+    let handled = Atomic(0)
+    let handler: HTTPHandler = { request in
+      handled.add(1, ordering: .relaxed)
+      return await Self.size(request)
+    }
+    try await ServerFixture.run(Self.limits(judge), handler: handler) { fixture in
       let client = try fixture.client()
       await client.send(Self.post(900_000))
       await judge.asked.wait()
@@ -98,6 +103,7 @@ struct BudgetTests {
       if !isReset { #expect(try await client.answer().text == "900000") }
       #expect(await eventually { await fixture.server.statistics.requestBudget.unauthenticated == 0 })
       #expect(await eventually { await fixture.server.statistics.requestBudget.authenticated == 0 })
+      #expect(handled.load(ordering: .relaxed) == (isReset ? 1 : 2))
     }
   }
 
@@ -106,6 +112,7 @@ struct BudgetTests {
     let judge = SlowJudge()
     var configuration = Self.limits(judge)
     configuration.maxUnauthenticatedBytes = 1 << 20
+    configuration.halfCloseGrace = .seconds(600)
     try await ServerFixture.run(configuration, handler: Self.size) { fixture in
       let client = try fixture.client()
       await client.send(Self.post(1_000_000))
@@ -115,7 +122,12 @@ struct BudgetTests {
       await client.send(Self.post(100_000, sent: 10_000))
       #expect(await eventually { await fixture.server.statistics.bytesIn > before })
       await client.send(String(repeating: "x", count: 90_000))
-      #expect(try await fixture.ask(Self.post(100)).text == "100")
+      client.halfClose()
+      // Only a sweep closes a rejected connection that stays open. It has seen the half-close by then.
+      let rejected = try fixture.client()
+      await rejected.send("nonsense\r\n\r\n")
+      #expect(try await rejected.answer().status >= 400)
+      #expect(await eventually { await fixture.server.statistics.open == 1 })
       judge.gate.open()
       #expect(try await client.answer().text == "1000000")
       #expect(try await client.answer().text == "100000")
