@@ -43,6 +43,7 @@ actor RPCSession {
       while let message = await connection.next() {
         guard message.isText else {
           await connection.close(.unsupportedData, "JSON-RPC is text")
+          await connection.finish(message)
           break
         }
         if await acquireSlot(message.capacity) {
