@@ -40,7 +40,7 @@ struct Probes: Sendable {
 
   /// Returns the next member that is not being probed. A new round may begin with those that ended the last one.
   private func takeTarget(_ context: inout ProtocolContext) -> MemberName? {
-    for _ in 0...inFlight.count {
+    for _ in 0...(2 * inFlight.count) {
       guard let target = context.takeProbeTarget() else { return nil }
       if !inFlight.contains(where: { $0.target == target }) { return target }
     }
