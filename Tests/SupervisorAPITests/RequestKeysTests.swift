@@ -40,7 +40,9 @@ struct RequestKeysTests {
         // This task runs as soon as the judge suspends, and before the loop can learn that the scan has ended.
         let count = Task(executorPreference: node.loop) { scanning.count }
         let call = APICall(HTTPRequest(method: .post, target: "/", peer: .user(uid: 0)))
-        return (await keys.judge(Array(body.utf8), call), await count.value)
+        let judgement = await keys.judge(Array(body.utf8), call)
+        let offloaded = await count.value
+        return (judgement, offloaded)
       }.value
       guard case .hasValidKey = judgement else {
         Issue.record("the key was not found")
