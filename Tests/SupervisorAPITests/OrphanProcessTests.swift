@@ -17,6 +17,7 @@ struct OrphanProcessTests {
     node.directory.write(body, to: "daemon")
     let daemon = "sh \(node.directory.path)/daemon"
     return """
+      : >> \(file)
       \(daemon) &
       setsid \(daemon) &
       (setsid \(daemon) & exec true)
