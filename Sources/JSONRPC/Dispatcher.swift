@@ -7,13 +7,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// Called after each request with its method (`nil` if unknown), its error code, if any, and its duration.
   public typealias Observer = @Sendable (_ method: String?, _ code: Int?, _ time: Duration) -> Void
 
-  /// A method behind one reference, so that a call need not copy its fields.
-  private final class Entry: Sendable {
-    let method: Method<Context>
-    init(_ method: Method<Context>) { self.method = method }
-  }
-
-  private let methods: [ExactText: Entry]
+  private let methods: [ExactText: Method<Context>]
   private let maximumBatch: Int
   /// Returns the limit on the number of JSON values in a body.
   ///
@@ -39,7 +33,7 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     maximumResponseBytes: Int = DispatcherDefaults.maximumResponseBytes,
     observer: Observer? = nil
   ) {
-    self.methods = Dictionary(uniqueKeysWithValues: methods.map { (ExactText($0), Entry($1)) })
+    self.methods = Dictionary(uniqueKeysWithValues: methods.map { (ExactText($0), $1) })
     self.maximumBatch = maximumBatch
     self.maximumResponseBytes = maximumResponseBytes
     self.observer = observer
@@ -130,10 +124,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     /// `nil` for a notification.
     let id: RequestID?
     let name: String
-    let entry: Entry
+    let method: Method<Context>
     let params: Params
-
-    var method: Method<Context> { entry.method }
   }
 
   private enum ValidatedRequest {
@@ -175,12 +167,12 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     case let other?:
       return refuse(requestID ?? .null, .invalidRequest("params must be an array or an object, got \(other.kind)"))
     }
-    guard let entry = methods[ExactText(name)] else {
+    guard let method = methods[ExactText(name)] else {
       observer?(nil, ErrorCode.methodNotFound, .zero)
       return .refused(requestID.map { Answer(JSONRPCError.methodNotFound(name).answer(to: $0)) })
     }
     do throws(JSONRPCError) {
-      return .call(Call(id: requestID, name: name, entry: entry, params: try entry.method.params(from: params)))
+      return .call(Call(id: requestID, name: name, method: method, params: try method.params(from: params)))
     } catch {
       observer?(name, error.code, .zero)
       return .refused(requestID.map { Answer(error.answer(to: $0)) })
