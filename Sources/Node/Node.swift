@@ -61,7 +61,7 @@ package actor Node {
     let loop = try EventLoop()
     let node = Node(configuration, loop: loop, logger: logger)
     try loop.runToCompletion {
-      let result = await Task(executorPreference: loop) { try await node.runUntilStopped() }.result
+      let result = await Result.of { try await node.runUntilStopped() }
       await node.audit?.close()
       try result.get()
     }
