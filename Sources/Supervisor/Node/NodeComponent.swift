@@ -28,5 +28,5 @@ extension NodeComponent {
 protocol NodeActor: Actor, NodeComponent {}
 
 extension NodeActor {
-  nonisolated var unownedExecutor: UnownedSerialExecutor { services.context.executor }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { services.context.serialExecutor }
 }

@@ -65,7 +65,7 @@ public final class RunnerContext: Sendable {
   /// Ensures that the processes of jobs do not outlive the node.
   public let processes: ProcessGuard
   /// The loop as the executor of a node's actors. Stored, because every call of one reads it.
-  let executor: UnownedSerialExecutor
+  let serialExecutor: UnownedSerialExecutor
   let launcher: Launcher
   /// The cgroups for jobs; `nil` if the node cannot create any.
   let groups: ControlGroups?
@@ -99,7 +99,7 @@ public final class RunnerContext: Sendable {
     labels: LabelDirectory = LabelDirectory()
   ) {
     self.loop = loop
-    executor = loop.asUnownedSerialExecutor()
+    serialExecutor = loop.asUnownedSerialExecutor()
     self.store = store
     self.executors = executors
     self.settings = settings

@@ -15,7 +15,7 @@ public actor Runner: QueueConsumer {
   private nonisolated let currentSettings: Mutex<RunnerSettings>
   /// The effective settings, including run-time overrides.
   public nonisolated var settings: RunnerSettings { currentSettings.withLock { $0 } }
-  public nonisolated var unownedExecutor: UnownedSerialExecutor { context.executor }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { context.serialExecutor }
   nonisolated let context: RunnerContext
   nonisolated let queue: JobQueue
   /// Grows with each change of owner.
