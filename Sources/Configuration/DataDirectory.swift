@@ -70,6 +70,7 @@ package func processEnvironment() -> [String: String] {
   var entry = environ
   while let pointer = entry.pointee {
     if let equals = strchr(pointer, Int32(UInt8(ascii: "="))) {
+      // Unsafe: the name is a part of a C string, up to the first `=` (environ(7)).
       let name = UnsafeRawBufferPointer(start: pointer, count: equals - pointer)
       result[String(decoding: name, as: UTF8.self)] = String(cString: equals + 1)
     }

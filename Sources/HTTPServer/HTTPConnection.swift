@@ -38,8 +38,8 @@ actor HTTPConnection: ServedConnection {
   /// Whether the peer has hung up and all of its input is read.
   private var peerEnded = false
   private var isFlushScheduled = false
-  /// Whether a deferred flush has left something for `next` to do.
-  private var needsCheck = false
+  /// Whether a deferred flush has left unsent bytes or found the server draining, which `next` must handle.
+  private var needsDrainCheck = false
   /// Whether the server was told that it need not sweep this connection (`rest`).
   private var isResting = false
 
@@ -179,9 +179,9 @@ actor HTTPConnection: ServedConnection {
   private func judge(_ request: HTTPRequest, _ framing: ResponseFraming, _ bytes: Int) async -> RequestQueue.Entry {
     // The body stays reserved during the wait, even if the connection closes.
     writer.beginHandling(requestBytes: bytes, hasValidKey: false)
-    reader.awaitsKey = true
+    reader.setAwaitsKey(true)
     let judgement = await setup.configuration.keyJudge?.judge(request) ?? .needsNoKey
-    reader.awaitsKey = false
+    reader.setAwaitsKey(false)
     transport.clearHalfCloseTimeout()
     switch judgement {
     case .needsNoKey: return .init(work: .request(request, framing, hasValidKey: false), bytes: bytes)
@@ -236,7 +236,7 @@ actor HTTPConnection: ServedConnection {
   @inline(__always)
   private func next() async -> RequestQueue.Entry? {
     while !reader.hasWork {
-      if exchange(&needsCheck, with: false), state != .closed, transport.stream.queuedBytes > 0 {
+      if exchange(&needsDrainCheck, with: false), state != .closed, transport.stream.queuedBytes > 0 {
         if reader.isBetweenRequests { transport.clearReadTimeout() }
         await awaitDrain()
         _ = writer.share.hold(0)
@@ -247,7 +247,7 @@ actor HTTPConnection: ServedConnection {
         return nil
       }
       reader.sendDeferredContinue()
-      await requestWaiters.wait(while: { !reader.hasWork && state != .closed && !peerEnded && !needsCheck })
+      await requestWaiters.wait(while: { !reader.hasWork && state != .closed && !peerEnded && !needsDrainCheck })
     }
     return reader.takeWork()
   }
@@ -307,8 +307,8 @@ actor HTTPConnection: ServedConnection {
         $0.isFlushScheduled = false
         $0.writer.flush()
         // `serve` may be waiting for a request by now, and has to see to unsent bytes and to a shutdown.
-        $0.needsCheck = $0.transport.stream.queuedBytes > 0 || $0.state == .draining
-        if $0.needsCheck { $0.requestWaiters.resumeAll() }
+        $0.needsDrainCheck = $0.transport.stream.queuedBytes > 0 || $0.state == .draining
+        if $0.needsDrainCheck { $0.requestWaiters.resumeAll() }
       }
     }
   }

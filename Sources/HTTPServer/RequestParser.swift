@@ -257,7 +257,8 @@ final class RequestParser {
 
   fileprivate func onBody(_ bytes: UnsafeRawBufferPointer) -> Int32 {
     guard body.count + bytes.count <= limits.maxRequestBytes else { return Int32(HPE_USER.rawValue) }
-    // Growing by doubling would copy megabytes on the loop. The length alone is not trusted with an allocation.
+    // Allocate the whole body once, since doubling would copy megabytes on the loop. Wait for a sixteenth of it, so that
+    // a client cannot cause a large allocation just by declaring a length.
     if body.count + bytes.count >= declaredBytes / 16 { body.reserveCapacity(declaredBytes) }
     body.append(contentsOf: bytes)
     return 0

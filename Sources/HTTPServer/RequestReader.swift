@@ -41,8 +41,7 @@ final class RequestReader {
   /// The reservation for buffered requests. `hasReservation` tells whether it is in use.
   private let requestShare: BudgetShare
   private var hasReservation = false
-  /// Whether a request is being searched for its key. Reading pauses, or later ones would count as unauthenticated.
-  var awaitsKey = false
+  private var awaitsKey = false
 
   /// - Parameters:
   ///   - consumer: resumed once work is queued, after the loop's current poll.
@@ -206,6 +205,9 @@ final class RequestReader {
   }
 
   // MARK: Pausing and stopping
+
+  /// Pauses reading while a request is searched for its key. Later requests would otherwise count as unauthenticated.
+  func setAwaitsKey(_ awaitsKey: Bool) { self.awaitsKey = awaitsKey }
 
   /// Queues a rejection as the connection's last response.
   func refuse(_ refusal: Refusal) {
