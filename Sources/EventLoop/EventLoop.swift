@@ -63,6 +63,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private var isInCallback = false
   private var isIdleHandleActive = false
   private var isStopping = false
+  /// The kinds of the handles that were still open at the end of `runToCompletion`.
+  private var abandonedHandles: [String] = []
   /// The host name resolver.
   private(set) var lookups: NameLookups!
   /// The read buffer shared by all streams and sockets. Handlers must consume its bytes before they return.
@@ -131,20 +133,28 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     remote.withLock { $0.ownThread = ownThread }
   }
 
-  /// Starts the loop, runs `body` on it and stops it, while the calling thread waits. `body` must close every handle.
+  /// Starts the loop, runs `body` on it and stops it, while the calling thread waits. For the main loop of a process.
   ///
   /// Unlike `start` and `stop`, this does not use Swift's global executor, whose threads take time to start and wake
   /// the process every second.
+  /// - Returns: the kinds of the handles that `body` failed to close. If there are any, the loop is abandoned with
+  ///   its remaining work, so that the process can still exit in order.
   /// - Throws: what `body` throws.
-  public func runToCompletion(_ body: @escaping @Sendable () async throws -> Void) throws {
+  public func runToCompletion(_ body: @escaping @Sendable () async throws -> Void) throws -> [String] {
     let failure = Mutex<(any Error)?>(nil)
     start()
     Task(executorPreference: self) {
       do { try await body() } catch { failure.withLock { $0 = error } }
-      self.execute { self.beginStop() }
+      self.execute { self.stopOrAbandon() }
     }
     if let ownThread = remote.withLock({ $0.ownThread.take() }) { pthread_join(ownThread, nil) }
     if let error = failure.withLock({ $0 }) { throw error }
+    return abandonedHandles
+  }
+
+  private func stopOrAbandon() {
+    abandonedHandles = handleKinds { !$0.isClosed }
+    if abandonedHandles.isEmpty { beginStop() } else { uv_stop(uv) }
   }
 
   /// Runs on the calling thread until `stop`.
@@ -154,8 +164,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     repeat {
       runCallback { $0.takeRemote() }
       uv_run(uv, UV_RUN_DEFAULT)
-    } while !isDone
-    closeLoop()
+    } while abandonedHandles.isEmpty && !isDone
+    if abandonedHandles.isEmpty { closeLoop() }
     thread.store(0, ordering: .relaxed)
     for waiter in remote.withLock({ exchange(&$0.stopWaiters, with: []) }) { waiter.resume() }
   }

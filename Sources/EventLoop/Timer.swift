@@ -71,6 +71,8 @@ extension EventLoop {
   /// - Throws: `CancellationError` at once when the task is cancelled.
   public func sleep(for time: Duration) async throws(CancellationError) {
     let sleep = Sleep()
+    // A cancelled task only yields. Its timer would be open until the cancellation has been carried out.
+    let time = Task.isCancelled ? .zero : time
     await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in runOrExecute { sleep.begin(time, continuation, on: self) } }
     } onCancel: {

@@ -19,6 +19,30 @@ import Testing
       #expect(last.current == true)
     }
   }
+
+  @Test func `a task that starts after the end begins cancelled`() async throws {
+    try await withLoop { loop in
+      let (tasks, wasCancelled) = (BackgroundTasks(on: loop), Promise<Bool>(on: loop))
+      await tasks.cancelAndWait()
+      await tasks.start { wasCancelled.resolve(Task.isCancelled) }.value
+      #expect(wasCancelled.current == true)
+    }
+  }
+}
+
+@Suite(.timeLimit(.minutes(5))) struct RunToCompletionTests {
+  @Test func `returns the handles that were left open, instead of trapping or waiting for them`() throws {
+    let loop = try EventLoop()
+    #expect(try loop.runToCompletion { Timer(on: loop).schedule(after: .seconds(3600)) {} } == ["timer"])
+  }
+
+  @Test func `a cancelled task that sleeps at the very end leaves no handle open`() throws {
+    let loop = try EventLoop()
+    let leaked = try loop.runToCompletion {
+      Task(executorPreference: loop) { try await loop.sleep(for: .seconds(3600)) }.cancel()
+    }
+    #expect(leaked.isEmpty)
+  }
 }
 
 @Suite(.timeLimit(.minutes(5))) struct AlarmTests {
