@@ -46,7 +46,7 @@ extension Backlog {
 
   /// A remote worker that waits for jobs of a runner.
   struct Fetcher: Hashable, Sendable {
-    /// Identifies the worker's pending fetch call within the queue.
+    /// Identifies the worker's pending fetch call within the queue. Later calls have higher numbers.
     let number: UInt64
     let runner: RunnerName
     /// The executors that the worker supports; `nil` for any.

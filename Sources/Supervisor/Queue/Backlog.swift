@@ -42,8 +42,7 @@ struct Backlog: Sendable {
   private var readings: [Int: Reading] = [:]
   /// The latest token that `beginReading` returned.
   private var lastReading = 0
-  /// Waiting remote workers, in arrival order.
-  private var fetchers: [Fetcher] = []
+  private var fetchers = WaitingFetchers()
   /// For each transfer, the position up to which all jobs have arrived.
   private var arrivedUpTo: [Transfer: Int64] = [:]
   /// The jobs that each giver last reported as running.
@@ -100,7 +99,7 @@ struct Backlog: Sendable {
   }
 
   /// Whether a remote worker waits for jobs of this runner.
-  func hasFetcher(of runner: RunnerName) -> Bool { fetchers.contains { $0.runner == runner } }
+  func hasFetcher(of runner: RunnerName) -> Bool { fetchers.contains(runner: runner) }
 
   /// Whether an open runner has a slot that no job running elsewhere occupies. Slots are summed over the queue, because
   /// any of its runners may be executing such a job.
@@ -157,10 +156,10 @@ struct Backlog: Sendable {
 
   // MARK: Remote workers
 
-  /// Registers a waiting remote worker, which may use the free slots of its runner until it is removed.
-  mutating func add(_ fetcher: Fetcher) { fetchers.append(fetcher) }
+  /// Registers a waiting remote worker, which may use the free slots of its runner until it is full or removed.
+  mutating func add(_ fetcher: Fetcher) { fetchers.add(fetcher) }
 
-  mutating func removeFetcher(_ number: UInt64) { fetchers.removeAll { $0.number == number } }
+  mutating func removeFetcher(_ number: UInt64) { fetchers.remove(number) }
 
   /// Gives a slot to a job that a remote worker leased before this node hosted the runner, until `release` or `drop`.
   mutating func resume(_ ticket: Ticket, on runner: RunnerName, at now: ContinuousClock.Instant) {
@@ -333,12 +332,12 @@ struct Backlog: Sendable {
     for runner: RunnerName, _ slots: RunnerSlots, upTo limit: Int64, at now: ContinuousClock.Instant
   ) -> (Ticket, fetcher: UInt64?)? {
     if slots.workers.includesRemote {
-      for (place, fetcher) in fetchers.enumerated() where fetcher.runner == runner && fetcher.capacity > 0 {
+      for fetcher in fetchers.heads(of: runner) {
         let ticket = ready.takeFirst(upTo: limit, in: window, at: now) {
           slots.mayLease($0) && fetcher.executors?.contains($0) ?? true
         }
         guard let ticket else { continue }
-        fetchers[place].capacity -= 1
+        fetchers.assignJob(to: fetcher.number)
         return (ticket, fetcher.number)
       }
     }

@@ -1,0 +1,51 @@
+import DequeModule
+
+/// The remote workers that wait for jobs of one queue.
+///
+/// Workers that can take the same jobs form a line, in arrival order. If the first of a line finds no job, none behind
+/// it would, so the cost of a start depends on the number of lines and not on the number of workers.
+struct WaitingFetchers: Sendable {
+  typealias Fetcher = Backlog.Fetcher
+
+  private var fetchers: [UInt64: Fetcher] = [:]
+  /// The ascending numbers of the fetchers, by runner and supported executors. No line is empty.
+  private var lines: [RunnerName: [Set<ExecutorName>?: Deque<UInt64>]] = [:]
+
+  /// Whether a worker waits for jobs of this runner.
+  func contains(runner: RunnerName) -> Bool { lines[runner] != nil }
+
+  /// Returns the first fetcher of each of a runner's lines, in arrival order.
+  func heads(of runner: RunnerName) -> [Fetcher] {
+    (lines[runner] ?? [:]).values.map { $0[0] }.sorted().map { fetchers[$0]! }
+  }
+
+  /// Appends a fetcher, whose number must exceed all earlier ones.
+  mutating func add(_ fetcher: Fetcher) {
+    guard fetcher.capacity > 0 else { return }
+    fetchers[fetcher.number] = fetcher
+    lines[fetcher.runner, default: [:]][fetcher.executors, default: []].append(fetcher.number)
+  }
+
+  /// Counts a job against a waiting fetcher's capacity, and removes the fetcher once that is used up.
+  mutating func assignJob(to number: UInt64) {
+    fetchers[number]!.capacity -= 1
+    if fetchers[number]!.capacity == 0 { remove(number) }
+  }
+
+  /// Removes a fetcher, if it still waits.
+  mutating func remove(_ number: UInt64) {
+    guard let fetcher = fetchers.removeValue(forKey: number) else { return }
+    Self.remove(number, from: &lines[fetcher.runner]![fetcher.executors])
+    if lines[fetcher.runner]!.isEmpty { lines[fetcher.runner] = nil }
+  }
+
+  private static func remove(_ number: UInt64, from line: inout Deque<UInt64>?) {
+    var (low, high) = (0, line!.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if line![middle] < number { low = middle + 1 } else { high = middle }
+    }
+    line!.remove(at: low)
+    if line!.isEmpty { line = nil }
+  }
+}
