@@ -6,6 +6,8 @@ struct FinishedJobs: RowCount {
   private(set) var count = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
 
+  init() {}
+
   /// Counts the finished jobs (`JobStatus.number` 3 and up). A loose index scan, which skips the unfinished ones.
   init(in database: Database) throws {
     let jobs = "FROM jobs INDEXED BY jobs_by_runner"
@@ -19,6 +21,12 @@ struct FinishedJobs: RowCount {
     try database.run(sql) { add(Int($0.int(2)!), RunnerName(trusted: $0.text(0)!), JobStatus(number: $0.int(1)!)) }
   }
 
+  mutating func add(_ changes: FinishedJobs) {
+    count += changes.count
+    byRunner = byRunner.merging(changes.byRunner, uniquingKeysWith: +).filter { $0.value != EndedJobs() }
+  }
+
+  /// Accounts for an inserted, updated or deleted row.
   mutating func replace(_ before: JobRecord?, by after: JobRecord?) {
     if let before, before.status.isFinal { add(-1, before.job.runner, before.status) }
     if let after, after.status.isFinal { add(1, after.job.runner, after.status) }

@@ -63,9 +63,9 @@ final class RetentionSweeper {
 
   /// Deletes one batch of expired jobs, and returns whether more may remain.
   private func deleteBatch() async -> Bool {
-    if finished.current == nil, !connections.isClosed { await finished.count() }
+    let count = (try? await finished.value().count) ?? 0
     guard !connections.isClosed else { return false }
-    let excess = max(0, (finished.current?.count ?? 0) - policy.maximumJobs)
+    let excess = max(0, count - policy.maximumJobs)
     let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
     let (expired, deleted): ([FinishedJob], [FinishedJob])
     var locked: [FinishedJob] = []

@@ -8,6 +8,8 @@ import Supervisor
 struct WaitingJobs: RowCount {
   private(set) var byRunner: [RunnerName: Int] = [:]
 
+  init() {}
+
   /// Counts the waiting jobs from their partial index.
   init(in database: Database) throws {
     try database.run("SELECT runner, count(*) \(SQLiteJobStore.waiting) GROUP BY runner") {
@@ -15,6 +17,9 @@ struct WaitingJobs: RowCount {
     }
   }
 
+  mutating func add(_ changes: WaitingJobs) { for (runner, change) in changes.byRunner { add(change, runner) } }
+
+  /// Accounts for an inserted, updated or deleted row.
   mutating func replace(_ before: JobRecord?, by after: JobRecord?) {
     if let before, before.status == .queued { add(-1, before.job.runner) }
     if let after, after.status == .queued { add(1, after.job.runner) }
@@ -28,7 +33,21 @@ struct WaitingJobs: RowCount {
 
 extension SQLiteJobStore {
   /// The FROM and WHERE clauses that select queued jobs (status 1).
-  fileprivate static let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
+  static let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
+  /// A recursive table expression with the runners that have queued jobs, followed by one NULL. It takes one index seek
+  /// for each (a loose index scan).
+  static let backlogs = """
+    backlogs (name) AS (
+      SELECT min(runner) \(waiting)
+      UNION ALL SELECT (SELECT min(runner) \(waiting) AND runner > name) FROM backlogs WHERE name NOT NULL)
+    """
+
+  public func runnersWithBacklog() async throws(JobStoreError) -> [RunnerName] {
+    try await connections.reading { database in
+      let sql = "WITH RECURSIVE \(Self.backlogs) SELECT name FROM backlogs WHERE name NOT NULL"
+      return try database.fetch(sql) { RunnerName(trusted: $0.text(0)!) }
+    }
+  }
 
   public func waiting(of runner: RunnerName, limit: Int) async throws(JobStoreError) -> [JobID] {
     try await connections.reading { database in

@@ -41,14 +41,11 @@ extension SQLiteJobStore {
   /// The generation is a position's high bits, the counter its low bits (`QueuePosition`).
   private nonisolated static func lastOrder(_ database: Database) throws -> Int64 {
     let mask = QueuePosition.orderMask
-    let waiting = "FROM jobs INDEXED BY jobs_waiting WHERE status = 1"
     let sql = """
       WITH RECURSIVE
-        queues (name) AS (
-          SELECT min(runner) \(waiting)
-          UNION ALL SELECT (SELECT min(runner) \(waiting) AND runner > name) FROM queues WHERE name NOT NULL),
+        \(backlogs),
         tails (name, place) AS (
-          SELECT name, (SELECT max(queue_order) \(waiting) AND runner = name) FROM queues
+          SELECT name, (SELECT max(queue_order) \(waiting) AND runner = name) FROM backlogs
           UNION ALL SELECT name, (SELECT max(queue_order) \(waiting) AND runner = name AND queue_order < (place & ~\(mask)))
           FROM tails WHERE place NOT NULL)
       SELECT max(place & \(mask)) FROM (SELECT place FROM tails UNION ALL SELECT queue_order FROM jobs WHERE status = 2)

@@ -38,7 +38,10 @@ public protocol EmbeddedJobStore: JobStore {
   /// Jobs of a runner that wait in its queue, in order.
   func waiting(of runner: RunnerName, limit: Int) async throws(JobStoreError) -> [JobID]
 
-  /// How many jobs wait for each runner that has any. Costs the same however many there are.
+  /// The runners for which jobs wait. Costs the same however many jobs there are.
+  func runnersWithBacklog() async throws(JobStoreError) -> [RunnerName]
+
+  /// How many jobs wait for each runner that has any. Only the first call takes longer with more jobs.
   func countWaiting() async throws(JobStoreError) -> [RunnerName: Int]
 
   /// Deletes the registration of a released runner. Does nothing if this node has become its owner again meanwhile.

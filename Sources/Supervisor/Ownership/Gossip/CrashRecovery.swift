@@ -13,9 +13,9 @@ struct CrashRecovery {
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await runningJobs()
     await local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
-    let waiting = try await mappingStoreErrors(await store.countWaiting())
+    let backlogs = try await mappingStoreErrors(await store.runnersWithBacklog())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
-    let names = Set(running.map(\.job.runner)).union(waiting.keys)
+    let names = Set(running.map(\.job.runner)).union(backlogs)
     var jobsWithoutRunner: [JobID] = []
     for name in names where await local.runners[name] == nil && released[name] == nil {
       if let settings = local.configured[name] {
@@ -50,11 +50,13 @@ struct CrashRecovery {
     for (name, page) in try await mappingStoreErrors(await store.backlog(queries, limit: JobQueue.page)) {
       await hosted[name]?.queue.take(page, of: name)
     }
-    let count = waiting.values.reduce(running.count, +)
-    if count > 0 {
+    if !names.isEmpty {
       context.logger.info(
         "unfinished jobs recovered",
-        metadata: ["jobs": "\(count)", "failed": "\(jobsWithoutRunner.count)", "runners": "\(hosted.count)"])
+        metadata: [
+          "interrupted": "\(running.count)", "backlogs": "\(backlogs.count)", "failed": "\(jobsWithoutRunner.count)",
+          "runners": "\(hosted.count)",
+        ])
     }
     return Array(released.values)
   }
