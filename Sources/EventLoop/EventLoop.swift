@@ -63,8 +63,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   private var isInCallback = false
   private var isIdleHandleActive = false
   private var isStopping = false
-  /// The kinds of the handles that were still open at the end of `runToCompletion`.
-  private var abandonedHandles: [String] = []
+  /// `nil` until the body of `runToCompletion` has returned; then the kinds of the handles that were found open.
+  private var leakedHandles: [String]?
   /// The host name resolver.
   private(set) var lookups: NameLookups!
   /// The read buffer shared by all streams and sockets. Handlers must consume its bytes before they return.
@@ -137,25 +137,35 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   ///
   /// Unlike `start` and `stop`, this does not use Swift's global executor, whose threads take time to start and wake
   /// the process every second.
-  /// - Returns: the kinds of the handles that `body` failed to close. If there are any, the loop is abandoned with
-  ///   its remaining work, so that the process can still exit in order.
-  /// - Throws: what `body` throws.
-  public func runToCompletion(_ body: @escaping @Sendable () async throws -> Void) throws -> [String] {
-    let failure = Mutex<(any Error)?>(nil)
+  /// - Returns: the result of `body`, and the kinds of the handles that it failed to close. If there are any, the loop is
+  ///   abandoned with its remaining work, so that the process can still exit in order.
+  public func runToCompletion<Value: Sendable>(
+    _ body: @escaping @Sendable () async -> Value
+  ) -> (value: Value, leaked: [String]) {
+    let value = Mutex<Value?>(nil)
     start()
     Task(executorPreference: self) {
-      do { try await body() } catch { failure.withLock { $0 = error } }
+      let result = await body()
+      value.withLock { $0 = result }
       self.execute { self.stopOrAbandon() }
     }
     if let ownThread = remote.withLock({ $0.ownThread.take() }) { pthread_join(ownThread, nil) }
-    if let error = failure.withLock({ $0 }) { throw error }
-    return abandonedHandles
+    return (value.withLock { $0! }, leakedHandles ?? [])
   }
 
   private func stopOrAbandon() {
-    abandonedHandles = handleKinds { !$0.isClosed }
-    if abandonedHandles.isEmpty { beginStop() } else { uv_stop(uv) }
+    leakedHandles = []
+    if findLeaks() { uv_stop(uv) } else { beginStop() }
   }
+
+  /// Once the body of `runToCompletion` has returned, records the open handles and returns whether there are any.
+  private func findLeaks() -> Bool {
+    if leakedHandles == [] { leakedHandles = handleKinds { !$0.isClosed } }
+    return leakedHandles?.isEmpty == false
+  }
+
+  /// Makes `run` look for leaks if remaining work opens a handle, which could keep the loop running for ever.
+  func noteOpenedHandle() { if leakedHandles != nil { uv_stop(uv) } }
 
   /// Runs on the calling thread until `stop`.
   public func run() {
@@ -164,8 +174,8 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     repeat {
       runCallback { $0.takeRemote() }
       uv_run(uv, UV_RUN_DEFAULT)
-    } while abandonedHandles.isEmpty && !isDone
-    if abandonedHandles.isEmpty { closeLoop() }
+    } while !findLeaks() && !isDone
+    if !findLeaks() { closeLoop() }
     thread.store(0, ordering: .relaxed)
     for waiter in remote.withLock({ exchange(&$0.stopWaiters, with: []) }) { waiter.resume() }
   }

@@ -44,6 +44,7 @@ public class LoopHandle: @unchecked Sendable {
   func opened() {
     pointer(uv_handle_t.self).pointee.data = Unmanaged.passRetained(self).toOpaque()
     isOpen = true
+    loop.noteOpenedHandle()
   }
 
   /// The Swift object of a handle that libuv hands to a callback.

@@ -60,15 +60,17 @@ package actor Node {
     configuration.api.server.maxConnections = files.connections
     let loop = try EventLoop()
     let node = Node(configuration, loop: loop, logger: logger)
-    let leaked = try loop.runToCompletion {
+    let (result, leaked) = loop.runToCompletion {
       let result = await Result.of { try await node.runUntilStopped() }
       await node.audit?.close()
-      try result.get()
+      return result
     }
-    guard !leaked.isEmpty else { return }
-    // Everything is on disk by now, so this must not fail an operator's restart. It does fail the tests.
-    logger.warning("parts of the node were still active after it had stopped", metadata: ["handles": "\(leaked)"])
-    assertionFailure("handles are open at the end of a node: \(leaked)")
+    if !leaked.isEmpty {
+      // Everything is on disk by now, so this must not fail an operator's restart. It does fail the tests.
+      logger.warning("parts of the node were still active after it had stopped", metadata: ["handles": "\(leaked)"])
+      assertionFailure("handles are open at the end of a node: \(leaked)")
+    }
+    try result.get()
   }
 
   private init(_ configuration: NodeConfiguration, loop: EventLoop, logger: Logger) {

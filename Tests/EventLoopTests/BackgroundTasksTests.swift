@@ -33,12 +33,20 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct RunToCompletionTests {
   @Test func `returns the handles that were left open, instead of trapping or waiting for them`() throws {
     let loop = try EventLoop()
-    #expect(try loop.runToCompletion { Timer(on: loop).schedule(after: .seconds(3600)) {} } == ["timer"])
+    #expect(loop.runToCompletion { Timer(on: loop).schedule(after: .seconds(3600)) {} }.leaked == ["timer"])
+  }
+
+  @Test func `also returns a handle that remaining work has opened`() throws {
+    let loop = try EventLoop()
+    let (_, leaked) = loop.runToCompletion {
+      loop.executeInNextTurn { Timer(on: loop).schedule(after: .seconds(3600)) {} }
+    }
+    #expect(leaked == ["timer"])
   }
 
   @Test func `a cancelled task that sleeps at the very end leaves no handle open`() throws {
     let loop = try EventLoop()
-    let leaked = try loop.runToCompletion {
+    let (_, leaked) = loop.runToCompletion {
       Task(executorPreference: loop) { try await loop.sleep(for: .seconds(3600)) }.cancel()
     }
     #expect(leaked.isEmpty)
