@@ -22,4 +22,18 @@ import Testing
       await #expect(throws: SupervisorError.store(.unavailable("no lease"))) { try await local.runner(names[0]) }
     }
   }
+
+  @Test func `a runner that is acquired after the shutdown starts no job and resumes no lease`() async throws {
+    try await withContext { context, _ in
+      let (local, job) = (LocalNode(context, configured: []), sampleJob())
+      await local.shutDown(within: .zero)
+      let settings = RunnerSettings(name: job.runner, queue: QueueName(trusted: "q"))
+      let runner = await local.add(settings, isStopped: false, epoch: 1)
+      #expect(await !runner.queue.isFree(for: job.runner))
+      let lease = JobLease(seconds: 3600, worker: WorkerName(trusted: "w"))
+      let record = JobRecord(job: job, status: .running, attempt: 1, createdAt: .now, lease: lease)
+      await runner.resume(Backlog.Ticket(started: record), record)
+      #expect(await runner.running.isEmpty)
+    }
+  }
 }

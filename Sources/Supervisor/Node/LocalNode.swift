@@ -136,6 +136,8 @@ actor LocalNode {
   ) async -> Runner {
     let queue = queues[settings.queue] ?? JobQueue(name: settings.queue, context: context)
     queues[settings.queue] = queue
+    // An acquisition may have waited for the store until after `shutDown`, which would not wait for this queue's jobs.
+    if context.lifecycle.phase == .stopping { await queue.close() }
     let runner = Runner(
       effective(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
     runners[settings.name] = runner

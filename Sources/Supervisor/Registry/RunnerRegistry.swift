@@ -80,6 +80,7 @@ public actor RunnerRegistry {
     }
     await placement.observeSettings()
     do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
+      await local.shutDown(within: .zero)
       await context.tasks.cancelAndWait()
       await context.workspaces.close()
       throw error

@@ -64,7 +64,8 @@ extension Runner {
   /// Resumes a lease granted by an earlier instance of this runner or by its former owner. The worker gets a full lease
   /// period to renew it.
   func resume(_ ticket: Backlog.Ticket, _ record: JobRecord) async {
-    guard let lease = record.lease, running[ticket.id] == nil else { return }
+    // A stopping node has detached its leases for the next owner, and must not take them back.
+    guard let lease = record.lease, running[ticket.id] == nil, context.lifecycle.phase != .stopping else { return }
     take(ticket.id)
     await queue.resume(ticket, on: name)
     watchLease(ticket, record, lease)
