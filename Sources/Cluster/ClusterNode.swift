@@ -30,6 +30,7 @@ public actor ClusterNode {
 
   let records: RecordKeeper?
   private let tasks: ClusterTasks
+  private var closing: Task<Void, Never>?
   /// The peer snapshot as the previous run of this node left it on disk.
   private let previousRun: PeerSnapshot
   private var keyring: Keyring
@@ -389,9 +390,15 @@ public actor ClusterNode {
   }
 
   /// Closes all links and sockets, and cancels and awaits background tasks. Call `leave` first to leave gracefully.
+  /// A second call waits for the first.
   public func close() async {
-    guard !isClosed else { return }
     tasks.close()
+    let closing = self.closing ?? Task(executorPreference: loop) { await self.closeParts() }
+    self.closing = closing
+    await closing.value
+  }
+
+  private func closeParts() async {
     await links?.close()
     await gossip?.close()
     await tasks.wait()

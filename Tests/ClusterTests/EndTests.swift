@@ -1,3 +1,4 @@
+import Dispatch
 import EventLoop
 import Gossip
 import Testing
@@ -25,6 +26,32 @@ import Testing
       }
       try await eventually { await a.cluster.links!.all.isEmpty }
       await a.stop()
+    }
+  }
+
+  @Test func `a second close returns only when the first has closed everything`() async throws {
+    try await withCluster(["a", "b"]) { nodes, _ in
+      let (cluster, loop) = (nodes[0].cluster, nodes[0].loop)
+      // The peer's loop stands still, so the first close has to wait for its link.
+      let mayGoOn = DispatchSemaphore(value: 0)
+      defer { mayGoOn.signal() }
+      await withCheckedContinuation { isHeld in
+        nodes[1].loop.execute {
+          isHeld.resume()
+          mayGoOn.wait()
+        }
+      }
+      let isListening = await Task(executorPreference: loop) {
+        let first = Task(executorPreference: loop) { await cluster.close() }
+        while await !cluster.isClosed { await Task.yield() }
+        await cluster.close()
+        // Closed handles stay registered until the end of the loop's turn.
+        await loop.yieldToIO()
+        let isListening = loop.liveHandles.contains("udp")
+        await first.value
+        return isListening
+      }.value
+      #expect(!isListening)
     }
   }
 
