@@ -56,8 +56,9 @@ actor RPCSession {
         }
       }
       group.cancelAll()
+      // Not only after the calls have returned: one that waits for a blocked store ignores its cancellation.
+      await subscriptions.endAll()
     }
-    await subscriptions.endAll()
   }
 
   // MARK: Slots
