@@ -124,12 +124,7 @@ public final class Waiters: @unchecked Sendable {
   /// Returns the index at which a wait is or belongs: in constant time for a new last one, else by binary search.
   private func position(of number: UInt64) -> Int {
     guard let last = waits.last?.number, number <= last else { return waits.count }
-    var (low, high) = (0, waits.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if waits[middle].number < number { low = middle + 1 } else { high = middle }
-    }
-    return low
+    return waits.partitioningIndex { $0.number >= number }
   }
 
   private func takeNumber() -> UInt64 {

@@ -1,4 +1,5 @@
 import DequeModule
+import EventLoop
 
 /// The tickets of one executor and priority, sorted by position and without duplicates. The common operations,
 /// appending and removing the first, take constant time.
@@ -27,14 +28,7 @@ struct TicketLane: Sendable {
   }
 
   /// Returns the number of tickets before `position`.
-  func count(before position: Int64) -> Int {
-    var (low, high) = (0, tickets.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if tickets[middle].position < position { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
+  func count(before position: Int64) -> Int { tickets.partitioningIndex { $0.position >= position } }
 
   /// Merges in tickets that are in order; one that is there already is not added again.
   mutating func merge(_ new: [Backlog.Ticket]) {

@@ -1,4 +1,5 @@
 import DequeModule
+import EventLoop
 
 /// The remote workers that wait for jobs of one queue.
 ///
@@ -40,12 +41,7 @@ struct WaitingFetchers: Sendable {
   }
 
   private static func remove(_ number: UInt64, from line: inout Deque<UInt64>?) {
-    var (low, high) = (0, line!.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if line![middle] < number { low = middle + 1 } else { high = middle }
-    }
-    line!.remove(at: low)
+    line!.remove(at: line!.partitioningIndex { $0 >= number })
     if line!.isEmpty { line = nil }
   }
 }
