@@ -77,8 +77,8 @@ private final class Consumer: QueueConsumer {
       for runner in [consumer, Consumer("other")] { await queue.add(runner, isOpen: false) }
       var page = BacklogPage()
       (page.delayedFrom, page.nextDeadline) = (.now + .seconds(3600), Timestamp(milliseconds: 1))
-      await queue.take(page, of: consumer.name)
-      await queue.take(BacklogPage(), of: RunnerName(trusted: "other"))
+      await queue.take([consumer.name: page])
+      await queue.take([RunnerName(trusted: "other"): BacklogPage()])
       // The first read is superseded, so there has to be a second one.
       #expect(await eventually { await store.steps == ["page", "page"] })
       await queue.close()

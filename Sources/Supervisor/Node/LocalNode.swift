@@ -221,7 +221,7 @@ actor LocalNode {
 
   /// Forgets a queue that has no runners and cancels its timers.
   private func dropIfUnused(_ queue: JobQueue) async {
-    guard await queue.runnerNames.isEmpty else { return }
+    guard await !queue.hasRunners else { return }
     await queue.close()
     queues[queue.name] = nil
   }

@@ -31,7 +31,7 @@ struct Backlog: Sendable {
   private var ready: ReadyJobs
   private var deferred = DeferredJobs()
   private var deadlines = JobDeadlines()
-  private var slots: [RunnerName: RunnerSlots] = [:]
+  private var slots = QueueSlots()
   private var window: BacklogWindow
   /// How many ready and how many delayed jobs may be in memory before some are evicted.
   private var capacity = (ready: Int.max, delayed: Int.max)
@@ -70,11 +70,11 @@ struct Backlog: Sendable {
   var first: JobID? { ready.first }
   /// Whether the whole backlog is in memory.
   var isWhole: Bool { window.isComplete }
-  var runners: [RunnerName] { slots.keys.sorted() }
+  var runners: [RunnerName] { slots.all.keys.sorted() }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
-  var unloadedRunners: [RunnerName] { slots.filter { !$0.value.isLoaded }.keys.sorted() }
+  var unloadedRunners: [RunnerName] { slots.unloaded.sorted() }
   /// Jobs that run elsewhere, by runner.
-  var elsewhere: [RunnerName: Set<JobID>] { slots.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
+  var elsewhere: [RunnerName: Set<JobID>] { slots.all.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
   /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready and all of those are in memory.
   func count(before id: JobID) -> Int? { ready.count(before: id, in: window) }
@@ -101,17 +101,8 @@ struct Backlog: Sendable {
   /// Whether a remote worker waits for jobs of this runner.
   func hasFetcher(of runner: RunnerName) -> Bool { fetchers.contains(runner: runner) }
 
-  /// Whether an open runner has a slot that no job running elsewhere occupies. Slots are summed over the queue, because
-  /// any of its runners may be executing such a job.
-  private var mayStart: Bool {
-    guard starts != .none else { return false }
-    var free = 0
-    for slots in slots.values {
-      guard slots.isLoaded else { return false }
-      free += (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.count
-    }
-    return free > 0
-  }
+  /// Whether all backlogs are loaded, and an open runner has a slot that no job running elsewhere occupies.
+  private var mayStart: Bool { starts != .none && slots.unloaded.isEmpty && slots.free > 0 }
 
   // MARK: Runners
 
@@ -302,15 +293,24 @@ struct Backlog: Sendable {
     if ready.isEmpty { ready.resetNeedsPage() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
+    guard let start = takeFirst(at: now) else { return nil }
+    let (ticket, runner) = (start.ticket, start.runner)
+    slots[runner]!.executing += 1
+    if let rate = slots[runner]!.rate { slots[runner]!.recentStarts.add(now, by: rate) }
+    held[ticket.id] = Held(runner: runner, position: ticket.position)
+    window.noteRemoved(ticket.id)
+    if starts == .one { starts = .none }
+    for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
+    return start
+  }
+
+  /// Dequeues the first job of the first available runner that may execute one.
+  private mutating func takeFirst(at now: ContinuousClock.Instant) -> Start? {
     let limit = transferLimit
-    for (runner, slots) in slots where slots.takesJobs && slots.free > 0 && slots.opening(at: now) == nil {
-      guard let (ticket, fetcher) = takeFirst(for: runner, slots, upTo: limit, at: now) else { continue }
-      self.slots[runner]!.executing += 1
-      if let rate = slots.rate { self.slots[runner]!.recentStarts.add(now, by: rate) }
-      held[ticket.id] = Held(runner: runner, position: ticket.position)
-      window.noteRemoved(ticket.id)
-      if starts == .one { starts = .none }
-      for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
+    for runner in slots.available {
+      guard let own = slots[runner], own.opening(at: now) == nil,
+        let (ticket, fetcher) = takeFirst(for: runner, own, upTo: limit, at: now)
+      else { continue }
       return Start(ticket: ticket, runner: runner, fetcher: fetcher)
     }
     return nil
@@ -322,7 +322,7 @@ struct Backlog: Sendable {
   /// Returns when a rate limit next allows a start; `nil` if no job waits or something else blocks the queue.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     guard !ready.isEmpty, mayStart else { return nil }
-    let ofRunners = slots.values.compactMap { $0.opening(at: now) }.min()
+    let ofRunners = slots.rated.compactMap { slots[$0]!.opening(at: now) }.min()
     guard let ofKeys = ready.nextOpening else { return ofRunners }
     return min(ofKeys, ofRunners ?? ofKeys)
   }
@@ -422,7 +422,10 @@ struct Backlog: Sendable {
   private var isLow: Bool { ready.count < window.size / 2 }
 
   /// Restarts paging at the beginning of a runner's backlog.
-  mutating func restart(_ runner: RunnerName) { if slots[runner] != nil { window.restart(runner) } }
+  mutating func restart(_ runner: RunnerName) { restart([runner]) }
+
+  /// Restarts paging for many runners, at a cost that grows with their number, not with its square.
+  mutating func restart(_ runners: some Sequence<RunnerName>) { window.restart(runners.filter { slots[$0] != nil }) }
 
   /// Whether no page was read since `restart`.
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { window.awaitsFirstPage(runner) }
@@ -498,6 +501,6 @@ struct Backlog: Sendable {
       slots[runner]!.lastReading = reading
       slots[runner]!.isLoaded = true
     }
-    for runner in outdated where snapshot.truncated.contains(runner) { restart(runner) }
+    restart(outdated.intersection(snapshot.truncated))
   }
 }

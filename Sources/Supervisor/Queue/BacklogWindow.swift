@@ -143,18 +143,19 @@ struct BacklogWindow: Sendable {
 
   // MARK: Runners
 
-  /// Restarts paging at the beginning of a runner's backlog.
-  mutating func restart(_ runner: RunnerName) {
-    extents[runner] = Extent(state: .unread)
-    reading?.queries[runner] = nil
-    summarize()
+  /// Restarts paging at the beginning of the runners' backlogs.
+  mutating func restart(_ runners: [RunnerName]) {
+    for runner in runners {
+      extents[runner] = Extent(state: .unread)
+      reading?.queries[runner] = nil
+    }
+    if !runners.isEmpty { summarize() }
   }
 
   /// Forgets a runner that has left the queue.
   mutating func remove(_ runner: RunnerName) {
-    extents[runner] = nil
     reading?.queries[runner] = nil
-    summarize()
+    if extents.removeValue(forKey: runner) != nil { summarize() }
   }
 
   // MARK: Reading

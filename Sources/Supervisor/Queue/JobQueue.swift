@@ -87,7 +87,7 @@ public actor JobQueue {
     return record.createdAt
   }
 
-  var runnerNames: [RunnerName] { backlog.runners }
+  var hasRunners: Bool { !runners.isEmpty }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   var unloadedRunners: [RunnerName] { backlog.unloadedRunners }
   /// Jobs that run elsewhere and take slots here.
@@ -350,14 +350,14 @@ public actor JobQueue {
     }
   }
 
-  /// Loads the first page of a runner's backlog at node startup.
-  func take(_ page: BacklogPage, of runner: RunnerName) {
-    // A read that the previous runner's page has caused is superseded, and is begun again afterwards.
+  /// Loads the first pages of runners' backlogs at node startup.
+  func take(_ pages: [RunnerName: BacklogPage]) {
+    // A read that is under way is superseded, and is begun again afterwards.
     backlog.cancelPages()
-    backlog.restart(runner)
+    backlog.restart(pages.keys)
     let now = store.time.now
     _ = backlog.beginPages(at: now)
-    backlog.takePages([runner: page], at: now)
+    backlog.takePages(pages, at: now)
     pump()
   }
 

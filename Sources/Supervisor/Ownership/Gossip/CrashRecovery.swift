@@ -45,11 +45,8 @@ struct CrashRecovery {
       }
     }
     await context.fail(jobsWithoutRunner, "its runner is no longer registered")
-    // The first page of each backlog, in one read. It includes the jobs that were just requeued.
-    let queries = hosted.filter { names.contains($0.key) }.mapValues { _ in BacklogQuery.first(now: store.time.now) }
-    for (name, page) in try await mappingStoreErrors(await store.backlog(queries, limit: JobQueue.page)) {
-      await hosted[name]?.queue.take(page, of: name)
-    }
+    // The pages include the jobs that were just requeued.
+    try await readFirstPages(of: names.compactMap { hosted[$0] })
     if !names.isEmpty {
       context.logger.info(
         "unfinished jobs recovered",
@@ -59,6 +56,21 @@ struct CrashRecovery {
         ])
     }
     return Array(released.values)
+  }
+
+  /// Gives each queue the first pages of its runners' backlogs. The runners of one queue share the size of a page.
+  private func readFirstPages(of runners: [Runner]) async throws(SupervisorError) {
+    let queues = Dictionary(grouping: runners, by: \.queue.name).values
+    let query = BacklogQuery.first(now: store.time.now)
+    // One read for all queues whose runners get pages of the same size.
+    for (limit, queues) in Dictionary(grouping: queues, by: { BacklogPage.share(of: JobQueue.page, among: $0.count) }) {
+      let queries = Dictionary(uniqueKeysWithValues: queues.joined().map { ($0.name, query) })
+      let pages = try await mappingStoreErrors(await store.backlog(queries, limit: limit))
+      for runners in queues {
+        let own = runners.compactMap { runner in pages[runner.name].map { (runner.name, $0) } }
+        await runners[0].queue.take(Dictionary(uniqueKeysWithValues: own))
+      }
+    }
   }
 
   /// Returns the jobs that were running when this node stopped, without payloads.

@@ -1,0 +1,48 @@
+/// The slots of all runners of a queue, with totals that are kept up to date, so that the cost of a start does not grow
+/// with the number of runners.
+struct QueueSlots: Sendable {
+  private(set) var all: [RunnerName: RunnerSlots] = [:]
+  /// The runners that take jobs and have a free slot.
+  private(set) var available: Set<RunnerName> = []
+  /// The runners that have a rate limit.
+  private(set) var rated: Set<RunnerName> = []
+  /// The runners whose backlog has not been loaded yet.
+  private(set) var unloaded: Set<RunnerName> = []
+  /// The unused slots of the runners that take jobs, less all jobs that run elsewhere, since any runner of the queue may
+  /// be executing such a job.
+  private(set) var free = 0
+
+  /// What one runner contributes to the totals.
+  private struct Share {
+    var (isAvailable, isRated, isUnloaded) = (false, false, false)
+    var free = 0
+
+    init(_ slots: RunnerSlots?) {
+      guard let slots else { return }
+      (isAvailable, isRated, isUnloaded) = (slots.takesJobs && slots.free > 0, slots.rate != nil, !slots.isLoaded)
+      free = (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.count
+    }
+  }
+
+  /// A runner's slots; `nil` if it does not drain this queue.
+  subscript(runner: RunnerName) -> RunnerSlots? {
+    get { all[runner] }
+    // `_modify` changes the value in place. With `set`, each change would copy its sets and recent starts.
+    _modify {
+      let before = Share(all[runner])
+      defer { account(runner, from: before, to: Share(all[runner])) }
+      yield &all[runner]
+    }
+  }
+
+  private mutating func account(_ runner: RunnerName, from before: Share, to after: Share) {
+    func update(_ runners: inout Set<RunnerName>, was: Bool, is isMember: Bool) {
+      guard was != isMember else { return }
+      if isMember { runners.insert(runner) } else { runners.remove(runner) }
+    }
+    update(&available, was: before.isAvailable, is: after.isAvailable)
+    update(&rated, was: before.isRated, is: after.isRated)
+    update(&unloaded, was: before.isUnloaded, is: after.isUnloaded)
+    free += after.free - before.free
+  }
+}
