@@ -28,6 +28,7 @@ package struct ExecutionParts: Sendable {
   ) async throws {
     var settings = configuration.jobs.options
     settings.instance = instance
+    settings.retainedEvents = configuration.retention.events
     let inherited = processEnvironment()
     for name: VariableName in ["PATH", "HOME", "LANG", "TZ"] {
       if let value = inherited[name.rawValue] { settings.baseEnvironment[name] = value }

@@ -19,6 +19,7 @@ actor ScriptedStore: JobStore {
   private var refusals: [String: [JobStoreError]] = [:]
   private var recordIsUnreadable = false
   private var endsAreHeldBack = false
+  private var eventLog: ScriptedLog?
   var shared = SharedState()
 
   init(on loop: EventLoop) {
@@ -31,7 +32,14 @@ actor ScriptedStore: JobStore {
   func log(
     of node: NodeName, from place: LogPlace, limit: Int, matching filter: EventFilter
   ) async throws(JobStoreError) -> LogPage {
-    LogPage(events: [], last: Int64(records.count), isFull: false)
+    guard let eventLog else { return LogPage(events: [], last: Int64(records.count), isFull: false) }
+    return try await eventLog.read(from: place, limit: limit, matching: filter)
+  }
+
+  /// Gives the store an event log that the test writes.
+  func useLog() -> ScriptedLog {
+    eventLog = ScriptedLog(on: loop, signal: logSignal)
+    return eventLog!
   }
 
   func refuse(_ step: String, _ error: JobStoreError, times: Int = 1) {

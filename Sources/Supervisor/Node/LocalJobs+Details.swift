@@ -75,9 +75,9 @@ extension LocalJobs {
   func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     var place = request.place
+    let watch = await tail.watch(request.filter)
+    defer { tail.remove(watch) }
     while true {
-      let signal = context.store.logSignal
-      let seen = signal.count
       let from = place
       let page = try await mappingStoreErrors(
         await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
@@ -94,8 +94,9 @@ extension LocalJobs {
       {
         return page
       }
-      place = .after(page.last)
-      if !page.isFull { await signal.wait(after: seen, atMost: remaining) }
+      let quietUpTo = page.isFull ? nil : await tail.wait(for: watch, atMost: remaining)
+      // The tail follows only this node's log.
+      place = .after(request.node == node ? max(page.last, quietUpTo ?? 0) : page.last)
     }
   }
 }

@@ -4,6 +4,7 @@ import EventLoop
 actor LocalJobs: NodeActor {
   nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
+  nonisolated var tail: EventLogTail { local.tail }
 
   init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
     self.services = services
@@ -131,8 +132,11 @@ actor LocalJobs: NodeActor {
     _ id: JobID, of scope: JobScope, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
+    var filter = EventFilter()
+    filter.job = id
+    let watch = await tail.watch(filter)
+    defer { tail.remove(watch) }
     while true {
-      let seenLogCount = context.store.logSignal.count
       let record = try await record(id)
       try scope.check(record.job)
       let wanted = request.wanted ?? record.attempt
@@ -147,8 +151,11 @@ actor LocalJobs: NodeActor {
       guard !hasUpdate, remaining > .zero, !Task.isCancelled else { return part }
       if let signal {
         await signal.wait(after: seen, atMost: remaining)
+      } else if await local.runners[record.job.runner] != nil {
+        await tail.wait(for: watch, atMost: remaining, whileHosting: record.job.runner)
       } else {
-        await context.store.logSignal.wait(after: seenLogCount, atMost: remaining)
+        // The job will run on another node, which does not tell this one.
+        await tail.wait(for: watch, atMost: min(remaining, .seconds(1)))
       }
     }
   }

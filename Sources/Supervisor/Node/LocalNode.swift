@@ -16,8 +16,11 @@ actor LocalNode {
   private let acquisitionEnds: Waiters
   nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
+  nonisolated let tail: EventLogTail
+
   init(_ context: RunnerContext, configured: [RunnerSettings]) {
     self.context = context
+    tail = EventLogTail(context)
     self.configured = Dictionary(configured.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
     acquisitionEnds = Waiters(on: context.loop)
   }
@@ -149,6 +152,7 @@ actor LocalNode {
   /// - Returns: the runner, or `nil` if it was not hosted.
   func detach(_ name: RunnerName, for owner: NodeName, epoch: UInt64) async -> Runner? {
     guard let runner = runners.removeValue(forKey: name) else { return nil }
+    await tail.noteDetached(name)
     await runner.queue.setOpen(name, false)
     await runner.queue.remove(name)
     await dropIfUnused(runner.queue)
@@ -161,7 +165,10 @@ actor LocalNode {
   func detachAll() async -> [Runner] {
     let detached = Array(runners.values)
     (runners, queues) = ([:], [:])
-    for runner in detached { await runner.queue.close() }
+    for runner in detached {
+      await tail.noteDetached(runner.name)
+      await runner.queue.close()
+    }
     return detached
   }
 

@@ -18,6 +18,8 @@ public struct JobSettings: Sendable {
   public var maxWaitingBytesPerCaller: Int?
   /// How many jobs of one caller may run at a time in a queue; `nil` for no bound.
   public var maxRunningPerCaller: Int?
+  /// How many steps the node's event log keeps (`retention.events`). The default is the smallest allowed value.
+  public var retainedEvents = 1000
   /// The grace period between SIGTERM and SIGKILL.
   public var killGrace = Duration.seconds(5)
   /// What children inherit of the node's environment: `PATH`, `HOME`, `LANG`, `TZ`.
