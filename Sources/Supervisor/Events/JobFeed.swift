@@ -81,6 +81,9 @@ public actor JobFeed {
       }
       let first = await group.next()!
       group.cancelAll()
+      // Keep the progress of a poll that found no event. Otherwise each chunk of output would make the next poll scan
+      // the logs from the same old position.
+      if case .events(let page)? = await group.next(), page.events.isEmpty { self.cursor = page.cursor }
       return first
     }
     switch found {
