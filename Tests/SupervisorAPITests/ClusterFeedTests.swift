@@ -15,4 +15,18 @@ import Testing
       }
     }
   }
+
+  @Test func `a feed that is read late gets the sum of the changes that another got one by one`() async throws {
+    try await TestNode.run { node async throws in
+      try await LoopBody(loop: node.loop).run { [registry = node.registry] _ in
+        let (prompt, late) = (ClusterFeed(registry), ClusterFeed(registry))
+        let names = ["a", "b", "c"].map { RunnerName(trusted: $0) }
+        for name in names {
+          try await registry.register(name, queue: QueueName(trusted: "new"))
+          #expect(await prompt.next()?.runner == name)
+        }
+        for name in names { #expect(await late.next()?.runner == name) }
+      }
+    }
+  }
 }

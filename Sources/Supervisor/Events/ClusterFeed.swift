@@ -81,7 +81,8 @@ struct ClusterSnapshot: Hashable, Sendable {
         }
       changes.append(ClusterChange(kind: kind, node: name))
     }
-    for name in Set(runners.keys).union(before.runners.keys).sorted() {
+    let changed = runners.keys.filter { runners[$0] != before.runners[$0] }
+    for name in (changed + before.runners.keys.filter { runners[$0] == nil }).sorted() {
       func add(_ kind: ClusterChange.Kind, former: NodeName? = nil) {
         changes.append(ClusterChange(kind: kind, node: runners[name]?.owner, runner: name, former: former))
       }
@@ -132,23 +133,25 @@ struct ClusterSnapshot: Hashable, Sendable {
 public actor ClusterFeed {
   private nonisolated let registry: RunnerRegistry
   public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
-  private var last: ClusterSnapshot
-  private var changes: [ClusterChange] = []
+  private var last: ClusterSnapshots.Version
+  private var changes: ArraySlice<ClusterChange> = []
 
   /// Creates a feed that reports changes from now on.
   public init(_ registry: RunnerRegistry) {
     self.registry = registry
-    last = ClusterSnapshot(registry)
+    last = registry.snapshots.latest(of: registry, isExact: true)
   }
 
   /// Waits for the next change; `nil` when the task is cancelled, or the node ends.
   public func next() async -> ClusterChange? {
     while changes.isEmpty {
       // Compare before waiting: the cluster may have changed while the caller was handling the previous change.
-      let now = ClusterSnapshot(registry)
-      changes = now.changes(since: last)
-      last = now
-      if changes.isEmpty, await !registry.view.change(within: .seconds(60)) { return nil }
+      let now = registry.snapshots.latest(of: registry)
+      if now.number != last.number {
+        changes = ArraySlice(now.number == last.number + 1 ? now.changes : now.snapshot.changes(since: last.snapshot))
+        last = now
+      }
+      if changes.isEmpty, await !registry.view.change(within: nil) { return nil }
     }
     return changes.removeFirst()
   }

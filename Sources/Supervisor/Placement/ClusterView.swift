@@ -9,6 +9,8 @@ final class ClusterView: Sendable {
   private struct State: Sendable {
     var ownership: Ownership
     var changeCount: UInt64 = 0
+    /// The peers as `peerChange` knows them.
+    var peers: [NodeName] = []
     var cluster: ClusterNode?
     var hasEnded = false
   }
@@ -17,10 +19,13 @@ final class ClusterView: Sendable {
   private let state: Mutex<State>
   /// Calls that wait for changes of owners and members.
   private let changes: Waiters
+  /// Calls that wait for the set of peers to change. There may be one for each subscriber, so other changes do not wake them.
+  private let peerChanges: Waiters
 
   init(_ ownership: Ownership, on loop: EventLoop) {
     state = Mutex(State(ownership: ownership))
     changes = Waiters(on: loop)
+    peerChanges = Waiters(on: loop)
   }
 
   /// The whole value, for decisions that look at many parts of it.
@@ -67,24 +72,41 @@ final class ClusterView: Sendable {
 
   // MARK: Waiting
 
-  /// Waits for the next change, with a timeout because the awaited change may already have happened. Call on the loop.
+  /// Waits for the next change. Give a timeout if the awaited change may already have happened. Call on the loop.
   /// - Returns: whether to check again; `false` once the task is cancelled or the node shuts down.
-  func change(within time: Duration) async -> Bool {
-    let count = state.withLock { $0.changeCount }
+  func change(within time: Duration?) async -> Bool {
+    let count = changeCount
     await changes.waitUnlessCancelled(
       while: { state.withLock { $0.changeCount == count && !$0.hasEnded } }, atMost: time)
     return state.withLock { !$0.hasEnded } && !Task.isCancelled
   }
 
+  /// Waits until the peers differ from these, the node shuts down or the task is cancelled. Call on the loop.
+  func peerChange(from peers: [NodeName]) async {
+    notePeers()
+    await peerChanges.waitUnlessCancelled(while: { state.withLock { $0.peers == peers && !$0.hasEnded } })
+  }
+
+  /// How often `changed` has been called.
+  var changeCount: UInt64 { state.withLock { $0.changeCount } }
+
   /// Wakes the waiters after a change of owners or members. Call on the loop.
   func changed() {
     state.withLock { $0.changeCount += 1 }
     changes.resumeAll()
+    if !peerChanges.isEmpty { notePeers() }
+  }
+
+  private func notePeers() {
+    let peers = ownership.peers
+    let haveChanged = state.withLock { exchange(&$0.peers, with: peers) != peers }
+    if haveChanged { peerChanges.resumeAll() }
   }
 
   /// Ends all current and future waits at shutdown. Call on the loop.
   func end() {
     state.withLock { $0.hasEnded = true }
+    peerChanges.resumeAll()
     changed()
   }
 }

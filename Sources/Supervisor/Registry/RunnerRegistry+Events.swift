@@ -119,7 +119,7 @@ extension RunnerRegistry {
     let peers = view.ownership.peers
     return await withTaskGroup(of: EventWatches.Update?.self) { group in
       group.addTask {
-        await self.waitForPeerChange(from: peers)
+        await self.view.peerChange(from: peers)
         return nil
       }
       for node in [node] + peers {
@@ -144,10 +144,5 @@ extension RunnerRegistry {
       group.cancelAll()
       return first
     }
-  }
-
-  /// Waits until the set of peers changes, the node shuts down or the task is cancelled.
-  private func waitForPeerChange(from peers: [NodeName]) async {
-    while view.ownership.peers == peers, await view.change(within: .seconds(60)) {}
   }
 }

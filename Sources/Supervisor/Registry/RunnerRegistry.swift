@@ -16,6 +16,7 @@ public actor RunnerRegistry {
   nonisolated let reconciliation: ReconciliationSchedule
   /// The long polls for events, shared among the callers that wait for the same ones.
   nonisolated let watches: EventWatches
+  nonisolated let snapshots = ClusterSnapshots()
   nonisolated let local: LocalNode
   nonisolated let ownership: any RunnerOwnership
   nonisolated let hosting: RunnerHosting
