@@ -17,7 +17,7 @@ extension SupervisorAPI {
     guard try !params.bool("follow", default: false) else {
       throw params.invalid("follow", expected: "false; use job.subscribe to follow output")
     }
-    guard await registry.list.contains(name) else { throw .notFound("runner", name.rawValue) }
+    guard registry.isKnown(name) else { throw .notFound("runner", name.rawValue) }
     let reservation = count * LogLine.limit
     try call.reserve(reservation)
     defer { call.release(reservation) }

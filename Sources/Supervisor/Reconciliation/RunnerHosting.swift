@@ -169,11 +169,17 @@ actor RunnerHosting: NodeActor {
 
   /// Transfers the local runners of a queue to another node. Returns once the backlog has arrived there too.
   func move(_ queue: QueueName, to target: NodeName) async throws(SupervisorError) {
-    guard target != node else { return }
     let mine = view.ownership.claims.filter { $0.value.queue == queue.rawValue && $0.value.owner == node.member }
-    guard !mine.isEmpty else { return }
-    let names = Array(mine.keys)
-    let entries = mine.map { RegisteredRunner(next: $0.value, $0.key) }
+    try await move(Array(mine.keys), of: queue, to: target)
+  }
+
+  /// Transfers those of a queue's runners that this node still owns.
+  private func move(_ runners: [RunnerName], of queue: QueueName, to target: NodeName) async throws(SupervisorError) {
+    let entries = runners.compactMap { name in
+      view.claim(of: name).flatMap { $0.owner == node.member ? RegisteredRunner(next: $0, name) : nil }
+    }
+    guard target != node, !entries.isEmpty else { return }
+    let names = entries.map(\.name)
     // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
     do throws(SupervisorError) {
@@ -216,12 +222,13 @@ actor RunnerHosting: NodeActor {
   /// Moves each queue that this node owns to the peer that placement chooses for it.
   func moveAll() async throws(SupervisorError) {
     await local.waitForAcquisitions()
-    let queues = Set(view.ownership.claims.values.filter { $0.owner == node.member }.map(\.queueName))
-    try await withEach(Array(queues)) { (queue) async throws(SupervisorError) in
+    let mine = view.ownership.claims.filter { $0.value.owner == node.member }
+    let queues = Dictionary(grouping: mine.keys) { mine[$0]!.queueName }
+    try await withEach(Array(queues.keys)) { (queue) async throws(SupervisorError) in
       guard let target = self.view.ownership.place(queue, besides: self.node) else {
         throw .nodeUnavailable(nil, "there is no other node that could take the queue \(queue)")
       }
-      try await self.move(queue, to: target)
+      try await self.move(queues[queue]!, of: queue, to: target)
     }
   }
 }
