@@ -295,6 +295,7 @@ struct Backlog: Sendable {
     ready.readmitDue(at: now)
     guard let start = takeFirst(at: now) else { return nil }
     let (ticket, runner) = (start.ticket, start.runner)
+    if let fetcher = start.fetcher { fetchers.assignJob(to: fetcher) }
     slots[runner]!.executing += 1
     if let rate = slots[runner]!.rate { slots[runner]!.recentStarts.add(now, by: rate) }
     held[ticket.id] = Held(runner: runner, position: ticket.position)
@@ -304,14 +305,25 @@ struct Backlog: Sendable {
     return start
   }
 
-  /// Dequeues the first job of the first available runner that may execute one.
+  /// Dequeues the first job that a waiting remote worker may execute or, failing that, a local slot.
   private mutating func takeFirst(at now: ContinuousClock.Instant) -> Start? {
     let limit = transferLimit
-    for runner in slots.available {
+    // A runner needs both a free slot and a waiting worker. Either is often rare, so go through the smaller set.
+    let (available, asked) = (slots.availableRemotely, fetchers.runners)
+    for runner in available.count < asked.count ? AnySequence(available) : AnySequence(asked) {
+      guard available.contains(runner), let own = slots[runner], own.opening(at: now) == nil else { continue }
+      for fetcher in fetchers.heads(of: runner) {
+        let ticket = ready.takeFirst(upTo: limit, in: window, at: now) {
+          own.mayLease($0) && fetcher.executors?.contains($0) ?? true
+        }
+        if let ticket { return Start(ticket: ticket, runner: runner, fetcher: fetcher.number) }
+      }
+    }
+    for runner in slots.availableLocally {
       guard let own = slots[runner], own.opening(at: now) == nil,
-        let (ticket, fetcher) = takeFirst(for: runner, own, upTo: limit, at: now)
+        let ticket = ready.takeFirst(upTo: limit, in: window, at: now, where: own.mayUse)
       else { continue }
-      return Start(ticket: ticket, runner: runner, fetcher: fetcher)
+      return Start(ticket: ticket, runner: runner)
     }
     return nil
   }
@@ -325,24 +337,6 @@ struct Backlog: Sendable {
     let ofRunners = slots.rated.compactMap { slots[$0]!.opening(at: now) }.min()
     guard let ofKeys = ready.nextOpening else { return ofRunners }
     return min(ofKeys, ofRunners ?? ofKeys)
-  }
-
-  /// Dequeues the first job that a runner may execute, preferring a waiting remote worker to local execution.
-  private mutating func takeFirst(
-    for runner: RunnerName, _ slots: RunnerSlots, upTo limit: Int64, at now: ContinuousClock.Instant
-  ) -> (Ticket, fetcher: UInt64?)? {
-    if slots.workers.includesRemote {
-      for fetcher in fetchers.heads(of: runner) {
-        let ticket = ready.takeFirst(upTo: limit, in: window, at: now) {
-          slots.mayLease($0) && fetcher.executors?.contains($0) ?? true
-        }
-        guard let ticket else { continue }
-        fetchers.assignJob(to: fetcher.number)
-        return (ticket, fetcher.number)
-      }
-    }
-    guard slots.workers.includesLocal else { return nil }
-    return ready.takeFirst(upTo: limit, in: window, at: now, where: slots.mayUse).map { ($0, nil) }
   }
 
   /// Frees a job's slot. Call it once the store has accepted the job's result for writing: the start of the next job is

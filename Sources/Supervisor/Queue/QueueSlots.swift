@@ -2,8 +2,10 @@
 /// with the number of runners.
 struct QueueSlots: Sendable {
   private(set) var all: [RunnerName: RunnerSlots] = [:]
-  /// The runners that take jobs and have a free slot.
-  private(set) var available: Set<RunnerName> = []
+  /// The runners that execute jobs on this node, and that could start one (`RunnerSlots.isAvailable`).
+  private(set) var availableLocally: Set<RunnerName> = []
+  /// The same for runners that lease jobs to remote workers.
+  private(set) var availableRemotely: Set<RunnerName> = []
   /// The runners that have a rate limit.
   private(set) var rated: Set<RunnerName> = []
   /// The runners whose backlog has not been loaded yet.
@@ -14,12 +16,13 @@ struct QueueSlots: Sendable {
 
   /// What one runner contributes to the totals.
   private struct Share {
-    var (isAvailable, isRated, isUnloaded) = (false, false, false)
+    var (isLocal, isRemote, isRated, isUnloaded) = (false, false, false, false)
     var free = 0
 
     init(_ slots: RunnerSlots?) {
       guard let slots else { return }
-      (isAvailable, isRated, isUnloaded) = (slots.takesJobs && slots.free > 0, slots.rate != nil, !slots.isLoaded)
+      if slots.isAvailable { (isLocal, isRemote) = (slots.workers.includesLocal, slots.workers.includesRemote) }
+      (isRated, isUnloaded) = (slots.rate != nil, !slots.isLoaded)
       free = (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.count
     }
   }
@@ -40,7 +43,8 @@ struct QueueSlots: Sendable {
       guard was != isMember else { return }
       if isMember { runners.insert(runner) } else { runners.remove(runner) }
     }
-    update(&available, was: before.isAvailable, is: after.isAvailable)
+    update(&availableLocally, was: before.isLocal, is: after.isLocal)
+    update(&availableRemotely, was: before.isRemote, is: after.isRemote)
     update(&rated, was: before.isRated, is: after.isRated)
     update(&unloaded, was: before.isUnloaded, is: after.isUnloaded)
     free += after.free - before.free

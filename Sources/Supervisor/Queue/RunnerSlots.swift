@@ -23,6 +23,8 @@ struct RunnerSlots {
   var recentStarts = RecentStarts()
 
   var free: Int { concurrency - executing - elsewhere.count }
+  /// Whether it takes jobs and has a free slot.
+  var isAvailable: Bool { takesJobs && free > 0 }
   /// Returns when the rate limit allows the next start; `nil` if it does now.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     rate.flatMap { recentStarts.opening(by: $0, at: now) }

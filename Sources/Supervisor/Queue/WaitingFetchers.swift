@@ -12,6 +12,9 @@ struct WaitingFetchers: Sendable {
   /// The ascending numbers of the fetchers, by runner and supported executors. No line is empty.
   private var lines: [RunnerName: [Set<ExecutorName>?: Deque<UInt64>]] = [:]
 
+  /// The runners for which workers wait.
+  var runners: some Collection<RunnerName> { lines.keys }
+
   /// Whether a worker waits for jobs of this runner.
   func contains(runner: RunnerName) -> Bool { lines[runner] != nil }
 
