@@ -20,10 +20,7 @@ struct EventFilterIndex: Sendable {
 
   mutating func remove(_ number: UInt64) {
     guard let filter = filters.removeValue(forKey: number) else { return }
-    for key in Self.keys(of: filter) {
-      numbers[key]!.remove(number)
-      if numbers[key]!.isEmpty { numbers[key] = nil }
-    }
+    for key in Self.keys(of: filter) { numbers.remove(number, at: key) }
   }
 
   /// Returns the numbers of the filters that match an event, each once.

@@ -64,10 +64,7 @@ actor EventLogTail {
       context.tasks.start { await self.follow() }
     }
     if let runner { byRunner[runner, default: []].insert(watch) }
-    defer {
-      if let runner { byRunner[runner]?.remove(watch) }
-      if let runner, byRunner[runner]?.isEmpty == true { byRunner[runner] = nil }
-    }
+    defer { if let runner { byRunner.remove(watch, at: runner) } }
     let waiting = watches[watch]!
     if case .quiet = waiting.state { await waiting.signal.wait(after: waiting.signal.count, atMost: time) }
     guard case .due(let quietUpTo) = watches[watch]!.state else { return position }

@@ -8,14 +8,22 @@ actor HeldJobs {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var holders: [JobID: Runner] = [:]
+  /// The keys of `holders` by the name of their runner.
+  private var byRunner: [RunnerName: Set<JobID>] = [:]
 
   init(loop: EventLoop) { self.loop = loop }
 
-  func add(_ id: JobID, _ runner: Runner) { holders[id] = runner }
+  func add(_ id: JobID, _ runner: Runner) {
+    if let former = holders[id] { remove(id, former) }
+    holders[id] = runner
+    byRunner[runner.name, default: []].insert(id)
+  }
 
   /// Forgets that a runner holds a job, unless it was requeued and another runner holds it by now.
   func remove(_ id: JobID, _ runner: Runner) {
-    if holders[id] === runner { holders[id] = nil }
+    guard holders[id] === runner else { return }
+    holders[id] = nil
+    byRunner.remove(id, at: runner.name)
   }
 
   func contains(_ id: JobID) -> Bool { holders[id] != nil }
@@ -23,7 +31,7 @@ actor HeldJobs {
   func holder(of id: JobID) -> Runner? { holders[id] }
 
   /// Returns the jobs held by runners of this name, including replaced instances.
-  func jobs(of name: RunnerName) -> Set<JobID> { Set(holders.filter { $0.value.name == name }.keys) }
+  func jobs(of name: RunnerName) -> Set<JobID> { byRunner[name] ?? [] }
 
   /// Every runner that holds something.
   var runners: [Runner] {

@@ -39,6 +39,8 @@ actor JobDependencies {
     var missing: Set<JobID>
   }
   private var waiting: [JobID: Waiting] = [:]
+  /// The keys of `waiting`, by group.
+  private var groups: [ObjectIdentifier: Set<JobID>] = [:]
   /// The watch on one dependency.
   private struct Watch {
     enum State {
@@ -90,6 +92,7 @@ actor JobDependencies {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
       group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
+    groups[group, default: []].insert(ticket.id)
     for id in timing.after {
       watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
       if watches[id]!.runners.insert(ticket.runner).inserted, case .paused(let time) = watches[id]!.state {
@@ -100,12 +103,14 @@ actor JobDependencies {
 
   /// Stops tracking all jobs that were added with this group.
   func forget(group: ObjectIdentifier) {
-    for id in waiting.keys where waiting[id]!.group == group { forget(id) }
+    for id in groups[group] ?? [] { forget(id) }
   }
 
   /// Stops tracking a dependent job and cancels the watches that only it needed.
   func forget(_ id: JobID) {
-    for missing in waiting.removeValue(forKey: id)?.missing ?? [] {
+    guard let job = waiting.removeValue(forKey: id) else { return }
+    groups.remove(id, at: job.group)
+    for missing in job.missing {
       watches[missing]?.dependents.remove(id)
       if watches[missing]?.dependents.isEmpty == true { removeWatch(missing) }
     }
@@ -164,7 +169,7 @@ actor JobDependencies {
         watches[id]!.dependents.remove(dependent)
         waiting[dependent]!.missing.remove(id)
         guard waiting[dependent]!.missing.isEmpty else { continue }
-        waiting[dependent] = nil
+        forget(dependent)
         job.handler(.met(dependent))
       } else if job.policy == .fail {
         forget(dependent)
