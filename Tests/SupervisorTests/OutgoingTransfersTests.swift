@@ -14,7 +14,9 @@ struct OutgoingTransfersTests {
     #expect(claims == [.wait, .notMoved])
     transfers.decided(claimed, isMoved: true)
     #expect(transfers.receiver(of: job.id) == peer)
-    transfers.forget([claimed])
+    #expect(transfers.hasMoved)
+    let runners = transfers.forget([claimed])
+    #expect(runners == [job.runner] && !transfers.hasMoved)
     #expect(transfers.receiver(of: job.id) == nil)
   }
 }

@@ -167,7 +167,7 @@ struct RunnerTests {
       }
       machine.set("end", true)
       _ = try await store.finished(JobID(trusted: "long"))
-      while await runner.activity.running.count > 1 { try await runner.context.loop.sleep(for: .milliseconds(2)) }
+      while await runner.running.count > 1 { try await runner.context.loop.sleep(for: .milliseconds(2)) }
       machine.set("fails", true)
       while await store.steps.count(where: { $0.hasPrefix("put back") }) < 2 {
         try await runner.context.loop.sleep(for: .milliseconds(2))
@@ -190,7 +190,7 @@ struct RunnerTests {
       }
       await store.waitForStep("put back a")
       machine.set("short", false)
-      while await runner.activity.running.count < 2 { try await runner.context.loop.sleep(for: .milliseconds(5)) }
+      while await runner.running.count < 2 { try await runner.context.loop.sleep(for: .milliseconds(5)) }
       machine.set("end", true)
       for id in ["a", "b"] { #expect(try await store.finished(JobID(trusted: id)).status == .completed) }
     }

@@ -53,7 +53,7 @@ public actor Runner: QueueConsumer {
   private var writes = 0
   /// For each unique key with creations in flight, a promise that resolves when the last one has finished.
   private var lastCreationByKey: [ExactText: Promise<Void>] = [:]
-  /// Called when `activity` may have changed; see `observe`.
+  /// Called when `running` or `isWriting` may have changed; see `observe`.
   private var observer: (@Sendable () -> Void)?
   /// Counts the jobs that have ended since this node began to host the runner.
   private var ended = EndedJobs()
@@ -124,16 +124,16 @@ public actor Runner: QueueConsumer {
     observer?()
   }
 
-  /// Sets the observer of `activity`, replacing any earlier one. The transfer of a released runner's jobs uses it.
+  /// Sets the observer of `running` and `isWriting`, replacing any earlier one. A released runner's transfer uses it.
   /// - Parameter observer: called on the loop when a call has finished writing a job, when a job's start is stored, and
   ///   when a job leaves `running`.
   func observe(_ observer: @escaping @Sendable () -> Void) { self.observer = observer }
 
-  /// The running jobs, and whether in-flight writes may add to the backlog.
-  var activity: (running: Set<JobID>, isWriting: Bool) { (Set(running.keys), writes > 0) }
+  /// Whether in-flight writes may add to the backlog.
+  var isWriting: Bool { writes > 0 }
 
   /// Whether jobs are running or being written.
-  var isBusy: Bool { !running.isEmpty || writes > 0 }
+  var isBusy: Bool { !running.isEmpty || isWriting }
 
   /// Waits until `isBusy` is false or the task is cancelled.
   func idle() async {

@@ -25,17 +25,25 @@ actor JobGiver: NodeActor {
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
   private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
   private var outgoing = OutgoingTransfers()
-  /// Counts the calls of `changed`, so that a transfer notices one that happened while it was suspended.
-  private var changeCount: UInt64 = 0
-  /// Calls that wait for `changeCount`, `progress` or `outgoing` to change.
-  private let changes: Waiters
+  /// What transfers wait for, by the queue of their runners, which execute each other's jobs. With one signal for all,
+  /// each job's end would make every transfer of a drain read the store. An entry stays, since a call may still hold it.
+  private var signals: [QueueName: Signals] = [:]
+  /// Claims that wait for another claim's decision.
+  private let decisions: Waiters
+
+  private struct Signals {
+    /// Signalled by `changed`.
+    let changes: ChangeSignal
+    /// Calls that wait for `progress` to change.
+    let progress: Waiters
+  }
 
   init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs) {
     self.services = services
     self.store = store
     self.staged = staged
     retries = TransferRetries(services.context)
-    changes = Waiters(on: services.context.loop)
+    decisions = Waiters(on: services.context.loop)
   }
 
   /// The limits of one transfer batch, in jobs and in bytes.
@@ -62,20 +70,42 @@ actor JobGiver: NodeActor {
     for name in Array(released.keys) { await cancel(name) }
   }
 
-  /// Wakes the transfers after a job has come, gone or changed.
-  func changed() {
-    changeCount += 1
-    changes.resumeAll()
+  /// Wakes the transfers of a runner's queue after one of its jobs has come, gone or changed.
+  func changed(_ name: RunnerName) { if let former = released[name] { changed(queue: former.entry.queue) } }
+
+  private func changed(queue: QueueName) {
+    signals[queue]?.changes.signal()
+    signals[queue]?.progress.resumeAll()
+  }
+
+  private func signals(of former: ReleasedRunner) -> Signals {
+    let queue = former.entry.queue
+    if signals[queue] == nil {
+      signals[queue] = Signals(changes: ChangeSignal(on: context.loop), progress: Waiters(on: context.loop))
+    }
+    return signals[queue]!
+  }
+
+  /// Forgets a runner's transfer, and wakes the calls that wait for it.
+  private func remove(_ name: RunnerName) {
+    changed(name)
+    (released[name], progress[name]) = (nil, nil)
   }
 
   // MARK: Released runners
 
   /// Starts transferring a runner's jobs, or resumes doing so after a restart.
   func begin(_ former: ReleasedRunner) async {
-    let name = former.entry.name
+    let (name, queue) = (former.entry.name, former.entry.queue)
+    changed(name)
     released[name] = former
     progress[name] = (Task(executorPreference: context.loop) { await self.transferJobs(of: name) }, false)
-    await former.runner?.observe(handler { $0.changed() })
+    await former.runner?.observe(
+      handler {
+        $0.changed(queue: queue)
+        // Its jobs may outlast its removal, and the name may be in another queue by then.
+        $0.changed(name)
+      })
   }
 
   /// Redirects a transfer after the runner has changed owner again.
@@ -91,25 +121,30 @@ actor JobGiver: NodeActor {
       await task.value
       await self.transferJobs(of: name)
     }
-    changed()
+    changed(name)
   }
 
   /// Ends a runner's transfer, as when it returns to this node.
   /// - Returns: the runner, whose jobs may still be here; `nil` if it was not being transferred.
   @discardableResult
   func cancel(_ name: RunnerName) async -> ReleasedRunner? {
-    guard let former = released.removeValue(forKey: name) else { return nil }
-    let task = progress.removeValue(forKey: name)?.task
+    guard let former = released[name] else { return nil }
+    let task = progress[name]?.task
+    remove(name)
     outgoing.withdraw(name)
     task?.cancel()
-    changed()
     await task?.value
     return former
   }
 
   /// Waits until no job of these runners waits here any more.
   func waitForBacklogs(of names: [RunnerName]) async {
-    await changes.waitUnlessCancelled(while: { names.contains { progress[$0]?.isIdle == false } })
+    for name in names {
+      guard let former = released[name] else { continue }
+      await signals(of: former).progress.waitUnlessCancelled(while: {
+        progress[name]?.isIdle == false && released[name]?.entry.queue == former.entry.queue
+      })
+    }
   }
 
   /// Requeues a finished job and transfers it to the owner of its runner.
@@ -125,7 +160,7 @@ actor JobGiver: NodeActor {
     let record = try await mappingStoreErrors(await store.transition(job.id, .retry(at: .now)))
     await local.waitForAcquisition(of: job.runner)
     if let runner = await local.runners[job.runner] { return await runner.enqueue(record) }
-    if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed() }
+    if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed(job.runner) }
   }
 
   /// Prepares to pass on a job that arrives for a runner that is not hosted here, by recording the runner as released
@@ -154,25 +189,26 @@ actor JobGiver: NodeActor {
           if released[name]?.entry == former.entry { released[name]!.isRecorded = true }
           continue
         }
-        let seenChangeCount = changeCount
-        let isWriting = await former.runner?.activity.isWriting == true
+        let signals = signals(of: former)
+        let seenChangeCount = signals.changes.count
+        let isWriting = await former.runner?.isWriting == true
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
         let hasBacklog = isWriting || hasWaiting
         guard released[name]?.entry == former.entry else { continue }
         progress[name]?.isIdle = !hasBacklog
-        changes.resumeAll()
+        signals.progress.resumeAll()
         if !hasBacklog, await context.held.jobs(of: name).isEmpty {
           // A client's call that looked the runner up before its release may have stored a job since the read above. If
           // anything has changed, read again.
-          guard changeCount == seenChangeCount else { continue }
+          guard signals.changes.count == seenChangeCount else { continue }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
             // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background.
-            await changes.waitUnlessCancelled(while: { changeCount == seenChangeCount })
+            await signals.changes.wait(after: seenChangeCount)
             continue
           }
-          (released[name], progress[name]) = (nil, nil)
+          remove(name)
           try? await store.forgetReleased(name)
-          return changed()
+          return
         }
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
           try await $0.receive(name, epoch: former.entry.epoch, from: node)
@@ -210,23 +246,24 @@ actor JobGiver: NodeActor {
     try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
-      let seenChangeCount = changeCount
       guard let former = released[request.runner] else {
         guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
         return .empty
       }
+      let signals = signals(of: former)
+      let seenChangeCount = signals.changes.count
       let ids = try await waiting(of: request.runner, limit: Self.batchJobs)
       let records = await firstRecords(of: ids, former)
       guard released[request.runner]?.entry == former.entry, former.isRecorded,
         former.newOwner == request.receiver, former.entry.epoch == request.epoch
       else { throw notReleased(request.runner) }
-      let isWriting = await former.runner?.activity.isWriting == true
+      let isWriting = await former.runner?.isWriting == true
       let running = await context.held.jobs(of: request.runner)
       // Sorted, for the comparison with `request.known`, which is the activity that the receiver was told last.
       let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting)
       if !activity.hasBacklog {
         progress[request.runner]?.isIdle = true
-        changes.resumeAll()
+        signals.progress.resumeAll()
       }
       if !records.isEmpty || activity != request.known {
         let offers = records.map { record in
@@ -239,9 +276,9 @@ actor JobGiver: NodeActor {
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
           pieces: await pieces(of: records))
       }
-      guard await changes.waitUnlessCancelled(while: { changeCount == seenChangeCount }) else {
-        throw .store(.cancelled)
-      }
+      // A backlog without an offer may be due to a failed read, whose end nothing signals.
+      await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog ? .seconds(1) : nil)
+      if Task.isCancelled { throw .store(.cancelled) }
     }
   }
 
@@ -290,7 +327,7 @@ actor JobGiver: NodeActor {
     }
     guard !waiting.isEmpty else { return }
     await context.fail(waiting, reason)
-    changed()
+    changed(runner)
   }
 
   // MARK: Decisions
@@ -298,13 +335,13 @@ actor JobGiver: NodeActor {
   /// Commits the move of each job that the receiver has staged, provided it is unchanged since the offer.
   /// - Returns: for each transfer, whether its job was moved; if not, it never will be under this transfer id.
   func claim(_ ids: [TransferID]) async -> [Bool] {
-    let decisions = ids.compactMap { id in
+    let offers = ids.compactMap { id in
       if case .decide(let offer) = outgoing.claim(id) { (id, offer) } else { nil }
     }
-    _ = await decisions.concurrentMap { id, offer in await self.decide(id, offer) }
-    await changes.wait(while: { ids.contains { outgoing.isMoved($0) == nil } })
+    _ = await offers.concurrentMap { id, offer in await self.decide(id, offer) }
+    await decisions.wait(while: { ids.contains { outgoing.isMoved($0) == nil } })
     await scheduleConfirmations()
-    changed()
+    for runner in Set(offers.map(\.1.runner)) { changed(runner) }
     return ids.map { outgoing.isMoved($0)! }
   }
 
@@ -315,7 +352,7 @@ actor JobGiver: NodeActor {
     outgoing.decided(id, isMoved: isMoved)
     // The runner may have returned to this node meanwhile, and loaded the job into its queue.
     if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }
-    changes.resumeAll()
+    decisions.resumeAll()
   }
 
   /// Deletes the records of moves that the receiver has acknowledged.
@@ -323,12 +360,11 @@ actor JobGiver: NodeActor {
     let known = outgoing.acknowledged(ids)
     guard !known.isEmpty else { return }
     try await mappingStoreErrors(await store.forgetMoved(known))
-    outgoing.forget(known)
-    changed()
+    for runner in outgoing.forget(known) { changed(runner) }
   }
 
   private func scheduleConfirmations() async {
-    if !outgoing.moved.isEmpty { await retries.start { await self.confirmMoves() } }
+    if outgoing.hasMoved { await retries.start { await self.confirmMoves() } }
   }
 
   /// Confirms to receivers the moves that they have not acknowledged, and returns whether any are left.
@@ -343,7 +379,7 @@ actor JobGiver: NodeActor {
           "cannot reach a node to which jobs were moved", metadata: ["node": "\(receiver)", "reason": "\(error)"])
       }
     }
-    return !outgoing.moved.isEmpty
+    return outgoing.hasMoved
   }
 }
 

@@ -12,9 +12,8 @@ actor JobReceiver: NodeActor {
   private let forwarder: JobGiver
   private let retries: TransferRetries
   private let tasks: BackgroundTasks
-  private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>)] = [:]
-  /// Calls that wait for a pull to end.
-  private let pullEnds: Waiters
+  /// The pulls in progress, each with the calls that wait for its end.
+  private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>, ended: Waiters)] = [:]
 
   init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver) {
     self.services = services
@@ -23,7 +22,6 @@ actor JobReceiver: NodeActor {
     self.forwarder = forwarder
     retries = TransferRetries(services.context)
     tasks = BackgroundTasks(on: services.context.loop)
-    pullEnds = Waiters(on: services.context.loop)
   }
 
   /// How long a live but unreachable giver may block local jobs from starting.
@@ -51,7 +49,9 @@ actor JobReceiver: NodeActor {
     guard runner.epoch >= epoch else { throw SupervisorError.runnerNotFound(name) }
     await beginPull(runner, from: giver)
     let transfer = Backlog.Transfer(runner: name, giver: giver)
-    await pullEnds.waitUnlessCancelled(while: { pulls[transfer] != nil })
+    while let ended = pulls[transfer]?.ended,
+      await ended.waitUnlessCancelled(while: { pulls[transfer]?.ended === ended })
+    {}
   }
 
   /// Starts pulling a runner's jobs from a giver, unless that is already in progress.
@@ -69,15 +69,14 @@ actor JobReceiver: NodeActor {
       await self.pull(runner, transfer)
       await self.endPull(runner, transfer)
     }
-    pulls[transfer] = (runner, task)
+    pulls[transfer] = (runner, task, Waiters(on: context.loop))
   }
 
   private func endPull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
     await runner.queue.setRunning([], at: transfer)
     await runner.queue.end(transfer)
-    if pulls[transfer]?.runner === runner { pulls[transfer] = nil }
-    pullEnds.resumeAll()
-    await forwarder.changed()
+    if pulls[transfer]?.runner === runner { pulls.removeValue(forKey: transfer)?.ended.resumeAll() }
+    await forwarder.changed(runner.name)
   }
 
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
@@ -236,10 +235,11 @@ actor JobReceiver: NodeActor {
 
   /// Admits or discards a staged job as the giver decided; returns once that is committed.
   private func resolve(_ id: TransferID, isMoved: Bool) async throws(SupervisorError) {
+    let runner = await staged.incoming[id]?.record.job.runner
     try await staged.resolve(id) { [self] (job) async throws(SupervisorError) in
       if isMoved { try await admit(job) } else { try await mappingStoreErrors(await store.drop([id])) }
     }
-    await forwarder.changed()
+    if let runner { await forwarder.changed(runner) }
   }
 
   private func admit(_ job: IncomingJob) async throws(SupervisorError) {

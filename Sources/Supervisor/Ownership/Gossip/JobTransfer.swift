@@ -189,12 +189,20 @@ struct OutgoingTransfers: Sendable {
   func acknowledged(_ ids: [TransferID]) -> [TransferID] { ids.filter { isMoved($0) == true } }
 
   /// Forgets moves whose records were deleted from the store.
-  mutating func forget(_ ids: [TransferID]) {
+  /// - Returns: the runners of their jobs.
+  @discardableResult
+  mutating func forget(_ ids: [TransferID]) -> Set<RunnerName> {
+    var runners: Set<RunnerName> = []
     for id in ids {
       guard case .moved(let job) = states.removeValue(forKey: id), let known = receivers[job.job] else { continue }
       receivers[job.job] = known.transfers > 1 ? (known.receiver, known.transfers - 1) : nil
+      runners.insert(job.runner)
     }
+    return runners
   }
+
+  /// Whether `moved` has any element.
+  var hasMoved: Bool { !receivers.isEmpty }
 
   /// Returns the node to which a job was moved, until the move is acknowledged.
   func receiver(of job: JobID) -> NodeName? { receivers[job]?.receiver }
@@ -221,6 +229,9 @@ struct OutgoingTransfers: Sendable {
 /// The receiver's state: the staged jobs that await their giver's decision.
 struct IncomingTransfers: Sendable {
   private var staged: [TransferID: IncomingJob] = [:]
+  /// The keys of `staged`, by runner and by job. No set is empty.
+  private var byRunner: [RunnerName: Set<TransferID>] = [:]
+  private var byJob: [JobID: Set<TransferID>] = [:]
   /// The transfers whose outcome is being committed.
   private var resolving: Set<TransferID> = []
 
@@ -231,8 +242,17 @@ struct IncomingTransfers: Sendable {
   mutating func keep(_ jobs: [IncomingJob]) {
     for var job in jobs {
       job.pieces = []
+      remove(job.transfer)
       staged[job.transfer] = job
+      byRunner[job.record.job.runner, default: []].insert(job.transfer)
+      byJob[job.record.job.id, default: []].insert(job.transfer)
     }
+  }
+
+  private mutating func remove(_ id: TransferID) {
+    guard let job = staged.removeValue(forKey: id)?.record.job else { return }
+    byRunner.remove(id, at: job.runner)
+    byJob.remove(id, at: job.id)
   }
 
   subscript(id: TransferID) -> IncomingJob? { staged[id] }
@@ -246,14 +266,14 @@ struct IncomingTransfers: Sendable {
   /// - Parameter isWritten: whether the outcome was committed, so that the job is admitted or discarded.
   mutating func endResolving(_ id: TransferID, isWritten: Bool) {
     resolving.remove(id)
-    if isWritten { staged[id] = nil }
+    if isWritten { remove(id) }
   }
 
   /// Returns the transfers still to be claimed from a giver, in queue order.
   /// - Parameter runner: restricts them to one runner's jobs.
   func unresolved(from giver: NodeName, of runner: RunnerName? = nil) -> [TransferID] {
-    let jobs = staged.values.filter { $0.giver == giver && (runner == nil || $0.record.job.runner == runner) }
-    return inQueueOrder(jobs.map(\.transfer))
+    let ids = runner.map { Array(byRunner[$0] ?? []) } ?? Array(staged.keys)
+    return inQueueOrder(ids.filter { staged[$0]!.giver == giver })
   }
 
   /// Sorts transfers by their jobs' positions, and leaves out those that are already resolved.
@@ -268,8 +288,8 @@ struct IncomingTransfers: Sendable {
   var count: Int { staged.count }
 
   /// Whether a job of this runner is staged.
-  func contains(_ runner: RunnerName) -> Bool { staged.values.contains { $0.record.job.runner == runner } }
+  func contains(_ runner: RunnerName) -> Bool { byRunner[runner] != nil }
 
   /// Returns the node that offered a staged job.
-  func giver(of job: JobID) -> NodeName? { staged.values.first { $0.record.job.id == job }?.giver }
+  func giver(of job: JobID) -> NodeName? { byJob[job]?.first.map { staged[$0]!.giver } }
 }
