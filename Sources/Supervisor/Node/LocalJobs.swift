@@ -151,10 +151,10 @@ actor LocalJobs: NodeActor {
       guard !hasUpdate, remaining > .zero, !Task.isCancelled else { return part }
       if let signal {
         await signal.wait(after: seen, atMost: remaining)
-      } else if await local.runners[record.job.runner] != nil {
+      } else if record.status != .running, await local.runners[record.job.runner] != nil {
         await tail.wait(for: watch, atMost: remaining, whileHosting: record.job.runner)
       } else {
-        // The job will run on another node, which does not tell this one.
+        // The job runs or will run on another node, which does not tell this one.
         await tail.wait(for: watch, atMost: min(remaining, .seconds(1)))
       }
     }
