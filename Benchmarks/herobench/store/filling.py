@@ -39,8 +39,8 @@ class SQLite:
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
-    def queued(self, count, now_ms, options="NULL", not_before="NULL"):
-        """`options` and `not_before` are SQL for these columns of the job number `i`."""
+    def queued(self, count, now_ms, options="NULL", not_before="NULL", runner="'parked'"):
+        """`options`, `not_before` and `runner` are SQL for these columns of the job number `i`."""
         with self.open() as database:
             database.execute("PRAGMA cache_size = -400000")
             database.execute("BEGIN")
@@ -50,7 +50,7 @@ class SQLite:
                   last AS (SELECT max(seq) AS seq FROM jobs)
                 INSERT INTO jobs (seq, id, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
                   created_at, updated_at, queue_order, options, not_before)
-                SELECT last.seq + i, 'q-' || i, 'parked', 'echo', 'caller-' || (abs(random()) % 8),
+                SELECT last.seq + i, 'q-' || i, {runner}, 'echo', 'caller-' || (abs(random()) % 8),
                   'context-' || (abs(random()) % 8), CAST('some payload' AS BLOB), 60.0, 1, 0, {now_ms}, {now_ms},
                   last.seq + i, {options}, {not_before}
                 FROM numbers, last"""

@@ -1,5 +1,6 @@
 """The node's processor time and memory as one dimension grows. Each size gets a new node."""
 import asyncio
+import contextlib
 import json
 import math
 import os
@@ -8,9 +9,11 @@ import typing
 import websockets
 
 from .. import processes, report
+from ..cluster.hero import SECRET, Cluster
+from ..cluster.hosts import Host
 from ..figures import number
 from ..load import Target, job, job_run, load_in_turn
-from ..node import Node, call
+from ..node import Node, call, until
 from ..processor_time import Stopwatch
 from . import filling, nodes, workers
 
@@ -69,6 +72,42 @@ def runners(run, size):
     names = [{"name": f"r{n}", "queue": f"q{n}"} for n in range(size - 1)] + [nodes.RUNNERS[0]]
     with Node.standalone(run.binary, names) as node:
         return echo_cost(node)
+
+
+def siblings(run, size):
+    """All runners drain one queue. A worker takes and finishes jobs of a backlog that is spread over them."""
+    path = os.path.join(run.home, f"siblings-{size}.db")
+    store, filler = nodes.sqlite(path), filling.SQLite(path)
+    names = ["parked"] + [f"r{n}" for n in range(1, size)]
+    nodes.start(run.binary, store).stop()
+    filler.finished(1, filling.now_ms())
+    filler.queued(
+        100_000, filling.now_ms(), runner=f"CASE i % {size} WHEN 0 THEN 'parked' ELSE 'r' || (i % {size}) END"
+    )
+    runners = [{"name": name, "queue": "parked", "workers": "remote"} for name in names]
+    with Node.standalone(run.binary, runners, store=store, retention=nodes.RETENTION) as node:
+        return worker_cost(node, 1000, "work.finish", success="")
+
+
+def drained(run, size):
+    """Drains a node whose runners each have a leased and a waiting job; then the workers finish. Both nodes count."""
+    names = [f"r{n}" for n in range(size)]
+    runners = [{"name": name, "workers": "remote", "lease_seconds": 3600, "node": "n1"} for name in names]
+    with contextlib.ExitStack() as stack:
+        home = os.path.join(run.home, f"drained-{size}")
+        giver, receiver = Cluster(run.binary, home, [Host("127.0.0.1")] * 2, stack, runners).nodes
+        until(120, "the runners are not placed", lambda: giver.rpc("cluster.members")[0]["runners"] == size, 0.1)
+        giver.fill([{**job(f"{name}-{n}", "echo"), "runner": name} for n in range(2) for name in names])
+        leases = [giver.rpc("work.fetch", {**workers.fetch(giver), "runner": name})[0]["lease"] for name in names]
+        own = Stopwatch(giver.pid, receiver.pid)
+        own.start()
+        giver.rpc("node.drain", {"secret": SECRET, "node": "n1"})
+        for lease in leases:
+            giver.rpc("work.finish", {"secret": SECRET, "lease": lease, "success": ""})
+        own.stop()
+        if receiver.rpc("job.get", [f"{names[-1]}-1"])["node"] != "n2":
+            raise SystemExit("no figure: a waiting job has not moved")
+        return own.per_call(size, is_coarse=True), giver.resident_mib()
 
 
 def with_backlog(run, name, size, ended=1, is_shared=False, **options):
@@ -170,14 +209,18 @@ def subscribers(run, size):
         return asyncio.run(notify(node, size))
 
 
+async def subscribe(node, method, params):
+    """Returns a new WebSocket with one subscription."""
+    headers = {"Authorization": f"Bearer {node.secret}"}
+    client = await websockets.connect(f"ws://127.0.0.1:{node.port}/ws", extra_headers=headers, ping_interval=None)
+    await client.send(json.dumps(call(method, params)))
+    await asyncio.wait_for(expect([client], '"result"'), 60)
+    return client
+
+
 async def notify(node, size):
     """Runs jobs one at a time. Each subscriber has its own WebSocket and must receive every completion."""
-    clients, headers = [], {"Authorization": f"Bearer {node.secret}"}
-    for _ in range(size):
-        client = await websockets.connect(f"ws://127.0.0.1:{node.port}/ws", extra_headers=headers, ping_interval=None)
-        await client.send(json.dumps(call("events.subscribe", {"kinds": ["job.completed"]})))
-        await asyncio.wait_for(expect([client], '"result"'), 60)
-        clients.append(client)
+    clients = [await subscribe(node, "events.subscribe", {"kinds": ["job.completed"]}) for _ in range(size)]
     own, count = Stopwatch(node.pid), min(100, 50_000 // size)
     own.start()
     for n in range(count):
@@ -187,6 +230,61 @@ async def notify(node, size):
     mib = node.resident_mib()
     await asyncio.gather(*(client.close() for client in clients))
     return own.per_call(count), mib
+
+
+def followers(run, size):
+    with Node.standalone(run.binary, [nodes.RUNNERS[0], {"name": "parked", "workers": "remote"}], **LIMITS) as node:
+        return asyncio.run(follow(node, size))
+
+
+async def follow(node, size):
+    """Each subscriber follows a waiting job of its own, while other jobs run one at a time."""
+    node.fill([{**job(f"f{n}", "echo"), "runner": "parked"} for n in range(size)])
+    clients = [await subscribe(node, "job.subscribe", [f"f{n}"]) for n in range(size)]
+    cost = sequential_cost(node, "echo", 1000)
+    await asyncio.gather(*(client.close() for client in clients))
+    return cost
+
+
+def observers(run, size):
+    names = [{"name": f"r{n}", "queue": f"q{n}"} for n in range(1000)]
+    with Node.standalone(run.binary, names, **LIMITS) as node:
+        return asyncio.run(observe(node, size))
+
+
+async def observe(node, size):
+    """Stops runners one at a time. Each subscriber to the cluster must learn of each."""
+    clients = [await subscribe(node, "cluster.subscribe", []) for _ in range(size)]
+    own, count = Stopwatch(node.pid), 10
+    own.start()
+    for n in range(count):
+        node.rpc("stop_runner", [f"r{n}", False])
+        await asyncio.wait_for(expect(clients, f'"r{n}"'), 120)
+    own.stop()
+    mib = node.resident_mib()
+    await asyncio.gather(*(client.close() for client in clients))
+    return own.per_call(count), mib
+
+
+def descriptors(run, size):
+    """The cost includes the job's own processes, which begin with a copy of the node's descriptors."""
+    with Node.standalone(run.binary, **LIMITS) as node:
+        clients = [node.connect() for _ in range(size)]
+        for client in clients:
+            client.request("GET", "/health")
+        cost = sequential_cost(node, "true", 500)
+        for client in clients:
+            client.close()
+        return cost
+
+
+def sequential_cost(node, executor, count):
+    own = Stopwatch(node.pid)
+    own.start()
+    for n in range(count):
+        node.rpc("job.run", {"job": job(f"j{n}", executor)})
+    own.stop()
+    return own.per_call(count, is_coarse=True), node.resident_mib()
 
 
 async def expect(clients, text):
@@ -222,8 +320,8 @@ def waiters(run, size):
 
 
 def remote_workers(run, size):
-    with nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, f"workers-{size}.db")), workers="remote") as node:
-        return loaded(node, workers.target(node), max(2000, 10 * size), size)
+    with Node.standalone(run.binary, [{**nodes.RUNNERS[0], "workers": "remote"}], **LIMITS) as node:
+        return loaded(node, workers.target(node), max(2000, min(10 * size, 50_000)), size)
 
 
 COUNTS = (1, 10, 100, 1000, 10_000)
@@ -232,11 +330,18 @@ BYTES = (1, 1024, 10_240, 102_400, MIB, 10 * MIB)
 DIMENSIONS = (
     Dimension("connections", "connections calling list_runners", COUNTS, connections, unit="us a call"),
     Dimension("runners", "runners, one of them busy", COUNTS, runners),
+    Dimension("siblings", "runners of one queue", COUNTS, siblings),
+    Dimension("drained", "busy runners of a node that is drained", COUNTS[1:], drained, "us a runner"),
+    Dimension("descriptors", "idle connections beside /bin/true", COUNTS, descriptors),
     Dimension("payload", "bytes of payload, echoed", BYTES, payloads, is_linear=True),
     Dimension("output", "bytes of output", BYTES, outputs, is_linear=True),
     Dimension("subscribers", "subscribers to every job", COUNTS, subscribers, is_linear=True),
+    Dimension("followers", "subscribers to other jobs", COUNTS, followers),
+    Dimension(
+        "observers", "subscribers to a cluster of 1,000 runners", COUNTS, observers, "us a change", is_linear=True
+    ),
     Dimension("waiters", "waiters for one job", COUNTS, waiters, is_linear=True),
-    Dimension("workers", "remote workers", COUNTS[:-1], remote_workers),
+    Dimension("workers", "remote workers", COUNTS, remote_workers),
     Dimension("ended", "ended jobs", JOBS, ended_jobs),
     Dimension("waiting", "waiting jobs", JOBS, waiting_jobs),
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
