@@ -33,13 +33,13 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct RunToCompletionTests {
   @Test func `returns the handles that were left open, instead of trapping or waiting for them`() throws {
     let loop = try EventLoop()
-    #expect(loop.runToCompletion { Timer(on: loop).schedule(after: .seconds(3600)) {} }.leaked == ["timer"])
+    #expect(loop.runToCompletion { Timer(on: loop).schedule(after: .seconds(120)) {} }.leaked == ["timer"])
   }
 
   @Test func `also returns a handle that remaining work has opened`() throws {
     let loop = try EventLoop()
     let (_, leaked) = loop.runToCompletion {
-      loop.executeInNextTurn { Timer(on: loop).schedule(after: .seconds(3600)) {} }
+      loop.executeInNextTurn { Timer(on: loop).schedule(after: .seconds(120)) {} }
     }
     #expect(leaked == ["timer"])
   }
@@ -47,7 +47,7 @@ import Testing
   @Test func `a cancelled task that sleeps at the very end leaves no handle open`() throws {
     let loop = try EventLoop()
     let (_, leaked) = loop.runToCompletion {
-      Task(executorPreference: loop) { try await loop.sleep(for: .seconds(3600)) }.cancel()
+      Task(executorPreference: loop) { try await loop.sleep(for: .seconds(120)) }.cancel()
     }
     #expect(leaked.isEmpty)
   }

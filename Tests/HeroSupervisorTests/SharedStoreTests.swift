@@ -494,28 +494,31 @@ struct SharedStoreTests {
     }
   }
 
-  @Test("stops cleanly while other nodes go on announcing jobs for a runner that it could not hand over")
+  @Test("stops cleanly while other nodes go on announcing jobs for a runner that it could not transfer")
   func stopAmidNotifications() async throws {
     try await withCluster { scene, server in
       try await scene.start(["n1"])
       try await scene.register("r", at: "n1")
       let database = try server.sql(
         "SELECT datname FROM pg_stat_activity WHERE application_name LIKE 'hero-supervisor%' LIMIT 1")
-      try server.sql("CREATE SEQUENCE announcements", database: database)
-      // As a peer would, until the node has given up its lease.
+      try server.sql("CREATE SEQUENCE announcements; CREATE SEQUENCE finished", database: database)
+      // As a peer would, until the test ends it.
       let announce = """
         DO $$ BEGIN
-          WHILE EXISTS (SELECT FROM hero_nodes) LOOP
+          WHILE NOT (SELECT is_called FROM finished) LOOP
             PERFORM pg_notify('hero_jobs', E'1\\nqr'), nextval('announcements'), pg_sleep(0.001);
             COMMIT;
           END LOOP;
         END $$
         """
       async let peer = PostgresServer.aside { try server.sql(announce, database: database) }
-      try await scene.eventually("jobs are announced") {
-        try server.sql("SELECT is_called FROM announcements", database: database) == "t"
+      do {
+        defer { _ = try? server.sql("SELECT nextval('finished')", database: database) }
+        try await scene.eventually("jobs are announced") {
+          try server.sql("SELECT is_called FROM announcements", database: database) == "t"
+        }
+        #expect(await scene.terminate("n1") == 0)
       }
-      #expect(await scene.terminate("n1") == 0)
       _ = try await peer
     }
   }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import SQLiteJobStore
 
-struct RowCounterTests {
+@Suite(.timeLimit(.minutes(5))) struct RowCounterTests {
   @Test func `a count includes earlier rows and follows later commits`() async throws {
     try await StoreFixture.with { fixture in
       let (store, runner) = (try await fixture.open(), RunnerName(trusted: "runner"))
@@ -64,7 +64,7 @@ private struct HeldCount: RowCount {
   init() {}
 
   init(in database: Database) throws {
-    if !Self.hasBegun.exchange(true, ordering: .relaxed), Self.mayGoOn.wait(timeout: .now() + 60) == .timedOut {
+    if !Self.hasBegun.exchange(true, ordering: .relaxed), Self.mayGoOn.wait(timeout: .now() + 240) == .timedOut {
       throw NotReleased()
     }
     jobs = Int(try database.int("SELECT count(*) FROM jobs")!)

@@ -10,7 +10,7 @@ import Testing
     options.database = "\(directory.path)/jobs.db"
     options.runners = (0..<50).map { number in
       var settings = runner("r\(number)", queue: "q", concurrency: 2000)
-      settings.workers = .remote
+      (settings.workers, settings.leaseSeconds) = (.remote, 3600)
       return settings
     }
     let names = options.runners.map(\.name)

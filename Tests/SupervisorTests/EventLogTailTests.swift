@@ -43,6 +43,15 @@ private func filter(job: Int) -> EventFilter {
   return filter
 }
 
+extension Task {
+  /// The task's value. Cancels the task if the test is cancelled, as by its time limit.
+  fileprivate var valueOrCancel: Success {
+    get async throws {
+      try await withTaskCancellationHandler(operation: { try await result.get() }, onCancel: { cancel() })
+    }
+  }
+}
+
 struct EventFilterIndexTests {
   @Test func `finds exactly the filters that match`() {
     for seed in UInt64(1)...100 {
@@ -74,15 +83,15 @@ struct EventFilterIndexTests {
       let polls = (1...100).map { job in
         Task(executorPreference: log.loop) { try await jobs.log(poll(filter(job: job), after: 0)) }
       }
-      await log.settle()
+      await log.waitUntilIdle()
       let before = await log.reads
       for position in Int64(1)...10 {
         await log.append(event(at: position, job: 0))
-        await log.settle()
+        await log.waitUntilIdle()
       }
       #expect(await log.reads - before == 10)
       await log.append(event(at: 11, job: 1))
-      #expect(try await polls[0].value.events.map(\.position) == [11])
+      #expect(try await polls[0].valueOrCancel.events.map(\.position) == [11])
       // It did not scan the ten events of other jobs again.
       #expect(await log.lastPlace == .after(10))
       for poll in polls { poll.cancel() }
@@ -93,9 +102,9 @@ struct EventFilterIndexTests {
   @Test func `a waiting poll reports its progress before retention can overtake it`() async throws {
     try await withLog { jobs, log async throws in
       let page = Task(executorPreference: log.loop) { try await jobs.log(poll(filter(job: 1), after: 0)) }
-      await log.settle()
+      await log.waitUntilIdle()
       for position in Int64(1)...900 { await log.append(event(at: position, job: 0)) }
-      #expect(try await page.value.last >= 500)
+      #expect(try await page.valueOrCancel.last >= 500)
     }
   }
 
@@ -109,14 +118,12 @@ struct EventFilterIndexTests {
       var request = OutputRequest(stdout: 0, stderr: 0, limit: 100)
       request.waitMilliseconds = 600_000
       let part = Task(executorPreference: log.loop) { [request] in try await jobs.output(job.id, of: .all, request) }
-      await log.settle()
+      await log.waitUntilIdle()
       _ = await jobs.local.detach(job.runner, for: NodeName(trusted: "m"), epoch: 2)
-      await log.settle()
+      await log.waitUntilIdle()
       // This node's log gets no event.
       _ = try await store.transition(job.id, .finish(.failed, .error("elsewhere"), nil, at: .now))
-      let found = try await withTaskCancellationHandler(
-        operation: { try await part.value }, onCancel: { part.cancel() })
-      #expect(found.isFinal)
+      #expect(try await part.valueOrCancel.isFinal)
     }
   }
 
@@ -124,9 +131,7 @@ struct EventFilterIndexTests {
     async throws
   {
     try await withLog { jobs, log async throws in
-      let first = UInt64.random(in: 0..<(1 << 60))
-      print("log histories from seed \(first)")
-      for seed in first..<first + 1000 {
+      for seed in UInt64(1)...1000 {
         var random = SplitMix(seed: seed, stream: "log")
         let start = await log.disturb(seed: seed)
         // The last event matches every filter.
@@ -136,7 +141,7 @@ struct EventFilterIndexTests {
           return Task(executorPreference: log.loop) {
             var (position, found) = (start, [Int64]())
             while found.last != start + 12, !Task.isCancelled {
-              await log.dawdle()
+              await log.yieldRandomly()
               guard let page = try? await jobs.log(poll(filter, after: position)) else { continue }
               found += page.events.map(\.position)
               position = page.last
@@ -145,12 +150,10 @@ struct EventFilterIndexTests {
           }
         }
         for event in events {
-          await log.dawdle()
+          await log.yieldRandomly()
           await log.append(event)
         }
-        for reader in readers {
-          await withTaskCancellationHandler(operation: { await reader.value }, onCancel: { reader.cancel() })
-        }
+        for reader in readers { try await reader.valueOrCancel }
         try Task.checkCancellation()
       }
     }

@@ -31,26 +31,26 @@ actor ScriptedLog {
   }
 
   /// Lets other tasks run for a random number of turns, once the log is disturbed.
-  func dawdle() async {
+  func yieldRandomly() async {
     while random != nil, Bool.random(using: &random!) { try? await loop.sleep(for: .zero) }
   }
 
   /// Returns once no other task is ready to run.
-  func settle() async {
+  func waitUntilIdle() async {
     repeat { await loop.yieldToIO() } while loop.hasReadyWork
   }
 
   func read(from place: LogPlace, limit: Int, matching filter: EventFilter) async throws(JobStoreError) -> LogPage {
     reads += 1
     lastPlace = place
-    await dawdle()
+    await yieldRandomly()
     // The tail waits up to a second after a failure, unless something is logged, so do not fail at a history's end.
     if random != nil, Int.random(in: 0..<20, using: &random!) == 0, events.count % 12 != 0 { throw .unavailable("no") }
     let start = if case .after(let position) = place { Int(position) } else { max(0, events.count - limit) }
     let found = Array(events[start...].filter(filter.matches).prefix(limit))
     let isFull = found.count == limit
     let page = LogPage(events: found, last: isFull ? found.last!.position : Int64(events.count), isFull: isFull)
-    await dawdle()
+    await yieldRandomly()
     return page
   }
 }

@@ -6,7 +6,9 @@ public func withLoop(_ body: @escaping @Sendable (EventLoop) async throws -> Voi
   let loop = try EventLoop()
   loop.start()
   let actor = LoopBody(loop: loop)
-  let result = await Task(executorPreference: loop) { try await actor.run(body) }.result
+  let task = Task(executorPreference: loop) { try await actor.run(body) }
+  // A suite's time limit cancels the test's own task only.
+  let result = await withTaskCancellationHandler(operation: { await task.result }, onCancel: { task.cancel() })
   await eventually { await actor.liveHandles.isEmpty }
   let left = await actor.liveHandles
   #expect(left == [], "handles are left open")
