@@ -27,7 +27,7 @@ actor EventLogTail {
   private var byRunner: [RunnerName: Set<UInt64>] = [:]
   private var lastWatch: UInt64 = 0
   /// Whether `follow` runs, or was cancelled because the node stops.
-  private var hasBegun = false
+  private var isFollowing = false
   /// Up to where the log has been compared with the filters; `nil` while it is not being followed.
   private var position: Int64?
   /// The number of events since all watches were last woken.
@@ -59,8 +59,8 @@ actor EventLogTail {
   /// - Returns: a position such that no event between the end of that read and it matches; `nil` if none is known.
   @discardableResult
   func wait(for watch: UInt64, atMost time: Duration, whileHosting runner: RunnerName? = nil) async -> Int64? {
-    if !hasBegun {
-      hasBegun = true
+    if !isFollowing {
+      isFollowing = true
       context.tasks.start { await self.follow() }
     }
     if let runner { byRunner[runner, default: []].insert(watch) }
@@ -87,7 +87,7 @@ actor EventLogTail {
       if page?.isFull != true { await signal.wait(after: seen, atMost: page == nil ? .seconds(1) : nil) }
     }
     compare(nil)
-    hasBegun = Task.isCancelled
+    isFollowing = Task.isCancelled
   }
 
   /// Wakes the watches that a page concerns, and moves `position` to its end.

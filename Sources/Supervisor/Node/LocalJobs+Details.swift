@@ -68,7 +68,8 @@ extension LocalJobs {
     return "next in queue \(runner.queue.name), \(limit)"
   }
 
-  /// How many positions a long poll scans without a match before it returns: half the smallest `retention.events`.
+  /// A long poll that is woken returns its progress once it has passed this many positions without a match: half the
+  /// smallest `retention.events`. `EventLogTail` wakes it in time.
   private static var longestSilentScan: Int64 { 500 }
 
   /// Reads a page of an event log. Waits for an event that matches, if there is none yet.

@@ -3,31 +3,31 @@ import EventLoop
 
 /// The remote workers that wait for jobs of one queue.
 ///
-/// Workers that can take the same jobs form a line, in arrival order. If the first of a line finds no job, none behind
-/// it would, so the cost of a start depends on the number of lines and not on the number of workers.
+/// Workers that can take the same jobs form a lane, in arrival order. If the first of a lane finds no job, none behind
+/// it would, so the cost of a start depends on the number of lanes and not on the number of workers.
 struct WaitingFetchers: Sendable {
   typealias Fetcher = Backlog.Fetcher
 
   private var fetchers: [UInt64: Fetcher] = [:]
-  /// The ascending numbers of the fetchers, by runner and supported executors. No line is empty.
-  private var lines: [RunnerName: [Set<ExecutorName>?: Deque<UInt64>]] = [:]
+  /// The ascending numbers of the fetchers, by runner and supported executors. No lane is empty.
+  private var lanes: [RunnerName: [Set<ExecutorName>?: Deque<UInt64>]] = [:]
 
   /// The runners for which workers wait.
-  var runners: some Collection<RunnerName> { lines.keys }
+  var runners: some Collection<RunnerName> { lanes.keys }
 
   /// Whether a worker waits for jobs of this runner.
-  func contains(runner: RunnerName) -> Bool { lines[runner] != nil }
+  func contains(runner: RunnerName) -> Bool { lanes[runner] != nil }
 
-  /// Returns the first fetcher of each of a runner's lines, in arrival order.
+  /// Returns the first fetcher of each of a runner's lanes, in arrival order.
   func heads(of runner: RunnerName) -> [Fetcher] {
-    (lines[runner] ?? [:]).values.map { $0[0] }.sorted().map { fetchers[$0]! }
+    (lanes[runner] ?? [:]).values.map { $0[0] }.sorted().map { fetchers[$0]! }
   }
 
   /// Appends a fetcher, whose number must exceed all earlier ones.
   mutating func add(_ fetcher: Fetcher) {
     guard fetcher.capacity > 0 else { return }
     fetchers[fetcher.number] = fetcher
-    lines[fetcher.runner, default: [:]][fetcher.executors, default: []].append(fetcher.number)
+    lanes[fetcher.runner, default: [:]][fetcher.executors, default: []].append(fetcher.number)
   }
 
   /// Counts a job against a waiting fetcher's capacity, and removes the fetcher once that is used up.
@@ -39,12 +39,12 @@ struct WaitingFetchers: Sendable {
   /// Removes a fetcher, if it still waits.
   mutating func remove(_ number: UInt64) {
     guard let fetcher = fetchers.removeValue(forKey: number) else { return }
-    Self.remove(number, from: &lines[fetcher.runner]![fetcher.executors])
-    if lines[fetcher.runner]!.isEmpty { lines[fetcher.runner] = nil }
+    Self.remove(number, from: &lanes[fetcher.runner]![fetcher.executors])
+    if lanes[fetcher.runner]!.isEmpty { lanes[fetcher.runner] = nil }
   }
 
-  private static func remove(_ number: UInt64, from line: inout Deque<UInt64>?) {
-    line!.remove(at: line!.partitioningIndex { $0 >= number })
-    if line!.isEmpty { line = nil }
+  private static func remove(_ number: UInt64, from lane: inout Deque<UInt64>?) {
+    lane!.remove(at: lane!.partitioningIndex { $0 >= number })
+    if lane!.isEmpty { lane = nil }
   }
 }

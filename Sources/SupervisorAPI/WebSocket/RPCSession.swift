@@ -56,7 +56,7 @@ actor RPCSession {
         }
       }
       group.cancelAll()
-      // Not only after the calls have returned: one that waits for a blocked store ignores its cancellation.
+      // Do this before the group awaits its calls: a call that waits for a blocked store ignores cancellation.
       await subscriptions.endAll()
     }
   }

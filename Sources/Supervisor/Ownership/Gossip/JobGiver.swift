@@ -103,7 +103,7 @@ actor JobGiver: NodeActor {
     await former.runner?.observe(
       handler {
         $0.changed(queue: queue)
-        // Its jobs may outlast its removal, and the name may be in another queue by then.
+        // The runner may have been removed and registered in another queue while its jobs still run.
         $0.changed(name)
       })
   }
