@@ -221,15 +221,21 @@ async def subscribe(node, method, params):
 async def notify(node, size):
     """Runs jobs one at a time. Each subscriber has its own WebSocket and must receive every completion."""
     clients = [await subscribe(node, "events.subscribe", {"kinds": ["job.completed"]}) for _ in range(size)]
-    own, count = Stopwatch(node.pid), min(100, 50_000 // size)
+    changes = [("job.run", {"job": job(f"j{n}", "echo")}, f'"j{n}"') for n in range(min(100, 50_000 // size))]
+    return await broadcast_cost(node, clients, changes)
+
+
+async def broadcast_cost(node, clients, changes):
+    """Makes each call of (method, params, text), and waits until all clients have received that text. Closes them."""
+    own = Stopwatch(node.pid)
     own.start()
-    for n in range(count):
-        node.rpc("job.run", {"job": job(f"j{n}", "echo")})
-        await asyncio.wait_for(expect(clients, f'"j{n}"'), 120)
+    for method, params, text in changes:
+        node.rpc(method, params)
+        await asyncio.wait_for(expect(clients, text), 120)
     own.stop()
     mib = node.resident_mib()
     await asyncio.gather(*(client.close() for client in clients))
-    return own.per_call(count), mib
+    return own.per_call(len(changes)), mib
 
 
 def followers(run, size):
@@ -255,23 +261,21 @@ def observers(run, size):
 async def observe(node, size):
     """Stops runners one at a time. Each subscriber to the cluster must learn of each."""
     clients = [await subscribe(node, "cluster.subscribe", []) for _ in range(size)]
-    own, count = Stopwatch(node.pid), 10
-    own.start()
-    for n in range(count):
-        node.rpc("stop_runner", [f"r{n}", False])
-        await asyncio.wait_for(expect(clients, f'"r{n}"'), 120)
-    own.stop()
-    mib = node.resident_mib()
-    await asyncio.gather(*(client.close() for client in clients))
-    return own.per_call(count), mib
+    return await broadcast_cost(node, clients, [("stop_runner", [f"r{n}", False], f'"r{n}"') for n in range(10)])
+
+
+def open_connections(node, count):
+    """Returns connections that the node has accepted."""
+    clients = [node.connect() for _ in range(count)]
+    for client in clients:
+        client.request("GET", "/health")
+    return clients
 
 
 def descriptors(run, size):
     """The cost includes the job's own processes, which begin with a copy of the node's descriptors."""
     with Node.standalone(run.binary, **LIMITS) as node:
-        clients = [node.connect() for _ in range(size)]
-        for client in clients:
-            client.request("GET", "/health")
+        clients = open_connections(node, size)
         cost = sequential_cost(node, "true", 500)
         for client in clients:
             client.close()
@@ -296,9 +300,7 @@ async def expect(clients, text):
 def waiters(run, size):
     """Each waiter calls job.result for the same job on its own connection; then a worker finishes the job."""
     with Node.standalone(run.binary, [{"name": "bench", "workers": "remote"}], **LIMITS) as node:
-        clients = [node.connect() for _ in range(size)]
-        for client in clients:
-            client.request("GET", "/health")
+        clients = open_connections(node, size)
         own, count = Stopwatch(node.pid), 5
         for n in range(count):
             node.fill([job(f"j{n}", "echo")])
