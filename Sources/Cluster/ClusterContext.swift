@@ -1,7 +1,6 @@
 import EventLoop
 import Gossip
 import Logging
-import Synchronization
 
 /// What the parts of a started `ClusterNode` share.
 struct ClusterContext: Sendable {
@@ -22,11 +21,10 @@ struct ClusterContext: Sendable {
 /// The background tasks of a node and its parts. None starts once the node is closed.
 final class ClusterTasks: Sendable {
   private let tasks: BackgroundTasks
-  private let closed = Atomic(false)
 
   init(on loop: EventLoop) { tasks = BackgroundTasks(on: loop) }
 
-  var isClosed: Bool { closed.load(ordering: .relaxed) }
+  var isClosed: Bool { tasks.isCancelled }
 
   /// Runs `body` on `part` in a new task. Does nothing if the part does not exist yet.
   func start<Part: Actor>(on part: Part?, _ body: @escaping @Sendable (isolated Part) async -> Void) {
@@ -34,10 +32,7 @@ final class ClusterTasks: Sendable {
   }
 
   /// Cancels all tasks and refuses new ones.
-  func close() {
-    closed.store(true, ordering: .relaxed)
-    tasks.cancelAll()
-  }
+  func close() { tasks.cancelAll() }
 
   /// Waits for the end of all tasks, after `close`.
   func wait() async { await tasks.cancelAndWait() }

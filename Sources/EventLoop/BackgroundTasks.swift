@@ -17,6 +17,9 @@ public final class BackgroundTasks: Sendable {
   /// Creates an empty set whose tasks run on `loop`.
   public init(on loop: EventLoop) { self.loop = loop }
 
+  /// Whether `cancelAll` or `cancelAndWait` has been called.
+  public var isCancelled: Bool { running.withLock { $0.isCancelled } }
+
   /// Runs `body` in a new task, which leaves the set when it ends. Once the set has been cancelled, the task begins
   /// cancelled: events may still arrive while their owner stops, and nobody would end it then.
   /// - Returns: the task, for an owner that may cancel it earlier than the others.
