@@ -10,6 +10,7 @@ import asyncio
 import base64
 import json
 import sys
+import tempfile
 
 import websockets
 
@@ -219,7 +220,9 @@ async def feeds():
             connect(key=admin) as caller:
         every = (await ask(client, 1, "events.subscribe", [{"kinds": ["job.started", "job.completed"]}]))["result"]
         changes = (await ask(third, 1, "cluster.subscribe"))["result"]
-        payload = "echo one; sleep 0.3; echo two; echo no >&2"
+        directory = tempfile.TemporaryDirectory()
+        gate = f"{directory.name}/go"
+        payload = f"echo one; until [ -e {gate} ]; do sleep 0.02; done; echo two; echo no >&2"
         assert (await ask(caller, 1, "jobs.create", job(1, payload)))["result"] == "j1"
         told = (await ask(other, 2, "job.subscribe", ["j1"]))["result"]
         await ask(caller, 3, "job.start", [{"job_id": "j1"}])
@@ -232,6 +235,8 @@ async def feeds():
                 output[event["stream"]] += event["data"]
             else:
                 seen.append(event["event"])
+            if output["stdout"] and "job.started" in seen:
+                open(gate, "w").close()
             if event["event"] == "job.completed":
                 break
         assert seen == ["job.created", "job.queued", "job.started", "job.completed"], seen

@@ -75,6 +75,7 @@ import Testing
       let call = Task { try await node.cluster.send([1], to: MemberName("x"), within: nil) }
       await #expect(throws: ClusterError.nodeLost(MemberName("x"))) { try await call.value }
       // It was asked before, since it might have been working.
+      try await peer.waitsForItsEnd()
       #expect(await peer.frames(.ping).count == 1)
       #expect(node.log.contains(.info, "no answer to a ping"))
     }

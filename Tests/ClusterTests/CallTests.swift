@@ -185,6 +185,7 @@ import Testing
       }
       let remote = try nodes[0].greeter(of: nodes[1])
       await nodes[1].cluster.leave()
+      try await nodes[0].sees(nodes[1].name, .left)
       await #expect(throws: ClusterError.unreachable(MemberName("b"), reason: "b has left")) {
         try await remote.greet("x", times: 1)
       }

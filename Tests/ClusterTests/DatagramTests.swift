@@ -181,6 +181,10 @@ import Testing
         }
         try await sender.send([keyring.seal(junk)])
         count += 1
+        // The kernel drops what exceeds the socket's buffer.
+        if count.isMultiple(of: 50) {
+          try await eventually { [count] in await node.cluster.statistics.malformedPackets == count }
+        }
       }
       let expected = count
       try await eventually { await node.cluster.statistics.malformedPackets == expected }

@@ -79,11 +79,11 @@ import Testing
     let keyring = try Keyring(keys: [[UInt8](repeating: 1, count: 32)], cluster: "test")
     let peer = Peer(keyring, on: otherLoop) {
       // Longer than a probe may take; the answer lies in the socket meanwhile.
-      loop.execute { usleep(150_000) }
+      loop.execute { usleep(1_200_000) }
     }
     let shell = Shell(on: loop)
     var settings = GossipSettings.local
-    (settings.probeInterval, settings.probeTimeout) = (.milliseconds(100), .milliseconds(50))
+    (settings.probeInterval, settings.probeTimeout) = (.seconds(1), .milliseconds(500))
     // The protocol's own tolerance of pauses shall not hide it.
     settings.pauseTolerance = .seconds(60)
     try await shell.start(settings, keyring, knowing: try await peer.bind())

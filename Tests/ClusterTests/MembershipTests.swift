@@ -202,8 +202,9 @@ import Testing
         $0.joinTimeout = .milliseconds(100)
       }
       #expect(await !b.cluster.join())
-      #expect(
-        b.log.contains(.warning, "it speaks versions \(now) to \(now) of the protocol, this node \(next) to \(next)"))
+      try await eventually {
+        b.log.contains(.warning, "it speaks versions \(now) to \(now) of the protocol, this node \(next) to \(next)")
+      }
       try await eventually {
         nodes[0].log.contains(
           .warning, "it speaks versions \(next) to \(next) of the protocol, this node \(now) to \(now)")

@@ -101,7 +101,7 @@ import Testing
         #expect(await !b.cluster.join())
         #expect(await a.cluster.members.count == 1)
         #expect(await b.cluster.members.count == 1)
-        #expect(b.log.contains(.warning, "it has another cluster name or key"))
+        try await eventually { b.log.contains(.warning, "it has another cluster name or key") }
         await b.stop()
       }
       await a.stop()

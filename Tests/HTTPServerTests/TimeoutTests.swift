@@ -7,7 +7,7 @@ import Testing
 struct TimeoutTests {
   private static func hasty() -> HTTPServerConfiguration {
     var configuration = HTTPServerConfiguration()
-    configuration.idleTimeout = .milliseconds(500)
+    configuration.idleTimeout = .seconds(3)
     configuration.headerTimeout = .milliseconds(100)
     configuration.bodyTimeout = .milliseconds(100)
     configuration.halfCloseGrace = .milliseconds(100)

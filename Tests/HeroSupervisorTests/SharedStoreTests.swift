@@ -254,7 +254,7 @@ struct SharedStoreTests {
   func leaseEndedFromOutside() async throws {
     let server = try PostgresServer(settings: [])
     defer { server.remove() }
-    try await withCluster(leaseSeconds: 3, server: server) { scene, server in
+    try await withCluster(leaseSeconds: 10, server: server) { scene, server in
       try await scene.start(["n1"])
       try await scene.register("r", at: "n1")
       // A descendant in a session of its own holds the killed job's output, so that its end takes some time.

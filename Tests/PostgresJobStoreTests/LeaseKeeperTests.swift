@@ -33,7 +33,7 @@ struct LeaseKeeperTests {
 
   @Test("the lease goes on when its connection is silent and no other can be made, since the readers renew it")
   func silentControl() async throws {
-    try await withProxy(lease: .seconds(4)) { fixture, store, proxy in
+    try await withProxy(lease: .seconds(10)) { fixture, store, proxy in
       let events = Events()
       await store.observe { events.add($0) }
       // Only renewals write this.

@@ -106,8 +106,8 @@ struct FullDiskTests {
       let finish = Task { try await store.transition(JobID(trusted: "job"), .completed("\(Self.big("x").payload)")) }
       #expect(await eventually { await store.statistics.failedCommits > 0 })
       for _ in 0..<50 { await expectFull { _ = try await store.create(.queued(Self.big("new"))) } }
-      let before = await store.statistics.failedCommits
       let start = ContinuousClock.now
+      let before = await store.statistics.failedCommits
       #expect(await eventually { await store.statistics.failedCommits >= before + 3 })
       // Three attempts, 200 ms apart.
       #expect(ContinuousClock.now - start >= .milliseconds(390))

@@ -143,7 +143,7 @@ struct RetentionSweeperTests {
       clocks.pass(hours: 7 * 24 + 1)
       await store.requestSweep()
       #expect(try await eventually { try await ids(store).isEmpty })
-      #expect(await store.statistics.expiredJobs == made)
+      #expect(await eventually { await store.statistics.expiredJobs == made })
     }
   }
 

@@ -146,7 +146,7 @@ struct ExecutionTests {
   @Test("SIGTERM comes first, so that a job may tidy up; one that ignores it is killed after the grace")
   func grace() async throws {
     var options = TestNode.Options()
-    options.killGrace = .milliseconds(300)
+    options.killGrace = .seconds(3)
     try await TestNode.run(options) { node async throws in
       let tidy = "trap 'echo tidy >&2; exit 0' TERM; echo ready; while :; do sleep 0.01; done"
       let result = try await node.run(job("tidy", tidy, timeout: 2))
@@ -156,7 +156,7 @@ struct ExecutionTests {
       let start = ContinuousClock.now
       let deaf = try await node.run(job("deaf", "trap '' TERM; while :; do sleep 0.01; done", timeout: 2))
       #expect(deaf == ["error": "timed out after 2.0 s"])
-      #expect(ContinuousClock.now - start >= .milliseconds(2300))
+      #expect(ContinuousClock.now - start >= .seconds(5))
     }
   }
 

@@ -196,7 +196,8 @@ struct JobOptionMethodTests {
       let settings = try await node.call(
         "runner.update", ["secret": .string(Key.register), "name": "r", "concurrency": 10, "rate": rate])
       #expect(settings["rate"] == rate)
-      for number in 0..<5 { try await node.start(job("j\(number)")) }
+      _ = try await node.call(
+        "jobs.submit", ["secret": .string(Key.user), "jobs": .array((0..<5).map { job("j\($0)") })])
       #expect(try await node.call("job.get", ["j4"])["waiting"]?.stringValue?.hasSuffix("2 starts in 2.0 s") == true)
       for number in 0..<5 { _ = try await node.call("job.result", [.string("j\(number)")]) }
       let starts = try await node.call("events.list", ["params": ["kinds": ["job.started"]]])["events"]?.arrayValue

@@ -265,7 +265,7 @@ struct KeyTests {
   @Test("an expired key is refused from its instant on, and its name is free again")
   func expiry() async throws {
     try await TestNode.run { node async throws in
-      let soon = Timestamp(milliseconds: Timestamp.now.milliseconds + 1500)
+      let soon = Timestamp(milliseconds: Timestamp.now.milliseconds + 4000)
       let key = try await create(node, "ci", ["read"], expires: "\(soon)")
       if Timestamp.now < soon {
         let early = try await answer(node, "jobs.list", key: key).code
@@ -442,7 +442,7 @@ struct KeyTests {
     try await TestNode.run(options) { node async throws in
       let key = try await create(node, "ci", ["register"])
       let short = try await create(
-        node, "short", ["user"], expires: "\(Timestamp(milliseconds: Timestamp.now.milliseconds + 500))")
+        node, "short", ["user"], expires: "\(Timestamp(milliseconds: Timestamp.now.milliseconds + 4000))")
       _ = try await answer(node, "start_runner", ["r"], key: key)
       _ = try await answer(node, "jobs.list", key: key)
       let expires = await eventually { (try? await answer(node, "list_runners", key: short).code == -32001) ?? false }

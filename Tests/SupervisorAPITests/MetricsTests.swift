@@ -1,6 +1,7 @@
 // /metrics is what Prometheus reads: the text format, and numbers that are true.
 
 import JSONRPC
+import TestKit
 import Testing
 
 @testable import Supervisor
@@ -54,6 +55,8 @@ struct MetricsTests {
       _ = try await node.run(job("t", "sleep 60", timeout: 0.05))
       try await node.start(job("running", "sleep 60"))
       try await node.expect("running", becomes: "running")
+      // A launch is counted after the job is recorded as running.
+      #expect(await eventually { node.registry.context.measurements.launching.count == 3 })
       try await node.start(job("queued"))
       for _ in 0..<3 { _ = try await node.call("list_runners") }
       _ = try await node.error("get_runner_status", ["nobody"])

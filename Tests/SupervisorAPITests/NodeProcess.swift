@@ -56,7 +56,7 @@ struct NodeProcess {
       return address != nil || !exists(process.pid)
     }
     let endpoint = try Endpoint(parsing: try #require(address, "\(directory.text("log") ?? "")"))
-    let client = SupervisorClient(endpoints: [endpoint], secret: Key.admin, loop: loop)
+    let client = SupervisorClient(endpoints: [endpoint], secret: Key.admin, loop: loop, limits: .patient)
     var failure: (any Error)?
     do {
       try await scenario(NodeProcess(client: client, endpoint: endpoint, pid: process.pid, directory: directory))

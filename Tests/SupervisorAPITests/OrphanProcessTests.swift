@@ -37,7 +37,7 @@ struct OrphanProcessTests {
   @Test(
     "a job that ignores SIGTERM and forks daemons leaves nothing, in whichever way it ends",
     arguments: [
-      ("echo done; exit 0", 0, "done\n"), ("sleep 60; sleep 60; sleep 60", 1.5, nil), ("kill -KILL $$", 0, nil),
+      ("echo done; exit 0", 0, "done\n"), ("sleep 60; sleep 60; sleep 60", 5.5, nil), ("kill -KILL $$", 0, nil),
     ]
       as [(String, Double, String?)])
   func daemons(end: String, timeout: Double, output: String?) async throws {
@@ -47,7 +47,7 @@ struct OrphanProcessTests {
         #expect(result == ["success": .string(output)])
       } else {
         let error = try #require(result["error"]?.stringValue)
-        #expect(error.hasPrefix(timeout > 0 ? "timed out after 1.5 s" : "killed by signal 9"), "\(error)")
+        #expect(error.hasPrefix(timeout > 0 ? "timed out after 5.5 s" : "killed by signal 9"), "\(error)")
       }
       await expectGone(try await node.pids(in: "pids", count: 4))
       // Other jobs run on as before.

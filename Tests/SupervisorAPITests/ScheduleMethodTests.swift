@@ -122,6 +122,7 @@ struct ScheduleMethodTests {
       let answers = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": .array(all)])
       #expect(answers.arrayValue?.prefix(300).enumerated().allSatisfy { $1 == ["id": .string("j\($0)")] } == true)
       #expect(answers[300]?["error"]?["code"] == -32002 && answers[301]?["error"]?["code"] == -32602)
+      for number in stride(from: 49, through: 299, by: 50) { try await node.expect("j\(number)", becomes: "completed") }
       #expect(try await node.call("job.result", ["j299"])["success"] != nil)
       let started = try await node.call(
         "events.list", ["params": ["kinds": ["job.started"], "limit": 1000]])["events"]?.arrayValue

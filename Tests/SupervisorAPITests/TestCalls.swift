@@ -67,6 +67,15 @@ extension TestNode {
   }
 }
 
+extension SupervisorClient.Limits {
+  /// A debug build on a busy machine may work on a call with thousands of jobs for longer than a client waits.
+  static var patient: Self {
+    var limits = Self()
+    limits.idleTimeout = .seconds(120)
+    return limits
+  }
+}
+
 struct RPCFailure {
   let code: Int
   let message: String

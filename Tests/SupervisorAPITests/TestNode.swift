@@ -104,7 +104,7 @@ struct TestNode {
     let server = server(options, loop, store, registry, keys, records)
     let address = try await server.listen(on: SocketAddress(host: "127.0.0.1", port: 0))
     let endpoint = Endpoint(host: "127.0.0.1", port: address.port)
-    let client = SupervisorClient(endpoints: [endpoint], loop: loop)
+    let client = SupervisorClient(endpoints: [endpoint], loop: loop, limits: .patient)
 
     let scheduler = Scheduler(registry, registry.schedules, records, logger: .silent)
     await scheduler.start()

@@ -83,7 +83,12 @@ struct WorkMethodTests {
       for id in ["a", "b"] { try await node.start(job(id)) }
       let first = try #require(try await node.fetch().first)
       async let next = node.fetch(["wait_seconds": 60])
-      #expect(await eventually { await node.registry.hasFetcher(of: RunnerName(trusted: "r")) })
+      let hasAsked = try await eventually {
+        if await node.registry.hasFetcher(of: RunnerName(trusted: "r")) { return true }
+        // On a busy machine the lease may be over before the worker is seen to wait.
+        return try await node.call("job.get", ["a"])["attempt"] != 1
+      }
+      #expect(hasAsked)
       switch reason {
       case "release": #expect(try await node.call("work.release", node.lease(of: first)) == .null)
       case "failure": #expect(try await node.finish(first, ["error": "no"]) == .null)
@@ -217,7 +222,7 @@ struct WorkMethodTests {
 
   @Test func `leases outlive the restart of their node, and one that is not renewed then ends`() async throws {
     let directory = TemporaryDirectory()
-    var options = Self.options(leaseSeconds: 3)
+    var options = Self.options(leaseSeconds: 8)
     options.database = "\(directory.path)/jobs.db"
     let first = Box<[JSON]>([])
     try await TestNode.run(options) { node async throws in

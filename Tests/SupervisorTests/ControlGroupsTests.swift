@@ -1,4 +1,5 @@
 import Glibc
+import TestKit
 import Testing
 
 @testable import Supervisor
@@ -76,8 +77,8 @@ struct ControlGroupsTests {
       // Nothing but the group knows of it: neither a launcher, nor its environment.
       try #require(
         ScratchDirectory.shell(
-          "setsid env -i sh -c 'echo 0 > \(inner)/cgroup.procs; while :; do sleep 1; done' \(mark) & sleep 0.3"))
-      #expect(LaunchFixture.processes(with: mark).count == 1)
+          "setsid env -i sh -c 'echo 0 > \(inner)/cgroup.procs; : >$0; while :; do sleep 1; done' \(mark) & true"))
+      #expect(await eventually { access(mark, F_OK) == 0 && LaunchFixture.processes(with: mark).count == 1 })
       _ = try groups(instance)
       #expect(LaunchFixture.processes(with: mark).isEmpty)
       #expect(access(group.path, F_OK) != 0)

@@ -99,7 +99,7 @@ struct SandboxTests {
     try await LaunchFixture.with { fixture in
       let script = "trap 'echo tidy; exit 0' TERM; echo ready >&2; while :; do sleep 0.01; done"
       let job = try await fixture.run(
-        script, order: { try LaunchFixture.sandbox(&$0) },
+        script, killGrace: .seconds(60), order: { try LaunchFixture.sandbox(&$0) },
         during: { process in
           while await process.errorEnd.isEmpty { try await Task.sleep(for: .milliseconds(2)) }
           await process.stop("enough")

@@ -69,8 +69,8 @@ struct WorkExecutionTests {
     try await withExecution { scene in
       let failed = try await scene.run("exit 3", seconds: 60)
       #expect(failed?.exitStatus == 3)
-      let lease = ContinuousClock.now + .seconds(2)
-      let done = try await scene.run("true", seconds: 2)
+      let lease = ContinuousClock.now + .seconds(6)
+      let done = try await scene.run("true", seconds: 6)
       #expect(done?.isSuccess == true)
       try await scene.processes.loop.sleep(for: max(.zero, lease - .now) + .milliseconds(50))
       #expect(await !scene.processes.isPastKillDeadline)

@@ -208,8 +208,12 @@ struct WorkspacesTests {
       let left = await scene.workspaces.notRemoved
       #expect(left == (access("\(scene.work)/t", F_OK) == 0 ? 1 : 0))
       attacker.stop()
-      await scene.remove("other")
-      #expect(await eventually { await scene.workspaces.notRemoved == 0 })
+      // A removal starts another sweep, unless one is still running.
+      let isGone = await eventually {
+        await scene.remove("other")
+        return await scene.workspaces.notRemoved == 0
+      }
+      #expect(isGone)
       #expect(names(in: scene.work) == [])
     }
   }
