@@ -63,6 +63,7 @@ let package = Package(
     // Debian's libcctz-dev, which has no file for pkg-config.
     .target(name: "CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
     .target(name: "CDirectories"),
+    .target(name: "CSpawn"),
     .target(name: "CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
     // openrpc.json and the dashboard's page.
     .target(name: "CEmbeddedFiles", cSettings: [.unsafeFlags(["-std=c23"])]),
@@ -81,7 +82,8 @@ let package = Package(
     .target(name: "ExactText", swiftSettings: swift),
 
     .target(
-      name: "EventLoop", dependencies: ["CLibUV", .product(name: "DequeModule", package: "swift-collections")],
+      name: "EventLoop",
+      dependencies: ["CLibUV", "CSpawn", .product(name: "DequeModule", package: "swift-collections")],
       swiftSettings: swift),
     .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
     .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),

@@ -187,11 +187,10 @@ static enum step become_job(const struct work *work, pid_t parent) {
     first = BEGIN_DESCRIPTOR + 1;
   }
   if (close_range(first, ~0U, 0) != 0) return STEP_EXECUTE;
-  /* Reset the signals that the launcher handles, and the two that posix_spawn(3) leaves ignored. The node has reset
-     all others. */
-  static const int changed[] = {SIGCHLD, SIGTERM, SIGQUIT, 32, 33};
+  /* Reset the signals that the launcher handles. The node has reset all others. */
+  static const int changed[] = {SIGCHLD, SIGTERM, SIGQUIT};
   static const unsigned long default_action[4];
-  for (int i = 0; i < 5; i++) syscall(SYS_rt_sigaction, changed[i], default_action, 0, sizeof(uint64_t));
+  for (int i = 0; i < 3; i++) syscall(SYS_rt_sigaction, changed[i], default_action, 0, sizeof(uint64_t));
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);

@@ -10,8 +10,7 @@
 static inline int hero_set_thread_name(const char *name) { return prctl(PR_SET_NAME, name, 0, 0, 0); }
 static inline int hero_adopt_orphans(void) { return prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); }
 
-/* posix_spawn(3): POSIX_SPAWN_SETSID and these two are hidden without _GNU_SOURCE. */
-enum { HERO_SPAWN_SETSID = 0x80 };
+/* File actions of posix_spawn(3), with which tests start programs; glibc hides them without _GNU_SOURCE. */
 int posix_spawn_file_actions_addchdir_np(posix_spawn_file_actions_t *actions, const char *path);
 int posix_spawn_file_actions_addclosefrom_np(posix_spawn_file_actions_t *actions, int from);
 

@@ -1,4 +1,5 @@
 import CLibUV
+import CSpawn
 import Glibc
 
 /// How a process ended.
@@ -52,7 +53,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     public var stderr: Stream
     /// Whether the child leads a new session and process group, both identified by its pid (setsid(2)).
     public var newSession: Bool
-    /// Descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null.
+    /// Up to five descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null.
     ///
     /// The child copies them into their slots in order with dup2(2), which would overwrite a later descriptor whose
     /// number is that of an earlier slot. So use numbers of 16 or higher (fcntl(2), F_DUPFD_CLOEXEC) for all but the
@@ -100,6 +101,10 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     exitStatus = Promise(on: loop)
     super.init(uv_poll_t.self, kind: "process", on: loop)
   }
+
+  /// Reserves nine low descriptor numbers for good, so that `spawn` costs the same however many descriptors are open.
+  /// Call it before many are.
+  public static func reserveDescriptors() { hero_spawn_reserve() }
 
   /// Starts a program with default signal actions, an empty signal mask, and no descriptors other than the standard
   /// streams and `Options.inherited`.

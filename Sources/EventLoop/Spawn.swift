@@ -1,7 +1,7 @@
-import CLibUV
+import CSpawn
 import Glibc
 
-/// Starts programs with posix_spawn(3).
+/// Starts programs (docs/decisions/0007).
 ///
 /// The child shares the node's memory until exec (clone(2), CLONE_VM | CLONE_VFORK). `uv_spawn` copies the page tables
 /// instead (fork(2)), which took more than half the time of a short job.
@@ -17,40 +17,19 @@ enum Spawn {
     _ executable: String, argv: [String], environment: [String], workingDirectory: String?, newSession: Bool,
     descriptors: [Int32]
   ) -> Int32 {
-    var attributes = posix_spawnattr_t()
-    var actions = posix_spawn_file_actions_t()
-    // Only adding a file action allocates memory, so only those calls are checked for failure.
-    posix_spawnattr_init(&attributes)
-    posix_spawn_file_actions_init(&actions)
-    defer {
-      posix_spawn_file_actions_destroy(&actions)
-      posix_spawnattr_destroy(&attributes)
+    // The pointers are valid during the call, which returns only when the child no longer uses them.
+    withCStrings([executable] + (workingDirectory.map { [$0] } ?? [])) { paths in
+      withCStrings(argv) { argv in
+        withCStrings(environment) { environment in
+          descriptors.withUnsafeBufferPointer { descriptors in
+            var request = hero_spawn_request(
+              executable: paths[0], argv: argv, environment: environment, directory: paths[1],
+              descriptors: descriptors.baseAddress, descriptor_count: Int32(descriptors.count), new_session: newSession)
+            return hero_spawn(&request)
+          }
+        }
+      }
     }
-    var signals = sigset_t()
-    sigemptyset(&signals)
-    posix_spawnattr_setsigmask(&attributes, &signals)
-    sigfillset(&signals)
-    posix_spawnattr_setsigdefault(&attributes, &signals)
-    let session = newSession ? Int32(HERO_SPAWN_SETSID) : 0
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | session))
-
-    var failure: Int32 = 0
-    for (number, descriptor) in descriptors.enumerated() where failure == 0 {
-      failure =
-        descriptor < 0
-        ? posix_spawn_file_actions_addopen(&actions, Int32(number), "/dev/null", O_RDWR, 0)
-        : posix_spawn_file_actions_adddup2(&actions, descriptor, Int32(number))
-    }
-    if failure == 0 { failure = posix_spawn_file_actions_addclosefrom_np(&actions, Int32(descriptors.count)) }
-    if failure == 0, let workingDirectory {
-      failure = posix_spawn_file_actions_addchdir_np(&actions, workingDirectory)
-    }
-    guard failure == 0 else { return -failure }
-    var pid: Int32 = 0
-    failure = withCStrings(argv) { argv in
-      withCStrings(environment) { posix_spawn(&pid, executable, &actions, &attributes, argv, $0) }
-    }
-    return failure == 0 ? pid : -failure
   }
 
   /// Returns a program's path. A name with a slash is used as is; any other is looked up in the child's `PATH`.

@@ -56,6 +56,7 @@ package actor Node {
         ])
     }
     files.preallocate()
+    ChildProcess.reserveDescriptors()
     var configuration = configuration
     configuration.api.server.maxConnections = files.connections
     let loop = try EventLoop()

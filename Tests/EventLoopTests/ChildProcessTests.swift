@@ -229,6 +229,23 @@ struct ChildProcessTests {
     }
   }
 
+  @Test("starting a child does not copy a large table of descriptors")
+  func manyDescriptors() async throws {
+    await #expect(processExitsWith: .success) {
+      ChildProcess.reserveDescriptors()
+      // The pipes then get high numbers.
+      for _ in 0..<900 { precondition(open("/dev/null", O_RDONLY | O_CLOEXEC) >= 0) }
+      try await withLoop { loop in
+        // FDSize is the size of a process's table. The output ends only if no reserved descriptor keeps the pipe.
+        for _ in 0..<2 {
+          let result = try await run(.shell("grep FDSize /proc/$$/status"), on: loop)
+          let size = Int(result.output.filter(\.isNumber))
+          precondition(size != nil && size! <= 256, result.output)
+        }
+      }
+    }
+  }
+
   @Test("200 children at once each have their own end")
   func many() async throws {
     try await withLoop { loop in

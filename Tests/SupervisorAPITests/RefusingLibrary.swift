@@ -20,7 +20,6 @@ struct RefusingLibrary {
       #define _GNU_SOURCE
       #include <dlfcn.h>
       #include <errno.h>
-      #include <spawn.h>
       #include <stdio.h>
       #include <sys/types.h>
       static int refusal(const char *function) {
@@ -46,10 +45,9 @@ struct RefusingLibrary {
         int code = refusal("mkdirat");
         return code ? (errno = code, -1) : NEXT(mkdirat)(parent, name, mode);
       }
-      int posix_spawn(pid_t *pid, const char *path, const posix_spawn_file_actions_t *actions,
-                      const posix_spawnattr_t *attributes, char *const words[], char *const variables[]) {
-        int code = refusal("posix_spawn");
-        return code ? code : NEXT(posix_spawn)(pid, path, actions, attributes, words, variables);
+      int clone(int (*function)(void *), void *stack, int flags, void *argument) {
+        int code = refusal("clone");
+        return code ? (errno = code, -1) : NEXT(clone)(function, stack, flags, argument);
       }
 
       """, to: "refusing.c")

@@ -34,7 +34,7 @@ struct ShortageTests {
       switch self {
       case .files, .processes, .group: nil
       case .filesOfMachine: ("memfd_create", ENFILE)
-      case .memory: ("posix_spawn", ENOMEM)
+      case .memory: ("clone", ENOMEM)
       case .quota: ("mkdirat", EDQUOT)
       }
     }
