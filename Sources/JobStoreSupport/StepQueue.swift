@@ -12,7 +12,7 @@ extension JobTransition {
   public var isEssential: Bool {
     switch self {
     case .finish, .requeue, .retryAfterBackoff, .putBack, .spawned: true
-    case .enqueue, .start, .endDelay, .retry: false
+    case .enqueue, .start, .endDelay, .narrowDependencies, .retry: false
     }
   }
 }

@@ -34,7 +34,7 @@ extension JobRecord {
       completedAt: row.time(13).map(Timestamp.init(milliseconds:)),
       result: row.encodedText(14).flatMap { JobResult($0, of: status) }, process: ProcessIdentity(row, at: 15),
       position: row.int(18), notBefore: row.time(20).map(Timestamp.init(milliseconds:)),
-      lease: row.text(22).flatMap(JobLease.init(text:)))
+      lease: row.text(22).flatMap(JobLease.init(text:)), unmetDependencies: row.text(23).map([JobID].init(text:)))
   }
 }
 
@@ -62,14 +62,16 @@ extension ProcessIdentity {
 }
 
 extension WaitingJob {
-  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options` and the bytes of `caller_id`, the first
-  /// columns of a row.
+  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options`, the bytes of `caller_id` and `unmet`,
+  /// the first columns of a row.
   public init(_ row: some StoredRow) {
     let notBefore = row.time(4).map(Timestamp.init(milliseconds:))
+    let unmet = row.text(7).map([JobID].init(text:))
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
       executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0,
-      timing: JobTiming(row.text(5).map(JobOptions.init(text:)), notBefore: notBefore), callerID: row.encodedText(6)!)
+      timing: JobTiming(row.text(5).map(JobOptions.init(text:)), notBefore: notBefore, unmet: unmet),
+      callerID: row.encodedText(6)!)
   }
 }
 

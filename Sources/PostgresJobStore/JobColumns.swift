@@ -24,6 +24,6 @@ extension JobColumns {
     return JobRecord(
       job: record.job, status: record.status, attempt: record.attempt, createdAt: time(2)!, updatedAt: time(3)!,
       startedAt: time(4), completedAt: time(5), result: record.result, process: record.process, position: row.int(1),
-      notBefore: record.notBefore)
+      notBefore: record.notBefore, unmetDependencies: record.unmetDependencies)
   }
 }

@@ -203,12 +203,21 @@ enum Schema {
     // reads until the commit, so it comes last.
     Migration(
       statements: [
-        "CREATE INDEX IF NOT EXISTS hero_jobs_dependent ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+        "CREATE INDEX IF NOT EXISTS hero_jobs_dependent ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(hasDependencies)",
         """
         CREATE INDEX IF NOT EXISTS hero_jobs_by_deadline ON hero_jobs (('' || runner), (\(deadline)))
         WHERE (status - 0) = 1 AND \(hasDeadline)
         """,
         "DROP INDEX IF EXISTS hero_jobs_resident",
+      ], allowsOlderWriters: true),
+    // The dependencies that a job still waits for (`JobRecord.unmetDependencies`). An older node waits for all of them,
+    // and does not reset the column: a job that it both ends and retries may then skip them on a newer node.
+    // The column comes in a transaction of its own, because adding it blocks reads until the commit.
+    Migration(statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS unmet TEXT"], allowsOlderWriters: true),
+    Migration(
+      statements: [
+        "CREATE INDEX IF NOT EXISTS hero_jobs_blocked ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+        "DROP INDEX IF EXISTS hero_jobs_dependent",
       ], allowsOlderWriters: true),
   ]
 
@@ -218,8 +227,9 @@ enum Schema {
   static let priority = "COALESCE(CAST(substring(options FROM '(?:^| )priority=(-?[0-9]+)') AS BIGINT), 0)"
   /// When a job's delay ends; before all times if it has none.
   static let dueAt = "COALESCE(not_before, '-infinity')"
-  /// SQL for `JobTiming.isResident`: the job has dependencies, so its queue keeps it in memory.
-  static let isResident = "options ~ '(^| )after='"
+  private static let hasDependencies = "options ~ '(^| )after='"
+  /// SQL for `JobTiming.isResident`: the job has unmet dependencies, so its queue keeps it in memory.
+  static let isResident = "\(hasDependencies) AND unmet IS DISTINCT FROM ''"
   static let hasDeadline = "options ~ '(^| )start_before='"
   /// The start deadline of a job that has one, in milliseconds since 1970.
   static let deadline = "CAST(substring(options FROM '(?:^| )start_before=(-?[0-9]+)') AS BIGINT)"

@@ -21,6 +21,7 @@ struct StepStatements {
   // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
   private var requeues: [(step: PendingStep, at: Timestamp, undone: Int64, notBefore: Timestamp?)] = []
   private var delayEnds: [(step: PendingStep, at: Timestamp)] = []
+  private var narrowings: [(step: PendingStep, unmet: [JobID], at: Timestamp)] = []
   private var finishes: [(step: PendingStep, status: JobStatus, result: JobResult, output: JobOutput?, at: Timestamp)] =
     []
   private var deletions: [PendingStep] = []
@@ -39,6 +40,7 @@ struct StepStatements {
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
       case .transition(.retryAfterBackoff(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
       case .transition(.endDelay(let at)): delayEnds.append((step, at))
+      case .transition(.narrowDependencies(let unmet, let at)): narrowings.append((step, unmet, at))
       case .transition(.finish(let status, let result, let output, let at)):
         finishes.append((step, status, result, output, at))
       case .delete: deletions.append(step)
@@ -62,6 +64,7 @@ struct StepStatements {
     if !requeues.isEmpty { all.append(requeue) }
     if requeues.contains(where: { $0.undone > 0 }) { all.append(deleteUndonePieces) }
     if !delayEnds.isEmpty { all.append(endDelay) }
+    if !narrowings.isEmpty { all.append(narrowDependencies) }
     if !starts.isEmpty { all.append(start) }
     if !spawns.isEmpty { all.append(spawned) }
     if !deletions.isEmpty { all.append(deletion) }
@@ -119,19 +122,19 @@ struct StepStatements {
       sql: """
         INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, environment, status,
           attempt, created_at, updated_at, started_at, completed_at, queue_order, result, step, stdout, stderr,
-          stdout_dropped, stderr_dropped, history, not_before, options)
+          stdout_dropped, stderr_dropped, history, not_before, options, unmet)
         SELECT x.id, \(SQL.base) + x.place, x.runner, x.executor, x.caller_id, x.context_id, x.payload, x.timeout,
           x.environment, x.status, x.attempt, \(date("created_at")), \(date("updated_at")), \(date("started_at")),
           \(date("completed_at")),
           CASE WHEN x.status = 1 THEN \(SQL.base) + x.place END, x.result, x.step, x.stdout, x.stderr, x.stdout_dropped,
-          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options
+          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options, x.unmet
         FROM unnest($2::text[], $3::text[], $4::text[], $5::bytea[], $6::bytea[], $7::bytea[], $8::float8[], $9::bytea[],
             $10::bigint[], $11::bigint[], $12::timestamptz[], $13::timestamptz[], $14::timestamptz[],
             $15::timestamptz[], $16::bytea[], $17::bigint[], $18::bytea[], $19::bytea[], $20::bigint[], $21::bigint[],
-            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[])
+            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[])
           AS x(id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt, created_at,
             updated_at, started_at, completed_at, result, step, stdout, stderr, stdout_dropped, stderr_dropped, place,
-            events, not_before, options)
+            events, not_before, options, unmet)
         WHERE $23 OR \(mayQueue("x.runner"))
         ON CONFLICT (id) DO NOTHING
         RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
@@ -150,6 +153,7 @@ struct StepStatements {
         .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
         .bool(writer.skipsOwnerCheck), .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
+        .texts(records.map { $0.unmetDependencies?.text }),
       ])
   }
 
@@ -203,7 +207,7 @@ struct StepStatements {
       sql: """
         UPDATE hero_jobs AS j SET status = 1, updated_at = \(at), step = x.step, queue_order = \(SQL.base) + x.place,
           started_at = NULL, completed_at = NULL, result = NULL, stdout = NULL, stderr = NULL, stdout_dropped = NULL,
-          stderr_dropped = NULL, lease = NULL, history = \(history("j.attempt"))
+          stderr_dropped = NULL, lease = NULL, unmet = NULL, history = \(history("j.attempt"))
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[])
           AS x(id, step, at, place, events)
         WHERE j.id = x.id AND \(Self.status) IN (3, 4, 5) AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
@@ -285,6 +289,20 @@ struct StepStatements {
       ])
   }
 
+  private var narrowDependencies: Statement {
+    Statement(
+      name: "narrowDependencies",
+      sql: """
+        UPDATE hero_jobs AS j SET unmet = x.unmet, updated_at = \(at), step = x.step
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::text[]) AS x(id, step, at, unmet)
+        WHERE j.id = x.id AND \(Self.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
+        """,
+      parameters: [
+        .int(writer.session), Self.ids(narrowings.map(\.step)), Self.tokens(narrowings.map(\.step)),
+        Self.times(narrowings.map(\.at)), .texts(narrowings.map(\.unmet.text)),
+      ])
+  }
+
   private var finish: Statement {
     Statement(
       name: "finish",
@@ -292,7 +310,7 @@ struct StepStatements {
         UPDATE hero_jobs AS j SET status = x.status, result = x.result, completed_at = \(at), updated_at = \(at),
           step = x.step, pid = NULL, start_ticks = NULL, boot_id = NULL, session = NULL, node = NULL,
           stdout = x.stdout, stderr = x.stderr, stdout_dropped = x.stdout_dropped, stderr_dropped = x.stderr_dropped,
-          history = \(history("j.attempt"))
+          unmet = NULL, history = \(history("j.attempt"))
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bytea[], $7::bytea[], $8::bytea[],
           $9::bigint[], $10::bigint[], $11::text[])
           AS x(id, step, at, status, result, stdout, stderr, stdout_dropped, stderr_dropped, events)
@@ -379,7 +397,7 @@ struct StepStatements {
   private var logged: [PendingStep] {
     steps.filter { step in
       switch step.kind {
-      case .transition(.spawned), .transition(.endDelay), .delete: false
+      case .transition(.spawned), .transition(.endDelay), .transition(.narrowDependencies), .delete: false
       default: true
       }
     }

@@ -33,7 +33,7 @@ struct BacklogReader {
   /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
   ///
   /// The first page also contains all resident jobs, however many there are, and later pages contain none. A job is
-  /// resident if it has dependencies, because its queue then always keeps it in memory.
+  /// resident if it has unmet dependencies, because its queue then always keeps it in memory.
   func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
     var page = BacklogPage()
     switch query {
@@ -102,7 +102,7 @@ struct BacklogReader {
   }
 
   private func jobs(_ source: String, _ values: [BoundValue]) throws -> [WaitingJob] {
-    let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB)"
+    let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB), unmet"
     return try database.fetch("SELECT \(columns) \(source)", [runner] + values) { WaitingJob($0) }
   }
 }

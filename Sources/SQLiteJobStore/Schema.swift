@@ -21,8 +21,9 @@ enum Schema {
     CASE WHEN instr(' ' || options, ' priority=') > 0
     THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
     """
-  /// SQL for `JobTiming.isResident`: the job has dependencies, so its queue keeps it in memory.
-  static let isResident = "instr(' ' || options, ' after=') > 0"
+  private static let hasDependencies = "instr(' ' || options, ' after=') > 0"
+  /// SQL for `JobTiming.isResident`: the job has unmet dependencies, so its queue keeps it in memory.
+  static let isResident = "\(hasDependencies) AND unmet IS NOT ''"
   static let hasDeadline = "instr(' ' || options, ' start_before=') > 0"
   /// The start deadline of a job that has one. The 13 is the length of `start_before=`.
   static let deadline = "CAST(substr(options, instr(' ' || options, ' start_before=') + 13) AS INTEGER)"
@@ -205,8 +206,15 @@ enum Schema {
     // Jobs with a start deadline are no longer resident, and are found by that time instead.
     """
     DROP INDEX jobs_resident;
-    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isResident);
+    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(hasDependencies);
     CREATE INDEX jobs_by_deadline ON jobs (runner, \(deadline)) WHERE status = 1 AND \(hasDeadline);
+    """,
+    // The dependencies that a job still waits for (`JobRecord.unmetDependencies`).
+    """
+    ALTER TABLE jobs ADD COLUMN unmet TEXT;
+    ALTER TABLE incoming ADD COLUMN unmet TEXT;
+    DROP INDEX jobs_resident;
+    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isResident);
     """,
   ]
 

@@ -32,6 +32,7 @@ extension JSON {
     }
     add("options", job.options?.text.map { .string($0) })
     add("not_before", record.notBefore.map { .string("\($0)") })
+    add("unmet", record.unmetDependencies.map { .string($0.text) })
     add("status", .string(record.status.rawValue))
     add("attempt", .int(Int64(record.attempt)))
     add("created_at", .string("\(record.createdAt)"))
@@ -89,7 +90,8 @@ extension ExportedJob {
     let record = JobRecord(
       job: job, status: status, attempt: Int(try fields.integer("attempt")), createdAt: try fields.time("created_at"),
       updatedAt: try fields.time("updated_at"), startedAt: try fields.optional("started_at", fields.time),
-      completedAt: completedAt, result: result, notBefore: try fields.optional("not_before", fields.time))
+      completedAt: completedAt, result: result, notBefore: try fields.optional("not_before", fields.time),
+      unmetDependencies: try fields.optional("unmet", fields.text).map([JobID].init(text:)))
     var output: JobOutput?
     if status.isFinal {
       func count(_ key: String) throws(ExportLineError) -> Int { Int(try fields.optional(key, fields.integer) ?? 0) }

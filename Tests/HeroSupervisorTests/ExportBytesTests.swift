@@ -40,6 +40,11 @@ struct ExportBytesTests {
     try isWritten(
       .job(ExportedJob(record: job(.queued), output: nil)),
       #"{"job":{\#(Self.job),"status":"queued","attempt":2,\#(Self.dates)}}"#)
+    var released = job(.queued)
+    released.unmetDependencies = []
+    try isWritten(
+      .job(ExportedJob(record: released, output: nil)),
+      #"{"job":{\#(Self.job),"unmet":"","status":"queued","attempt":2,\#(Self.dates)}}"#)
     let (started, completed) = (Timestamp(milliseconds: 3), Timestamp(milliseconds: 4))
     let success = job(.completed, startedAt: started, completedAt: completed, result: .success("out"))
     try isWritten(

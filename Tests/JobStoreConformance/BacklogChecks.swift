@@ -45,6 +45,32 @@ extension StoreCheck {
       #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
       #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
     },
+    StoreCheck("a job waits only for its unmet dependencies, is paged once it has none, and a retry resets them") {
+      under in
+      let (x, y) = (JobID(trusted: "x"), JobID(trusted: "y"))
+      var options = JobOptions()
+      options.after = [x, y]
+      for number in 0..<6 {
+        var record = JobRecord.queued(.sample("\(number)", runner: "a", options: options))
+        // As an import or a transfer creates it.
+        if number == 0 { record.unmetDependencies = [] }
+        _ = try await under.store.create(record)
+        guard number > 0 else { continue }
+        _ = try await under.store.transition(record.id, .narrowDependencies(to: number == 5 ? [y] : [], at: .at(1)))
+      }
+      let store = try await under.reopen()
+      let (ids, first) = try await page(.first(now: .at(2)), of: store)
+      #expect(ids == ["0", "1", "2", "5"] && first.jobs.map(\.timing.value?.after) == [nil, nil, nil, [y]])
+      #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids == ["3", "4"])
+
+      let id = JobID(trusted: "1")
+      _ = try await store.transition(id, .start(at: .at(3)))
+      #expect(try await store.transition(id, .requeue(at: .at(4))).unmetDependencies == [])
+      _ = try await store.transition(id, .failed(at: .at(5)))
+      _ = try await store.transition(id, .retry(at: .at(6)))
+      let retried = try await page(.first(now: .at(7)), of: store).1.jobs.first { $0.id == id }
+      #expect(retried?.timing.value?.after == [x, y])
+    },
     StoreCheck("jobs with a start deadline are paged, and are found by that time once it has passed") { under in
       let store = under.store
       for (number, time) in [Int64(900), nil, 500, 400, 100, 600, 600, 50].enumerated() {

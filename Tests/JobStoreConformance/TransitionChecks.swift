@@ -12,6 +12,7 @@ extension StoreCheck {
     ("put back", .putBack(at: .at(10)), [.running]),
     ("again", .retryAfterBackoff("exit status 1", notBefore: .at(50), at: .at(10)), [.running]),
     ("endDelay", .endDelay(at: .at(10)), [.queued]),
+    ("narrow", .narrowDependencies(to: [JobID(trusted: "a, b"), JobID(trusted: "c")], at: .at(10)), [.queued]),
     ("complete", .completed(at: .at(10)), [.created, .queued, .running]),
     ("fail", .failed(at: .at(10)), [.created, .queued, .running]),
     (

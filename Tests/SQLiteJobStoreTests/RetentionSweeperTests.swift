@@ -179,6 +179,7 @@ struct RetentionSweeperTests {
           DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
           DROP INDEX jobs_by_priority; DROP INDEX jobs_delayed; DROP INDEX jobs_resident; DROP INDEX jobs_by_deadline;
           DROP INDEX jobs_waiting; CREATE INDEX jobs_unfinished ON jobs (queue_order);
+          ALTER TABLE jobs DROP COLUMN unmet; ALTER TABLE incoming DROP COLUMN unmet;
           ALTER TABLE jobs DROP COLUMN history; ALTER TABLE incoming DROP COLUMN history;
           ALTER TABLE jobs DROP COLUMN not_before; ALTER TABLE jobs DROP COLUMN options;
           ALTER TABLE jobs DROP COLUMN lease; ALTER TABLE incoming DROP COLUMN lease;

@@ -78,6 +78,7 @@ actor ScriptedStore: JobStore {
       case .requeue: "requeue"
       case .retryAfterBackoff: "again"
       case .endDelay: "endDelay"
+      case .narrowDependencies: "narrow"
       case .retry: "retry"
       case .putBack: "put back"
       case .finish: "finish"

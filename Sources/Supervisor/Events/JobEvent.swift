@@ -120,7 +120,7 @@ extension JobEvent {
     case .start(let at, let lease):
       let reason = lease.map { "by worker \($0.worker)" } ?? ""
       self.init(.started, at: at, node: node, attempt: attempt, reason: reason, who: who)
-    case .spawned, .endDelay: return nil
+    case .spawned, .endDelay, .narrowDependencies: return nil
     case .retryAfterBackoff(let reason, _, let at):
       self.init(.retrying, at: at, node: node, attempt: attempt, reason: reason)
     case .requeue(let at, let reason):

@@ -169,7 +169,7 @@ extension JobOptions {
     if priority != 0 { words.append("priority=\(priority)") }
     if let runAt { words.append("run_at=\(runAt.milliseconds)") }
     if let startBefore { words.append("start_before=\(startBefore.milliseconds)") }
-    if !after.isEmpty { words.append("after=\(after.map { Self.encoded($0.rawValue) }.joined(separator: ","))") }
+    if !after.isEmpty { words.append("after=\(after.text)") }
     if onFailure != .fail { words.append("on_failure=\(onFailure.rawValue)") }
     if let limit { words.append("limit=\(limit.concurrency),\(Self.encoded(limit.key.rawValue))") }
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
@@ -191,7 +191,7 @@ extension JobOptions {
       }, as: UTF8.self)
   }
 
-  private static func decoded(_ text: some Collection<UInt8>) -> String {
+  fileprivate static func decoded(_ text: some Collection<UInt8>) -> String {
     var (bytes, rest): ([UInt8], ArraySlice<UInt8>) = ([], Array(text)[...])
     while let byte = rest.popFirst() {
       guard byte == UInt8(ascii: "%"), let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
@@ -213,7 +213,7 @@ extension JobOptions {
       case "priority": priority = Int(value) ?? 0
       case "run_at": runAt = time
       case "start_before": startBefore = time
-      case "after": after = value.fields(separatedBy: ",").map { JobID(trusted: Self.decoded($0.utf8)) }
+      case "after": after = [JobID](text: value)
       case "on_failure": onFailure = DependencyPolicy(exactly: value) ?? .fail
       case "limit":
         let words = value.utf8.split(separator: UInt8(ascii: ","), maxSplits: 1, omittingEmptySubsequences: false)
@@ -230,6 +230,16 @@ extension JobOptions {
       default: retry.read(name, value)
       }
     }
+  }
+}
+
+extension [JobID] {
+  /// The storage format: percent-encoded IDs, separated by commas.
+  public var text: String { map { JobOptions.encoded($0.rawValue) }.joined(separator: ",") }
+
+  /// Parses the format of `text`.
+  public init(text: String) {
+    self = text.utf8.split(separator: UInt8(ascii: ",")).map { JobID(trusted: JobOptions.decoded($0)) }
   }
 }
 
@@ -305,16 +315,17 @@ public struct JobTiming: Hashable, Sendable {
   /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
   /// Whether the job's queue must keep it in memory, even if the backlog is so long that most of it is only in the
-  /// store. That holds for a job with dependencies, which must be watched while it waits.
-  public let isResident: Bool
+  /// store. That holds for a job whose dependencies the store lists as unmet, since they must be watched.
+  public internal(set) var isResident: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
-  public init?(_ options: JobOptions?, notBefore: Timestamp?) {
+  /// - Parameter unmet: `JobRecord.unmetDependencies`.
+  public init?(_ options: JobOptions?, notBefore: Timestamp?, unmet: [JobID]? = nil) {
     guard options != nil || notBefore != nil else { return nil }
     priority = options?.priority ?? 0
     self.notBefore = notBefore
     startBefore = options?.startBefore
-    after = options?.after ?? []
+    after = unmet ?? options?.after ?? []
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
     isResident = !after.isEmpty

@@ -132,13 +132,20 @@ public struct JobRecord: Hashable, Sendable {
     set { rareLease = Rare(newValue) }
   }
   private var rareLease: Rare<JobLease>
+  /// The jobs of `JobOptions.after` that this job still waits for; `nil` stands for all of them. It is stored because a
+  /// dependency that was met may be deleted before the job starts.
+  public var unmetDependencies: [JobID]? {
+    get { rareUnmetDependencies.value }
+    set { rareUnmetDependencies = Rare(newValue) }
+  }
+  private var rareUnmetDependencies: Rare<[JobID]>
 
   /// Creates a record; `updatedAt` defaults to `createdAt`.
   public init(
     job: Job, status: JobStatus = .created, attempt: Int = 0, createdAt: Timestamp, updatedAt: Timestamp? = nil,
     startedAt: Timestamp? = nil, completedAt: Timestamp? = nil, result: JobResult? = nil,
     process: ProcessIdentity? = nil, position: Int64? = nil, notBefore: Timestamp? = nil,
-    lease: JobLease? = nil
+    lease: JobLease? = nil, unmetDependencies: [JobID]? = nil
   ) {
     self.job = job
     self.status = status
@@ -152,6 +159,7 @@ public struct JobRecord: Hashable, Sendable {
     self.position = position
     self.notBefore = notBefore
     rareLease = Rare(lease)
+    rareUnmetDependencies = Rare(unmetDependencies)
   }
 }
 

@@ -15,7 +15,10 @@ public enum JobTransition: Hashable, Sendable {
   case retryAfterBackoff(String, notBefore: Timestamp, at: Timestamp)
   /// Still `queued`, with its delay cancelled.
   case endDelay(at: Timestamp)
-  /// A final state `→ queued`, at the end of the queue as by `enqueue`: a client requested another attempt.
+  /// Still `queued`, and waiting only for these of its dependencies.
+  case narrowDependencies(to: [JobID], at: Timestamp)
+  /// A final state `→ queued`, at the end of the queue as by `enqueue`: a client requested another attempt. The job
+  /// waits for all its dependencies again, since they may have been retried too.
   case retry(at: Timestamp, generation: UInt64 = 0)
   /// Any unfinished state `→ completed | failed | timeout`. `status` is a final one.
   case finish(JobStatus, JobResult, JobOutput?, at: Timestamp)
@@ -57,8 +60,12 @@ public enum JobTransition: Hashable, Sendable {
     case .endDelay(let at) where record.status == .queued:
       next.notBefore = nil
       next.updatedAt = at
+    case .narrowDependencies(let unmet, let at) where record.status == .queued:
+      next.unmetDependencies = unmet
+      next.updatedAt = at
     case .retry(let at, _) where record.status.isFinal:
       next.status = .queued
+      next.unmetDependencies = nil
       next.startedAt = nil
       next.completedAt = nil
       next.result = nil
@@ -69,6 +76,7 @@ public enum JobTransition: Hashable, Sendable {
       next.status = status
       next.result = result
       next.completedAt = at
+      next.unmetDependencies = nil
       next.process = nil
       next.updatedAt = at
     default:

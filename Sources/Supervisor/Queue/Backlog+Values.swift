@@ -16,13 +16,21 @@ extension Backlog {
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
-    /// Whether the ticket stays in memory however long the backlog is: the job has dependencies.
+    /// Whether the ticket stays in memory however long the backlog is: `JobTiming.isResident`.
     var isResident: Bool { timing.value?.isResident ?? false }
 
     /// The ticket once its dependencies are met.
     var withoutDependencies: Ticket {
       var (ticket, timing) = (self, timing.value)
       timing?.after = []
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+
+    /// The ticket once the store has recorded that its dependencies are met.
+    var pageable: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.isResident = false
       ticket.timing = Rare(timing)
       return ticket
     }
@@ -87,7 +95,7 @@ extension Backlog.Ticket {
     guard record.status == .queued, let position = record.position else { return nil }
     self.init(
       id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: position,
-      timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore)),
+      timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore, unmet: record.unmetDependencies)),
       caller: ExactText(record.job.callerID))
   }
 
@@ -95,7 +103,8 @@ extension Backlog.Ticket {
   init(started record: JobRecord) {
     self.init(
       id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,
-      timing: Rare(JobTiming(record.job.options, notBefore: nil)), caller: ExactText(record.job.callerID))
+      timing: Rare(JobTiming(record.job.options, notBefore: nil, unmet: record.unmetDependencies)),
+      caller: ExactText(record.job.callerID))
   }
 
   init(_ job: WaitingJob) {

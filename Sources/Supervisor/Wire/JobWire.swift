@@ -89,7 +89,8 @@ extension JobResult: WireValue {
   }
 }
 
-/// Omits `process`, which is meaningless on another node, and `position`, which `OfferedJob` carries.
+/// Omits `process`, which is meaningless on another node, `position`, which `OfferedJob` carries, and
+/// `unmetDependencies`, which `Release` carries.
 extension JobRecord: WireValue {
   public func encode(into writer: inout WireWriter) {
     writer.add(job)

@@ -17,7 +17,7 @@ extension TransferID: WireValue {
 /// A job that a giver offers.
 struct OfferedJob: Hashable, Sendable {
   let transfer: TransferID
-  let record: JobRecord
+  var record: JobRecord
 }
 
 extension OfferedJob: WireValue {
@@ -93,7 +93,7 @@ extension ReleaseRequest: WireValue {
 /// The giver's response to a `ReleaseRequest`.
 struct Release: Hashable, Sendable {
   /// The first waiting jobs, in order.
-  let offers: [OfferedJob]
+  var offers: [OfferedJob]
   let activity: GiverActivity
   /// The history of each offered job, as lines of `JobEvent`.
   var histories: [String] = []
@@ -116,16 +116,21 @@ extension Release: WireValue {
     writer.add(offers)
     writer.add(activity)
     // Optional trailing fields, which older nodes ignore.
-    if !histories.isEmpty || !pieces.isEmpty { writer.add(histories) }
-    if !pieces.isEmpty { writer.add(pieces) }
+    let unmet = offers.map(\.record.unmetDependencies)
+    let hasUnmet = unmet.contains { $0 != nil }
+    if !histories.isEmpty || !pieces.isEmpty || hasUnmet { writer.add(histories) }
+    if !pieces.isEmpty || hasUnmet { writer.add(pieces) }
+    if hasUnmet { writer.add(unmet) }
   }
   init(from reader: inout WireReader) throws(MalformedWire) {
     offers = try reader.value()
     activity = try reader.value()
     if reader.remaining > 0 { histories = try reader.value() }
     if reader.remaining > 0 { pieces = try reader.value() }
-    guard histories.isEmpty || histories.count == offers.count, pieces.isEmpty || pieces.count == offers.count else {
-      throw MalformedWire("histories or output that do not match the offers")
+    let unmet: [[JobID]?] = reader.remaining > 0 ? try reader.value() : []
+    guard Set([histories.count, pieces.count, unmet.count]).isSubset(of: [0, offers.count]) else {
+      throw MalformedWire("histories, output or dependencies that do not match the offers")
     }
+    for (index, ids) in unmet.enumerated() { offers[index].record.unmetDependencies = ids }
   }
 }
