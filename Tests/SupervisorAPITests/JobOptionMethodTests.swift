@@ -284,6 +284,30 @@ struct JobOptionMethodTests {
     }
   }
 
+  @Test func `a dependency that was met stays met, also if it is deleted and the node restarts`() async throws {
+    let directory = TemporaryDirectory()
+    var options = TestNode.Options()
+    options.database = "\(directory.path)/jobs.db"
+    options.runners.append(runner("other", queue: "other"))
+    try await TestNode.run(options) { node async throws in
+      _ = try await node.call("stop_runner", ["secret": .string(Key.register), "actor_id": "r"])
+      try await node.start(with(job("ready"), ["after": ["first"]]))
+      try await node.start(with(job("half"), ["after": ["first", "second"]]))
+      _ = try await node.run(job("first", runner: "other"))
+      for (id, unmet) in [("ready", []), ("half", [JobID(trusted: "second")])] {
+        #expect(try await eventually { try await node.store.record(JobID(trusted: id)).unmetDependencies == unmet })
+      }
+      #expect(try await node.call("job.delete", node.secret(job: "first")) == .null)
+    }
+    try await TestNode.run(options) { node async throws in
+      _ = try await node.call("start_runner", ["secret": .string(Key.register), "actor_id": "r"])
+      #expect(try await node.call("job.result", ["ready"])["success"] != nil)
+      #expect(try await node.call("job.get", ["half"])["waiting"] == "after second")
+      _ = try await node.run(job("second", runner: "other"))
+      #expect(try await node.call("job.result", ["half"])["success"] != nil)
+    }
+  }
+
   @Test func `a job whose predecessor fails does as it says, and none may wait for itself`() async throws {
     try await TestNode.run { node async throws in
       try await node.start(with(job("fails"), ["after": ["bad"]]))

@@ -5,6 +5,17 @@ import Testing
 /// A queue that is longer than what a node keeps of it in memory.
 @Suite("A long queue", .timeLimit(.minutes(10)))
 struct LongQueueTests {
+  /// Returns the jobs that have started since a cursor of the event log, in order.
+  private func started(at node: TestNode, after start: JSON) async throws -> [String] {
+    var (ids, cursor) = ([String](), start)
+    while true {
+      let page = try await node.call("events.list", ["params": ["after": cursor, "kinds": ["job.started"]]])
+      guard let events = page["events"]?.arrayValue, !events.isEmpty else { return ids }
+      ids += events.compactMap { $0["job"]?.stringValue }
+      cursor = try #require(page["cursor"])
+    }
+  }
+
   @Test func `ten thousand jobs with all their fields are one call`() async throws {
     try await TestNode.run { node async throws in
       let jobs = (0..<10_000).map { job("j\($0)", executor: "echo") }
@@ -37,21 +48,30 @@ struct LongQueueTests {
     }
     try await TestNode.run(options) { node async throws in
       #expect(try await queued(node) == 2999)
-      var cursor = try #require(try await node.call("events.list")["cursor"])
+      let cursor = try #require(try await node.call("events.list")["cursor"])
       _ = try await node.call("start_runner", ["secret": .string(Key.register), "actor_id": "r"])
       // Each job takes a commit, so on a busy disk all of them take longer than one wait allows.
       for number in stride(from: 499, through: 2999, by: 500) {
         try await node.expect("j\(number)", becomes: "completed")
       }
-      var started: [String] = []
-      while true {
-        let page = try await node.call("events.list", ["params": ["after": cursor, "kinds": ["job.started"]]])
-        guard let events = page["events"]?.arrayValue, !events.isEmpty else { break }
-        started += events.compactMap { $0["job"]?.stringValue }
-        cursor = try #require(page["cursor"])
-      }
-      #expect(started == ids.filter { $0 != "j2800" })
+      #expect(try await started(at: node, after: cursor) == ids.filter { $0 != "j2800" })
       #expect(try await queued(node) == 0)
+    }
+  }
+
+  @Test func `thousands of jobs that one end releases start in their order`() async throws {
+    try await TestNode.run { node async throws in
+      let ids = (0..<2400).map { "j\($0)" }
+      for part in stride(from: 0, to: ids.count, by: 800) {
+        let jobs = ids[part..<part + 800].map { job($0, executor: "echo").with("after", value: ["setup"]) }
+        _ = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": .array(jobs)])
+      }
+      let cursor = try #require(try await node.call("events.list")["cursor"])
+      _ = try await node.run(job("setup", executor: "echo"))
+      for number in stride(from: 399, to: ids.count, by: 400) {
+        try await node.expect(ids[number], becomes: "completed")
+      }
+      #expect(try await started(at: node, after: cursor) == ["setup"] + ids)
     }
   }
 

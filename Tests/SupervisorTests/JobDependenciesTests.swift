@@ -18,10 +18,10 @@ import Testing
   func `the policy decides what a failed dependency means`(policy: DependencyPolicy) async throws {
     try await withLoop { loop in
       let dependencies = JobDependencies(loop: loop)
-      await dependencies.use { $0.rawValue == "bad" ? .error("") : .success("") }
+      await dependencies.use { id, _ in id.rawValue == "bad" ? .failed : .completed }
       let outcome = Promise<JobDependencies.Outcome>(on: loop)
       await dependencies.add(ticket("a", after: ["good", "bad"], policy), group: ObjectIdentifier(loop)) {
-        outcome.resolve($0)
+        if $0 != .partlyMet($0.job) { outcome.resolve($0) }
       }
       let id = JobID(trusted: "a")
       #expect(await outcome.value() == (policy == .run ? .met(id) : .failed(id, dependency: JobID(trusted: "bad"))))
@@ -33,15 +33,66 @@ import Testing
     try await withLoop { loop in
       let dependencies = JobDependencies(loop: loop)
       let lookups = Mutex(0)
-      await dependencies.use { _ in
+      await dependencies.use { _, _ in
         lookups.withLock { $0 += 1 }
-        return .success("")
+        return .completed
       }
       let (group, before) = (ObjectIdentifier(loop), Promise<Int>(on: loop))
       await dependencies.add(ticket("a", after: (0..<4000).map(String.init) + ["x"]), group: group) { _ in }
       await dependencies.add(ticket("b", after: ["x"]), group: group) { _ in before.resolve(lookups.withLock { $0 }) }
       #expect(await before.value() < 3900)
       await dependencies.forget(group: group)
+    }
+  }
+
+  @Test func `slow answers do not let lookups pile up`() async throws {
+    try await withLoop { loop in
+      let (dependencies, group) = (JobDependencies(loop: loop), ObjectIdentifier(loop))
+      let answer = Promise<Bool>(on: loop)
+      let asked = Mutex(0)
+      await dependencies.use { id, _ in
+        guard id.rawValue.hasPrefix("slow") else { return .completed }
+        asked.withLock { $0 += 1 }
+        _ = await answer.value()
+        return .completed
+      }
+      let (slowMet, quickMet) = (Promise<Bool>(on: loop), Promise<Bool>(on: loop))
+      await dependencies.add(ticket("a", after: (0..<700).map { "slow\($0)" }), group: group) {
+        if case .met = $0 { slowMet.resolve(true) }
+      }
+      // The lookups of another runner take more rounds than the slow ones would.
+      await dependencies.add(ticket("b", after: (0..<1500).map { "quick\($0)" }), group: group) {
+        if case .met = $0 { quickMet.resolve(true) }
+      }
+      _ = await quickMet.value()
+      #expect(asked.withLock { $0 } == LookupPacer.maximumUnanswered)
+      answer.resolve(true)
+      #expect(await slowMet.value())
+    }
+  }
+
+  @Test func `only so many ends are awaited at a time, and the other dependencies take their places`() async throws {
+    try await withLoop { loop in
+      let (dependencies, group) = (JobDependencies(loop: loop), ObjectIdentifier(loop))
+      let ids = (0..<JobDependencies.maximumWaits + 200).map { "j\($0)" }
+      let end = Promise<Bool>(on: loop)
+      let waits = Mutex(0)
+      let seen = Mutex(Set<JobID>())
+      await dependencies.use { id, isWait in
+        seen.withLock { _ = $0.insert(id) }
+        // Only a wait finds a job ended.
+        guard isWait else { return .running }
+        waits.withLock { $0 += 1 }
+        _ = await end.value()
+        return .completed
+      }
+      let met = Promise<Bool>(on: loop)
+      await dependencies.add(ticket("a", after: ids), group: group) { if case .met = $0 { met.resolve(true) } }
+      #expect(await eventually { seen.withLock { $0.count } == ids.count })
+      #expect(waits.withLock { $0 } == JobDependencies.maximumWaits)
+      end.resolve(true)
+      #expect(await met.value())
+      #expect(waits.withLock { $0 } == ids.count)
     }
   }
 }

@@ -85,6 +85,22 @@ private final class Consumer: QueueConsumer {
     }
   }
 
+  @Test func `a job starts only once the store has recorded that its dependencies are met`() async throws {
+    try await withContext { context, store in
+      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      await queue.add(consumer, isOpen: true)
+      await context.dependencies.use { _, _ in .completed }
+      var (ticket, options) = (self.ticket(1), JobOptions())
+      options.after = [JobID(trusted: "first")]
+      ticket.timing = Rare(JobTiming(options, notBefore: nil))
+      await store.refuse("narrow j1", .unavailable("full"))
+      await queue.enqueue(ticket)
+      #expect(await eventually { consumer.started == [1] })
+      #expect(await store.steps == ["narrow j1", "narrow j1"])
+      await queue.close()
+    }
+  }
+
   @Test func `a queue on hold starts one trial, and reports when it is closed`() async throws {
     try await withQueue { queue, consumer in
       let isClosed = Mutex(false)

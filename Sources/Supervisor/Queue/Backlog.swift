@@ -212,7 +212,13 @@ struct Backlog: Sendable {
   mutating func takeDependent() -> [Ticket] { deferred.takeDependent() }
 
   /// Reinserts a job whose dependencies are met.
-  mutating func admit(_ id: JobID) { if let ticket = deferred.admit(id) { insert(ticket) } }
+  /// - Parameter isStored: whether the store has recorded that, so that its pages contain the job.
+  mutating func admit(_ id: JobID, isStored: Bool) {
+    if let ticket = deferred.admit(id) { insert(isStored ? ticket.pageable : ticket) }
+  }
+
+  /// Returns the ticket of a job that waits for dependencies.
+  func dependent(_ id: JobID) -> Ticket? { deferred.dependent[id] }
 
   /// Inserts many jobs by merging, so the cost grows with the sum of new and waiting jobs, not with their product.
   mutating func insert(_ tickets: [Ticket]) {

@@ -1,3 +1,4 @@
+import DequeModule
 import EventLoop
 
 /// What happens to a job when one of its dependencies does not succeed.
@@ -19,14 +20,27 @@ public struct JobDependent: Hashable, Sendable {
 }
 
 /// Watches the dependencies of local jobs anywhere in the cluster, and admits or fails the dependents when they end.
+///
+/// A dependency's status is looked up first. If the job is unfinished, a task waits for its end. Both take memory, so
+/// both are limited for each runner. A dependency that is missing, or for which no wait is free, is looked up again
+/// after a pause, and at once if it is created or ends on this node.
 actor JobDependencies {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
   /// Whether a job's dependencies allow it to run.
   enum Outcome: Equatable, Sendable {
+    /// Some are met, and others are not.
+    case partlyMet(JobID)
     case met(JobID)
     case failed(JobID, dependency: JobID)
+
+    /// The dependent job.
+    var job: JobID {
+      switch self {
+      case .partlyMet(let id), .met(let id), .failed(let id, _): id
+      }
+    }
   }
 
   /// A job that waits for others.
@@ -46,23 +60,40 @@ actor JobDependencies {
     enum State {
       /// The dependency is not looked up before this instant.
       case paused(until: ContinuousClock.Instant)
-      /// A task asks for the job, and waits for its end if it exists.
-      case asking(Task<Void, Never>)
+      /// A task asks for the job's status, on the account of this runner.
+      case asking(Task<Void, Never>, RunnerName)
+      /// A task waits for the job's end, on the account of this runner.
+      case awaiting(Task<Void, Never>, RunnerName)
     }
     /// The runners whose jobs wait for this dependency. The lookup is scheduled with the `LookupPacer` of each, and the
     /// first pacer that gets to it begins it.
     var runners: Set<RunnerName> = []
     var state: State
-    /// The delay before the next lookup; zero when the job was created during the current lookup.
+    /// The delay before the next lookup; zero when the job has changed during the current lookup.
     var pause = JobDependencies.shortestPause
+    /// Whether the job is in the `line` of an `Account`.
+    var isInLine = false
     var dependents: Set<JobID> = []
   }
 
+  /// The lookups and waits of one runner.
+  private struct Account {
+    let pacer: LookupPacer
+    var waits = 0
+    /// Unfinished dependencies for which no wait was free, in the order in which they were found.
+    var line = Deque<JobID>()
+  }
+
+  /// Returns a job's status, from anywhere in the cluster; with `waits`, once the job has ended.
+  typealias Lookup = @Sendable (_ id: JobID, _ waits: Bool) async throws(SupervisorError) -> JobStatus
+
   /// One for each runner, so that the jobs of one runner cannot delay those of others.
-  private var pacers: [RunnerName: LookupPacer] = [:]
+  private var accounts: [RunnerName: Account] = [:]
   private var watches: [JobID: Watch] = [:]
-  /// Waits for a job's end.
-  private var awaitResult: (@Sendable (JobID) async throws(SupervisorError) -> JobResult)?
+  private var lookup: Lookup?
+
+  /// For how many ends the jobs of one runner wait at a time.
+  static var maximumWaits: Int { 1000 }
 
   /// A missing dependency is polled, since its creation on another node sends no signal. Each poll costs a call to
   /// every node and the job may never appear, so the interval backs off exponentially.
@@ -71,10 +102,7 @@ actor JobDependencies {
 
   init(loop: EventLoop) { self.loop = loop }
 
-  /// - Parameter awaitResult: waits for the end of a job of the cluster.
-  func use(_ awaitResult: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobResult) {
-    self.awaitResult = awaitResult
-  }
+  func use(_ lookup: @escaping Lookup) { self.lookup = lookup }
 
   /// Returns a job's unmet dependencies, sorted.
   func missing(for id: JobID) -> [JobID] { (waiting[id]?.missing ?? []).sorted() }
@@ -87,7 +115,7 @@ actor JobDependencies {
     }
   }
 
-  /// Watches a job's dependencies, and calls `handler` on the loop once they are met or one has failed.
+  /// Watches a job's dependencies, and calls `handler` on the loop whenever one is met or has failed.
   func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void) {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
@@ -116,68 +144,110 @@ actor JobDependencies {
     }
   }
 
-  /// Looks up a watched job without further delay, because it was just created or retried on this node.
-  func noteCreated(_ id: JobID) {
+  /// Looks up a watched job without further delay, because it was just created, retried or ended on this node.
+  func noteChanged(_ id: JobID) {
     switch watches[id]?.state {
-    case .paused: beginLookup(id)
-    case .asking: watches[id]!.pause = .zero
+    case .paused: beginLookup(id, for: watches[id]!.runners.first!)
+    case .asking, .awaiting: watches[id]!.pause = .zero
     case nil: break
     }
   }
 
+  // MARK: Lookups
+
   private func removeWatch(_ id: JobID) {
-    if case .asking(let task) = watches.removeValue(forKey: id)?.state { task.cancel() }
+    guard let state = watches.removeValue(forKey: id)?.state else { return }
+    leave(state)
     guard watches.isEmpty else { return }
-    for pacer in pacers.values { pacer.close() }
-    pacers = [:]
+    for account in accounts.values { account.pacer.close() }
+    accounts = [:]
   }
 
   private func pacer(of runner: RunnerName) -> LookupPacer {
-    if let pacer = pacers[runner] { return pacer }
+    if let account = accounts[runner] { return account.pacer }
     let pacer = LookupPacer(on: loop) { [self] id, time in
       // Skip the lookup unless the watch is still paused until this very time: another pacer may have begun it.
-      assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id) } }
+      assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id, for: runner) } }
     }
-    pacers[runner] = pacer
+    accounts[runner] = Account(pacer: pacer)
     return pacer
   }
 
-  private func beginLookup(_ id: JobID) {
-    watches[id]?.state = .asking(Task(executorPreference: loop) { await self.lookUp(id) })
+  private func beginLookup(_ id: JobID, for runner: RunnerName) {
+    pacer(of: runner).noteBegun()
+    enter(.asking(Task(executorPreference: loop) { await self.lookUp(id, for: runner, waits: false) }, runner), id)
   }
 
-  private func lookUp(_ id: JobID) async {
+  private func beginWait(_ id: JobID, for runner: RunnerName) {
+    accounts[runner]!.waits += 1
+    enter(.awaiting(Task(executorPreference: loop) { await self.lookUp(id, for: runner, waits: true) }, runner), id)
+  }
+
+  private func enter(_ state: Watch.State, _ id: JobID) {
+    let former = watches[id]!.state
+    watches[id]!.state = state
+    leave(former)
+  }
+
+  /// Ends the task of a watch's former state, and lets the next lookup or wait take its place.
+  private func leave(_ state: Watch.State) {
+    switch state {
+    case .paused: break
+    case .asking(let task, let runner):
+      task.cancel()
+      pacer(of: runner).noteAnswered()
+    case .awaiting(let task, let runner):
+      task.cancel()
+      accounts[runner]!.waits -= 1
+      while let id = accounts[runner]!.line.popFirst() {
+        watches[id]?.isInLine = false
+        if case .paused = watches[id]?.state { return beginWait(id, for: runner) }
+      }
+    }
+  }
+
+  private func lookUp(_ id: JobID, for runner: RunnerName, waits: Bool) async {
     // An error means that the job does not exist yet, or that its node cannot be reached.
-    let result = try? await awaitResult?(id)
+    let status = try? await lookup?(id, waits)
     guard !Task.isCancelled else { return }
-    if let result, applyResult(id, result) { return }
+    if let status, status.isFinal {
+      applyEnd(id, isSuccess: status == .completed)
+    } else if status != nil {
+      if accounts[runner]!.waits < Self.maximumWaits { return beginWait(id, for: runner) }
+      if !watches[id]!.isInLine { addToLine(id, of: runner) }
+    }
     guard let pause = watches[id]?.pause else { return }
     let next = ContinuousClock.now + pause
-    watches[id]!.state = .paused(until: next)
     watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
     watches[id]!.runners = Set(watches[id]!.dependents.compactMap { waiting[$0]?.runner })
+    enter(.paused(until: next), id)
     for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
   }
 
-  /// Applies a dependency's result to its dependents.
-  /// - Returns: whether no dependent is left.
-  private func applyResult(_ id: JobID, _ result: JobResult) -> Bool {
-    let isSuccess = if case .success = result { true } else { false }
+  private func addToLine(_ id: JobID, of runner: RunnerName) {
+    watches[id]!.isInLine = true
+    accounts[runner]!.line.append(id)
+    // While no wait ends, the dependencies that have ended meanwhile would pile up.
+    guard accounts[runner]!.line.count > 2 * watches.count else { return }
+    var seen = Set<JobID>()
+    accounts[runner]!.line.removeAll { [watches] in watches[$0] == nil || !seen.insert($0).inserted }
+  }
+
+  /// Applies a dependency's end to its dependents, and removes its watch if none is left.
+  private func applyEnd(_ id: JobID, isSuccess: Bool) {
     for dependent in watches[id]?.dependents ?? [] {
-      guard let job = waiting[dependent] else { continue }
-      if isSuccess || job.policy == .run {
+      guard let (policy, handler) = waiting[dependent].map({ ($0.policy, $0.handler) }) else { continue }
+      if isSuccess || policy == .run {
         watches[id]!.dependents.remove(dependent)
         waiting[dependent]!.missing.remove(id)
-        guard waiting[dependent]!.missing.isEmpty else { continue }
+        let isMet = waiting[dependent]!.missing.isEmpty
+        if isMet { forget(dependent) }
+        handler(isMet ? .met(dependent) : .partlyMet(dependent))
+      } else if policy == .fail {
         forget(dependent)
-        job.handler(.met(dependent))
-      } else if job.policy == .fail {
-        forget(dependent)
-        job.handler(.failed(dependent, dependency: id))
+        handler(.failed(dependent, dependency: id))
       }
     }
-    guard watches[id]?.dependents.isEmpty ?? true else { return false }
-    removeWatch(id)
-    return true
+    if watches[id]?.dependents.isEmpty == true { removeWatch(id) }
   }
 }

@@ -16,6 +16,8 @@ public actor JobQueue {
   private var runners: [RunnerName: any QueueConsumer] = [:]
   /// Reports when the dependencies of waiting jobs have ended.
   private var dependencies: JobDependencies { context.dependencies }
+  private var outcomes = DependencyOutcomes()
+  private var outcomeWriting: Task<Void, Never>?
   /// The store from which a long backlog is paged in.
   private var store: any JobStore { context.store }
   /// The page read in flight.
@@ -105,6 +107,8 @@ public actor JobQueue {
   /// Enqueues a finished job for another attempt. Its result is committed and reported, but its runner may still hold
   /// it.
   func enqueueAgain(_ ticket: Backlog.Ticket) {
+    // A stale snapshot may have inserted the job again, with the dependencies that were unmet before it ended.
+    dependencies.assumeIsolated { $0.forget(ticket.id) }
     backlog.insertAgain(ticket)
     pump()
   }
@@ -117,18 +121,6 @@ public actor JobQueue {
 
   /// Returns a job that could not start to its original position.
   func putBack(_ ticket: Backlog.Ticket) { backlog.putBack(ticket) }
-
-  /// Unblocks or fails a job whose dependencies have ended.
-  private func handle(_ outcome: JobDependencies.Outcome) {
-    switch outcome {
-    case .met(let id):
-      backlog.admit(id)
-      pump()
-    case .failed(let id, let dependency):
-      backlog.withdraw(id)
-      if !runners.isEmpty { fail(id, "job \(dependency), after which it was to run, did not complete") }
-    }
-  }
 
   /// Ends a job's delay.
   /// - Parameter ticket: the job as the store has it now, without the delay.
@@ -256,6 +248,7 @@ public actor JobQueue {
     dueAlarm.clear()
     rateAlarm.clear()
     pageReading?.cancel()
+    outcomeWriting?.cancel()
     dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
     onClose?()
     onClose = nil
@@ -403,6 +396,66 @@ public actor JobQueue {
     return backlog.elsewhere
   }
 
+  // MARK: Dependencies
+
+  /// How many outcomes are written at a time.
+  private static var outcomesPerBatch: Int { 128 }
+
+  private func handle(_ outcome: JobDependencies.Outcome) {
+    guard let ticket = backlog.dependent(outcome.job) else { return }
+    outcomes.add(outcome, of: ticket)
+    guard outcomeWriting == nil else { return }
+    // Clear the origin, which may be the client that named the dependency.
+    outcomeWriting = ClusterSystem.$origin.withValue(nil) {
+      Task(executorPreference: loop) { await self.storeOutcomes() }
+    }
+  }
+
+  /// Stores what became of dependencies, and then admits the jobs that wait for none any more.
+  private func storeOutcomes() async {
+    while !outcomes.isEmpty, !isClosed {
+      let batch = outcomes.take(Self.outcomesPerBatch)
+      let stored = await batch.concurrentMap(on: loop) { await self.write($0.outcome, at: $0.place) }
+      for ((place, outcome), isStored) in zip(batch, stored) where dependent(at: place) != nil {
+        if case .met = outcome { backlog.admit(place.id, isStored: isStored) }
+      }
+      pump()
+    }
+    outcomeWriting = nil
+  }
+
+  /// Fails a job, or records which dependencies it still waits for. Waits while the store is unavailable.
+  /// - Returns: whether the latter was written.
+  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place) async -> Bool {
+    guard let ticket = dependent(at: place) else { return false }
+    var unmet: [JobID] = []
+    switch outcome {
+    case .failed(let id, let dependency):
+      backlog.withdraw(id)
+      if !runners.isEmpty { await context.fail(id, "job \(dependency), after which it was to run, did not complete") }
+      return false
+    case .partlyMet(let id):
+      unmet = await dependencies.missing(for: id)
+      // The job is no longer watched. If that is because of another outcome, a later batch has it.
+      if unmet.isEmpty { return false }
+    case .met: break
+    }
+    while runners[ticket.runner] != nil, dependent(at: place) != nil, !isClosed {
+      do throws(JobStoreError) {
+        _ = try await store.transition(ticket.id, .narrowDependencies(to: unmet, at: .now))
+        return true
+      } catch {
+        guard case .unavailable = error else { break }
+        try? await loop.sleep(for: .milliseconds(200))
+      }
+    }
+    return false
+  }
+
+  private func dependent(at place: DependencyOutcomes.Place) -> Backlog.Ticket? {
+    backlog.dependent(place.id).flatMap { $0.position == place.position ? $0 : nil }
+  }
+
   // MARK: Starting jobs
 
   /// Starts every job that can start now.
@@ -459,9 +512,5 @@ public actor JobQueue {
     await context.fail(ids, "it was not started in time (start_before)")
     expiring -= ids.count
     expiryEnds.resumeAll()
-  }
-
-  private func fail(_ id: JobID, _ reason: String) {
-    Task(executorPreference: loop) { [context] in await context.fail(id, reason) }
   }
 }

@@ -75,9 +75,10 @@ public actor RunnerRegistry {
 
   /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens.
   public func recover() async throws(SupervisorError) {
-    await context.dependencies.use { [weak self] (id) async throws(SupervisorError) in
+    await context.dependencies.use { [weak self] (id, waits) async throws(SupervisorError) in
       guard let self else { throw .stopping }
-      return try await self.result(id)
+      guard waits else { return try await self.summary(id).status }
+      return if case .success = try await self.result(id) { .completed } else { .failed }
     }
     await placement.observeSettings()
     do { try await ownership.recover(isStandalone: !router.isClustered) } catch {

@@ -124,7 +124,9 @@ public final class RunnerContext: Sendable {
   /// Fails a job that no runner executes. A job that has already ended stays as it is.
   func fail(_ id: JobID, _ reason: String) async {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-    if let record = try? await store.transition(id, step) { logEnd(of: record, reason: reason) }
+    guard let record = try? await store.transition(id, step) else { return }
+    logEnd(of: record, reason: reason)
+    await dependencies.noteChanged(id)
   }
 
   /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.

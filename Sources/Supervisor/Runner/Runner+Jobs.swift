@@ -12,7 +12,7 @@ extension Runner {
         await context.store.create(
           JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
     }
-    await context.dependencies.noteCreated(job.id)
+    await context.dependencies.noteChanged(job.id)
     await failIfRemoved(job.id)
   }
 
@@ -60,7 +60,7 @@ extension Runner {
     let record = try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await mappingFencedError(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
-    await context.dependencies.noteCreated(id)
+    await context.dependencies.noteChanged(id)
     guard removalReason == nil else { return await failIfRemoved(id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
@@ -89,7 +89,7 @@ extension Runner {
     case .existed(let present): return try await continueExisting(present)
     case .created(let new): record = new
     }
-    await context.dependencies.noteCreated(job.id)
+    await context.dependencies.noteChanged(job.id)
     guard record.status.isFinal else {
       await enqueue(record)
       return nil
@@ -136,6 +136,7 @@ extension Runner {
       let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
       let record = try await mappingStoreErrors(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)
+      await context.dependencies.noteChanged(id)
     }
   }
 

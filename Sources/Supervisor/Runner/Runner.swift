@@ -413,8 +413,8 @@ public actor Runner: QueueConsumer {
   func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
     ended.add(record.status)
     context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
+    context.dependencies.assumeIsolated { $0.noteChanged(record.job.id) }
   }
-
 }
 
 /// Why a job that left the backlog for a runner was not executed.
