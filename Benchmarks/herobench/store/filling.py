@@ -39,8 +39,10 @@ class SQLite:
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
-    def queued(self, count, now_ms, options="NULL", not_before="NULL", runner="'parked'"):
-        """`options`, `not_before` and `runner` are SQL for these columns of the job number `i`."""
+    def queued(self, count, now_ms, options="NULL", not_before="NULL", runner="'parked'", is_released=False):
+        """`options`, `not_before` and `runner` are SQL for these columns of the job number `i`.
+
+        With `is_released`, all dependencies of the jobs are met."""
         with self.open() as database:
             database.execute("PRAGMA cache_size = -400000")
             database.execute("BEGIN")
@@ -55,6 +57,8 @@ class SQLite:
                   last.seq + i, {options}, {not_before}
                 FROM numbers, last"""
             )
+            if is_released:
+                database.execute("UPDATE jobs SET unmet = '' WHERE status = 1")
             database.execute("COMMIT")
             database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 

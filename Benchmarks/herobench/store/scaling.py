@@ -161,6 +161,17 @@ def deadline_jobs(run, size):
         return *echo_cost(node), node.ready_ms
 
 
+def released_jobs(run, size):
+    with with_backlog(run, "released", size, options="'after=deleted'", is_released=True) as node:
+        return *echo_cost(node), node.ready_ms
+
+
+def chained_jobs(run, size):
+    """Each job waits for the one before it. The node looks them up while it is measured."""
+    with with_backlog(run, "chained", size, options="CASE WHEN i > 1 THEN 'after=q-' || (i - 1) END") as node:
+        return *echo_cost(node), node.ready_ms
+
+
 def shared_jobs(run, size):
     """A third of the jobs are scheduled, and a third have a priority. A worker takes and finishes the others first."""
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
@@ -348,6 +359,8 @@ DIMENSIONS = (
     Dimension("waiting", "waiting jobs", JOBS, waiting_jobs),
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
     Dimension("deadlines", "jobs with a start deadline", JOBS, deadline_jobs),
+    Dimension("released", "waiting jobs whose dependencies are met", JOBS, released_jobs),
+    Dimension("chained", "jobs that each wait for the one before", (1000, 10_000, 100_000), chained_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
     Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),
