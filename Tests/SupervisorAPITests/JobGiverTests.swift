@@ -25,4 +25,21 @@ import Testing
       await giver.cancel(job.runner)
     }
   }
+
+  @Test func `unmet dependencies are offered only to a receiver that accepts them`() async throws {
+    try await TestNode.run { node async throws in
+      await node.registry.placement.stop()
+      let giver = try #require(node.registry.ownership as? GossipOwnership).giver
+      let (job, owner) = (sampleJob(runner: "away"), NodeName(trusted: "n2"))
+      let record = JobRecord(job: job, status: .queued, createdAt: .now, unmetDependencies: [])
+      _ = try await node.store.create(record, output: nil)
+      let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "away"), epoch: 2, newOwner: owner)
+      await giver.begin(ReleasedRunner(entry: entry))
+      for accepts in [false, true] {
+        let request = ReleaseRequest(runner: job.runner, epoch: 2, receiver: owner, acceptsUnmet: accepts)
+        #expect(try await giver.release(request).offers.map(\.record.unmetDependencies) == [accepts ? [] : nil])
+      }
+      await giver.cancel(job.runner)
+    }
+  }
 }

@@ -69,6 +69,8 @@ struct ReleaseRequest: Hashable, Sendable {
   /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
   /// its activity differs from this; `nil` asks for an immediate response.
   var known: GiverActivity?
+  /// Whether the offers may have `JobRecord.unmetDependencies`. An older receiver refuses a response with that field.
+  var acceptsUnmet = false
 }
 
 extension ReleaseRequest: WireValue {
@@ -79,6 +81,8 @@ extension ReleaseRequest: WireValue {
     writer.add(acknowledged)
     writer.add(refused)
     writer.add(known)
+    // An older giver ignores what follows the arguments of a call.
+    if acceptsUnmet { writer.add(true) }
   }
   init(from reader: inout WireReader) throws(MalformedWire) {
     runner = try reader.value()
@@ -87,6 +91,7 @@ extension ReleaseRequest: WireValue {
     acknowledged = try reader.value()
     refused = try reader.value()
     known = try reader.value()
+    if reader.remaining > 0 { acceptsUnmet = try reader.value() }
   }
 }
 
@@ -115,7 +120,7 @@ extension Release: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(offers)
     writer.add(activity)
-    // Optional trailing fields, which older nodes ignore.
+    // Optional trailing fields.
     let unmet = offers.map(\.record.unmetDependencies)
     let hasUnmet = unmet.contains { $0 != nil }
     if !histories.isEmpty || !pieces.isEmpty || hasUnmet { writer.add(histories) }

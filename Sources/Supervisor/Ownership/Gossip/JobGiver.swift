@@ -269,7 +269,9 @@ actor JobGiver: NodeActor {
         let offers = records.map { record in
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
-          return OfferedJob(transfer: id, record: record)
+          var offer = OfferedJob(transfer: id, record: record)
+          if !request.acceptsUnmet { offer.record.unmetDependencies = nil }
+          return offer
         }
         let histories = try? await store.histories(records.map(\.job.id))
         return Release(

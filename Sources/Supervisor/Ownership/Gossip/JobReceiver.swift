@@ -81,7 +81,7 @@ actor JobReceiver: NodeActor {
 
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
     let (giver, queue) = (transfer.giver, runner.queue)
-    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
+    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node, acceptsUnmet: true)
     var pause = Duration.milliseconds(20)
     // Set while calls to the giver fail: the time at which the queue stops waiting for the giver's jobs.
     var deadline: ContinuousClock.Instant?
