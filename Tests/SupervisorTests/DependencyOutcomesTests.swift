@@ -11,15 +11,16 @@ struct DependencyOutcomesTests {
       timing: Rare(JobTiming(options, notBefore: nil)))
   }
 
-  @Test func `outcomes come by priority and position, and a job has only its latest`() {
+  @Test func `outcomes come by priority and position, partial ones last, and a job has only its latest`() {
     let (first, second, urgent) = (
       ticket("first", at: 1), ticket("second", at: 2), ticket("urgent", at: 3, priority: 1)
     )
     var outcomes = DependencyOutcomes()
-    for ticket in [second, urgent, first] { outcomes.add(.partlyMet(ticket.id), of: ticket) }
-    outcomes.add(.met(first.id), of: first)
-    #expect(outcomes.take(2).map(\.outcome) == [.partlyMet(urgent.id), .met(first.id)])
-    #expect(outcomes.take(2).map(\.outcome) == [.partlyMet(second.id)])
+    let waiting = ticket("waiting", at: 0)
+    for ticket in [waiting, first, waiting] { outcomes.add(.partlyMet(ticket.id), of: ticket) }
+    for ticket in [second, urgent, first] { outcomes.add(.met(ticket.id), of: ticket) }
+    #expect(outcomes.take(2).map(\.outcome) == [.met(urgent.id), .met(first.id)])
+    #expect(outcomes.take(3).map(\.outcome) == [.met(second.id), .partlyMet(waiting.id)])
     #expect(outcomes.isEmpty)
   }
 }

@@ -65,6 +65,7 @@ import Testing
         if case .met = $0 { quickMet.resolve(true) }
       }
       _ = await quickMet.value()
+      #expect(await eventually { asked.withLock { $0 } >= LookupPacer.maximumUnanswered })
       #expect(asked.withLock { $0 } == LookupPacer.maximumUnanswered)
       answer.resolve(true)
       #expect(await slowMet.value())
@@ -89,6 +90,7 @@ import Testing
       let met = Promise<Bool>(on: loop)
       await dependencies.add(ticket("a", after: ids), group: group) { if case .met = $0 { met.resolve(true) } }
       #expect(await eventually { seen.withLock { $0.count } == ids.count })
+      #expect(await eventually { waits.withLock { $0 } >= JobDependencies.maximumWaits })
       #expect(waits.withLock { $0 } == JobDependencies.maximumWaits)
       end.resolve(true)
       #expect(await met.value())

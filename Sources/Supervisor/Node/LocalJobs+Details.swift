@@ -42,8 +42,8 @@ extension LocalJobs {
     if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
       return "runner \(other) requires what this node does not have: \(settings.nodes.text)"
     }
-    let missing = await context.dependencies.missing(for: record.job.id)
-    if !missing.isEmpty { return "after \(missing.map(\.rawValue).joined(separator: ", "))" }
+    let unmet = await context.dependencies.unmet(for: record.job.id)
+    if !unmet.isEmpty { return "after \(unmet.map(\.rawValue).joined(separator: ", "))" }
     if let time = record.notBefore, time > context.store.time.now {
       return "\(record.attempt == 0 ? "until" : "for its next attempt, until") \(time)"
     }

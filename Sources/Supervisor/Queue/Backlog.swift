@@ -24,7 +24,8 @@ struct Backlog: Sendable {
   private struct Reading {
     /// The jobs that were held at any time.
     var held: Set<JobID>
-    /// The jobs whose delay was set or ended. The snapshot's tickets for them may be out of date.
+    /// The jobs whose delay was set or ended, or whose dependencies were met. Their tickets in the snapshot may be
+    /// out of date.
     var rescheduled: Set<JobID> = []
   }
 
@@ -214,7 +215,12 @@ struct Backlog: Sendable {
   /// Reinserts a job whose dependencies are met.
   /// - Parameter isStored: whether the store has recorded that, so that its pages contain the job.
   mutating func admit(_ id: JobID, isStored: Bool) {
-    if let ticket = deferred.admit(id) { insert(isStored ? ticket.pageable : ticket) }
+    guard let ticket = deferred.admit(id) else { return }
+    guard isStored else { return insert(ticket) }
+    // A page or snapshot that is being read may still list the dependencies.
+    window.noteRemoved(id)
+    noteRescheduled(id)
+    insert(ticket.pageable)
   }
 
   /// Returns the ticket of a job that waits for dependencies.

@@ -1,3 +1,4 @@
+import DequeModule
 import HeapModule
 
 /// The outcomes of dependencies that a queue has yet to store, in the order in which their jobs would start. One job's
@@ -15,24 +16,38 @@ struct DependencyOutcomes {
     static func < (a: Place, b: Place) -> Bool { (b.priority, a.position) < (a.priority, b.position) }
   }
 
-  private var outcomes: [Place: JobDependencies.Outcome] = [:]
+  /// The outcomes that admit or fail a job.
+  private var decisive: [Place: JobDependencies.Outcome] = [:]
   private var order = Heap<Place>()
+  /// The jobs that keep waiting. No start waits for these writes, so they come last.
+  private var partlyMet = Deque<Place>()
+  /// Those of `partlyMet` that no decisive outcome has replaced.
+  private var isPartlyMet: Set<Place> = []
 
-  var isEmpty: Bool { order.isEmpty }
+  var isEmpty: Bool { order.isEmpty && isPartlyMet.isEmpty }
 
   /// Adds a job's outcome, which replaces an earlier one.
   mutating func add(_ outcome: JobDependencies.Outcome, of ticket: Backlog.Ticket) {
     let place = Place(ticket)
-    if outcomes.updateValue(outcome, forKey: place) == nil { order.insert(place) }
+    if case .partlyMet = outcome {
+      if isPartlyMet.insert(place).inserted { partlyMet.append(place) }
+    } else {
+      isPartlyMet.remove(place)
+      if decisive.updateValue(outcome, forKey: place) == nil { order.insert(place) }
+    }
   }
 
   /// Removes and returns up to `count` outcomes: highest priority first, then lowest position.
   mutating func take(_ count: Int) -> [(place: Place, outcome: JobDependencies.Outcome)] {
-    // Frees the storage, which may be large.
-    defer { if isEmpty { self = Self() } }
-    return (0..<min(count, order.count)).map { _ in
-      let place = order.removeMin()
-      return (place, outcomes.removeValue(forKey: place)!)
+    var taken: [(place: Place, outcome: JobDependencies.Outcome)] = []
+    while taken.count < count, let place = order.popMin() {
+      taken.append((place, decisive.removeValue(forKey: place)!))
     }
+    while taken.count < count, let place = partlyMet.popFirst() {
+      if isPartlyMet.remove(place) != nil { taken.append((place, .partlyMet(place.id))) }
+    }
+    // Frees the storage, which may be large.
+    if isEmpty { self = Self() }
+    return taken
   }
 }

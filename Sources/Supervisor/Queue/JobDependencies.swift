@@ -50,7 +50,7 @@ actor JobDependencies {
     let handler: @Sendable (Outcome) -> Void
     let runner: RunnerName
     let policy: DependencyPolicy
-    var missing: Set<JobID>
+    var unmet: Set<JobID>
   }
   private var waiting: [JobID: Waiting] = [:]
   /// The keys of `waiting`, by group.
@@ -71,8 +71,8 @@ actor JobDependencies {
     var state: State
     /// The delay before the next lookup; zero when the job has changed during the current lookup.
     var pause = JobDependencies.shortestPause
-    /// Whether the job is in the `line` of an `Account`.
-    var isInLine = false
+    /// Whether the job is in the `overflow` of an `Account`.
+    var isInOverflow = false
     var dependents: Set<JobID> = []
   }
 
@@ -81,7 +81,7 @@ actor JobDependencies {
     let pacer: LookupPacer
     var waits = 0
     /// Unfinished dependencies for which no wait was free, in the order in which they were found.
-    var line = Deque<JobID>()
+    var overflow = Deque<JobID>()
   }
 
   /// Returns a job's status, from anywhere in the cluster; with `waits`, once the job has ended.
@@ -92,7 +92,7 @@ actor JobDependencies {
   private var watches: [JobID: Watch] = [:]
   private var lookup: Lookup?
 
-  /// For how many ends the jobs of one runner wait at a time.
+  /// The most dependencies whose end one runner awaits at a time.
   static var maximumWaits: Int { 1000 }
 
   /// A missing dependency is polled, since its creation on another node sends no signal. Each poll costs a call to
@@ -105,7 +105,7 @@ actor JobDependencies {
   func use(_ lookup: @escaping Lookup) { self.lookup = lookup }
 
   /// Returns a job's unmet dependencies, sorted.
-  func missing(for id: JobID) -> [JobID] { (waiting[id]?.missing ?? []).sorted() }
+  func unmet(for id: JobID) -> [JobID] { (waiting[id]?.unmet ?? []).sorted() }
 
   /// Returns the local jobs that wait for job `id`, sorted by their ids.
   /// - Parameter limit: how many at most.
@@ -119,7 +119,7 @@ actor JobDependencies {
   func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void) {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
-      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, missing: Set(timing.after))
+      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, unmet: Set(timing.after))
     groups[group, default: []].insert(ticket.id)
     for id in timing.after {
       watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
@@ -138,9 +138,9 @@ actor JobDependencies {
   func forget(_ id: JobID) {
     guard let job = waiting.removeValue(forKey: id) else { return }
     groups.remove(id, at: job.group)
-    for missing in job.missing {
-      watches[missing]?.dependents.remove(id)
-      if watches[missing]?.dependents.isEmpty == true { removeWatch(missing) }
+    for dependency in job.unmet {
+      watches[dependency]?.dependents.remove(id)
+      if watches[dependency]?.dependents.isEmpty == true { removeWatch(dependency) }
     }
   }
 
@@ -199,14 +199,15 @@ actor JobDependencies {
     case .awaiting(let task, let runner):
       task.cancel()
       accounts[runner]!.waits -= 1
-      while let id = accounts[runner]!.line.popFirst() {
-        watches[id]?.isInLine = false
+      while let id = accounts[runner]!.overflow.popFirst() {
+        watches[id]?.isInOverflow = false
         if case .paused = watches[id]?.state { return beginWait(id, for: runner) }
       }
     }
   }
 
   private func lookUp(_ id: JobID, for runner: RunnerName, waits: Bool) async {
+    guard !Task.isCancelled else { return }
     // An error means that the job does not exist yet, or that its node cannot be reached.
     let status = try? await lookup?(id, waits)
     guard !Task.isCancelled else { return }
@@ -214,7 +215,7 @@ actor JobDependencies {
       applyEnd(id, isSuccess: status == .completed)
     } else if status != nil {
       if accounts[runner]!.waits < Self.maximumWaits { return beginWait(id, for: runner) }
-      if !watches[id]!.isInLine { addToLine(id, of: runner) }
+      if !watches[id]!.isInOverflow { addToOverflow(id, of: runner) }
     }
     guard let pause = watches[id]?.pause else { return }
     let next = ContinuousClock.now + pause
@@ -224,13 +225,13 @@ actor JobDependencies {
     for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
   }
 
-  private func addToLine(_ id: JobID, of runner: RunnerName) {
-    watches[id]!.isInLine = true
-    accounts[runner]!.line.append(id)
+  private func addToOverflow(_ id: JobID, of runner: RunnerName) {
+    watches[id]!.isInOverflow = true
+    accounts[runner]!.overflow.append(id)
     // While no wait ends, the dependencies that have ended meanwhile would pile up.
-    guard accounts[runner]!.line.count > 2 * watches.count else { return }
+    guard accounts[runner]!.overflow.count > 2 * watches.count else { return }
     var seen = Set<JobID>()
-    accounts[runner]!.line.removeAll { [watches] in watches[$0] == nil || !seen.insert($0).inserted }
+    accounts[runner]!.overflow.removeAll { [watches] in watches[$0] == nil || !seen.insert($0).inserted }
   }
 
   /// Applies a dependency's end to its dependents, and removes its watch if none is left.
@@ -239,8 +240,8 @@ actor JobDependencies {
       guard let (policy, handler) = waiting[dependent].map({ ($0.policy, $0.handler) }) else { continue }
       if isSuccess || policy == .run {
         watches[id]!.dependents.remove(dependent)
-        waiting[dependent]!.missing.remove(id)
-        let isMet = waiting[dependent]!.missing.isEmpty
+        waiting[dependent]!.unmet.remove(id)
+        let isMet = waiting[dependent]!.unmet.isEmpty
         if isMet { forget(dependent) }
         handler(isMet ? .met(dependent) : .partlyMet(dependent))
       } else if policy == .fail {

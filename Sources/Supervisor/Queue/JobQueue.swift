@@ -12,14 +12,15 @@ public actor JobQueue {
   /// The name by which runners share this queue.
   public nonisolated let name: QueueName
 
-  private var backlog: Backlog
-  private var runners: [RunnerName: any QueueConsumer] = [:]
+  var backlog: Backlog
+  private(set) var runners: [RunnerName: any QueueConsumer] = [:]
   /// Reports when the dependencies of waiting jobs have ended.
-  private var dependencies: JobDependencies { context.dependencies }
-  private var outcomes = DependencyOutcomes()
-  private var outcomeWriting: Task<Void, Never>?
+  var dependencies: JobDependencies { context.dependencies }
+  /// What became of dependencies and is not stored yet, and the task that stores it.
+  var outcomes = DependencyOutcomes()
+  var outcomeWriting: Task<Void, Never>?
   /// The store from which a long backlog is paged in.
-  private var store: any JobStore { context.store }
+  var store: any JobStore { context.store }
   /// The page read in flight.
   private var pageReading: Task<Void, Never>?
   /// How many expired jobs are being failed in the store; `expiryEnds` resumes when that number falls.
@@ -33,7 +34,7 @@ public actor JobQueue {
   private let rateAlarm: Alarm<ContinuousClock.Instant>
   /// Called by `close` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
   private var onClose: (@Sendable () -> Void)?
-  private var isClosed = false
+  private(set) var isClosed = false
   /// Caches the creation time of the head job, so that its record is read only once.
   private var head: (id: JobID, createdAt: Timestamp)?
   /// The highest epoch of its runners so far (`QueuePosition`).
@@ -396,72 +397,12 @@ public actor JobQueue {
     return backlog.elsewhere
   }
 
-  // MARK: Dependencies
-
-  /// How many outcomes are written at a time.
-  private static var outcomesPerBatch: Int { 128 }
-
-  private func handle(_ outcome: JobDependencies.Outcome) {
-    guard let ticket = backlog.dependent(outcome.job) else { return }
-    outcomes.add(outcome, of: ticket)
-    guard outcomeWriting == nil else { return }
-    // Clear the origin, which may be the client that named the dependency.
-    outcomeWriting = ClusterSystem.$origin.withValue(nil) {
-      Task(executorPreference: loop) { await self.storeOutcomes() }
-    }
-  }
-
-  /// Stores what became of dependencies, and then admits the jobs that wait for none any more.
-  private func storeOutcomes() async {
-    while !outcomes.isEmpty, !isClosed {
-      let batch = outcomes.take(Self.outcomesPerBatch)
-      let stored = await batch.concurrentMap(on: loop) { await self.write($0.outcome, at: $0.place) }
-      for ((place, outcome), isStored) in zip(batch, stored) where dependent(at: place) != nil {
-        if case .met = outcome { backlog.admit(place.id, isStored: isStored) }
-      }
-      pump()
-    }
-    outcomeWriting = nil
-  }
-
-  /// Fails a job, or records which dependencies it still waits for. Waits while the store is unavailable.
-  /// - Returns: whether the latter was written.
-  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place) async -> Bool {
-    guard let ticket = dependent(at: place) else { return false }
-    var unmet: [JobID] = []
-    switch outcome {
-    case .failed(let id, let dependency):
-      backlog.withdraw(id)
-      if !runners.isEmpty { await context.fail(id, "job \(dependency), after which it was to run, did not complete") }
-      return false
-    case .partlyMet(let id):
-      unmet = await dependencies.missing(for: id)
-      // The job is no longer watched. If that is because of another outcome, a later batch has it.
-      if unmet.isEmpty { return false }
-    case .met: break
-    }
-    while runners[ticket.runner] != nil, dependent(at: place) != nil, !isClosed {
-      do throws(JobStoreError) {
-        _ = try await store.transition(ticket.id, .narrowDependencies(to: unmet, at: .now))
-        return true
-      } catch {
-        guard case .unavailable = error else { break }
-        try? await loop.sleep(for: .milliseconds(200))
-      }
-    }
-    return false
-  }
-
-  private func dependent(at place: DependencyOutcomes.Place) -> Backlog.Ticket? {
-    backlog.dependent(place.id).flatMap { $0.position == place.position ? $0 : nil }
-  }
-
   // MARK: Starting jobs
 
   /// Starts every job that can start now.
   /// - Returns: the last job started.
   @discardableResult
-  private func pump() -> JobID? {
+  func pump() -> JobID? {
     for ticket in backlog.takeDependent() where !isClosed {
       let handler = eventHandler { $0.handle($1) }
       dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
