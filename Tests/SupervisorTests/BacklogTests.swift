@@ -241,6 +241,21 @@ struct BacklogTests {
     #expect(backlog.elapsed(at: at(200)).isEmpty && backlog.isEmpty && backlog.due == nil)
   }
 
+  @Test("a job that was admitted beyond the window is not made to wait again by a snapshot from before")
+  func admittedDuringSnapshot() {
+    var backlog = Backlog(window: 2)
+    backlog.add(r, concurrency: 1, executors: nil, isOpen: false, isLoaded: true)
+    for position in Int64(1)...10 { backlog.insert(ticket(position)) }
+    let dependent = sampleTicket(11) { $0.after = [id(0)] }
+    backlog.insert(dependent)
+    #expect(backlog.takeDependent() == [dependent])
+    let reading = backlog.beginReading()
+    backlog.admit(dependent.id, isStored: true)
+    #expect(!backlog.knows(dependent.id))
+    backlog.apply(Backlog.Snapshot(waiting: [dependent]), of: [r], since: reading)
+    #expect(backlog.takeDependent().isEmpty)
+  }
+
   @Test("a job that is put back, or queued again, starts before those that were queued later")
   func putBack() {
     var backlog = backlog()
