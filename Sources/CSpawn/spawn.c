@@ -42,8 +42,8 @@ struct child {
   int error;
 };
 
-/* The following functions run in the child. It shares the memory of a parent with other threads, so they only make
-   system calls. Each returns -1 with errno set if one fails. */
+/* The next four functions run in the child. It shares the memory of a parent with other threads, so they only make
+   system calls. A result of -1 means that one has failed and set errno. */
 
 static int take_descriptors(const int *sources, int count) {
   int end = 0;

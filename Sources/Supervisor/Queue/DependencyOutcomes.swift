@@ -22,29 +22,29 @@ struct DependencyOutcomes {
   /// The jobs that keep waiting. No start waits for these writes, so they come last.
   private var partlyMet = Deque<Place>()
   /// Those of `partlyMet` that no decisive outcome has replaced.
-  private var isPartlyMet: Set<Place> = []
+  private var stillPartlyMet: Set<Place> = []
 
-  var isEmpty: Bool { order.isEmpty && isPartlyMet.isEmpty }
+  var isEmpty: Bool { order.isEmpty && stillPartlyMet.isEmpty }
 
   /// Adds a job's outcome, which replaces an earlier one.
   mutating func add(_ outcome: JobDependencies.Outcome, of ticket: Backlog.Ticket) {
     let place = Place(ticket)
     if case .partlyMet = outcome {
-      if isPartlyMet.insert(place).inserted { partlyMet.append(place) }
+      if stillPartlyMet.insert(place).inserted { partlyMet.append(place) }
     } else {
-      isPartlyMet.remove(place)
+      stillPartlyMet.remove(place)
       if decisive.updateValue(outcome, forKey: place) == nil { order.insert(place) }
     }
   }
 
-  /// Removes and returns up to `count` outcomes: highest priority first, then lowest position.
+  /// Removes and returns up to `count` outcomes: decisive ones by priority and position, then partial ones.
   mutating func take(_ count: Int) -> [(place: Place, outcome: JobDependencies.Outcome)] {
     var taken: [(place: Place, outcome: JobDependencies.Outcome)] = []
     while taken.count < count, let place = order.popMin() {
       taken.append((place, decisive.removeValue(forKey: place)!))
     }
     while taken.count < count, let place = partlyMet.popFirst() {
-      if isPartlyMet.remove(place) != nil { taken.append((place, .partlyMet(place.id))) }
+      if stillPartlyMet.remove(place) != nil { taken.append((place, .partlyMet(place.id))) }
     }
     // Frees the storage, which may be large.
     if isEmpty { self = Self() }
