@@ -5,8 +5,8 @@ import EventLoop
 // them again after a restart or a move, when they may have been deleted.
 
 extension JobQueue {
-  /// How many outcomes are written at a time.
-  private static var outcomesPerBatch: Int { 128 }
+  /// How many outcomes are written at a time. Each write holds its job in memory, with a payload of up to 10 MiB.
+  private static var outcomesPerBatch: Int { 16 }
 
   /// Takes the outcome of a job's dependencies, and has it stored.
   func handle(_ outcome: JobDependencies.Outcome) {
