@@ -239,7 +239,7 @@ extension [JobID] {
 
   /// Parses the format of `text`.
   public init(text: String) {
-    self = text.utf8.split(separator: UInt8(ascii: ",")).map { JobID(trusted: JobOptions.decoded($0)) }
+    self = text.fields(separatedBy: ",").map { JobID(trusted: JobOptions.decoded($0.utf8)) }
   }
 }
 

@@ -89,8 +89,8 @@ extension Runner {
     case .existed(let present): return try await continueExisting(present)
     case .created(let new): record = new
     }
-    await context.dependencies.noteChanged(job.id)
     guard record.status.isFinal else {
+      await context.dependencies.noteChanged(job.id)
       await enqueue(record)
       return nil
     }
