@@ -284,7 +284,7 @@ def open_connections(node, count):
 
 
 def descriptors(run, size):
-    """The cost includes the job's own processes, which begin with a copy of the node's descriptors."""
+    """The cost includes the job's own processes, which must not pay for the node's descriptors."""
     with Node.standalone(run.binary, **LIMITS) as node:
         clients = open_connections(node, size)
         cost = sequential_cost(node, "true", 500)
