@@ -8,6 +8,9 @@ let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefa
 // Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
+// Unoptimised, the simulated clusters of the tests would compute for five minutes.
+let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+
 // Less for the dynamic linker to read at each start: packed relocations (glibc 2.36) and no exported symbols.
 let compactLinking: [LinkerSetting] = [
   .unsafeFlags(
@@ -94,7 +97,7 @@ let package = Package(
       dependencies: [
         "COpenSSL", "EventLoop", "ExactText", .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "HashTreeCollections", package: "swift-collections"),
-      ], swiftSettings: swift),
+      ], swiftSettings: simulated),
     .target(
       name: "Cluster",
       dependencies: [
@@ -191,7 +194,7 @@ let package = Package(
     // Clusters in virtual time, for the tests and for the table in docs/gossip.md.
     .target(
       name: "GossipSimulator", dependencies: ["Gossip", .product(name: "HeapModule", package: "swift-collections")],
-      path: "Tests/GossipSimulator", swiftSettings: swift),
+      path: "Tests/GossipSimulator", swiftSettings: simulated),
     .executableTarget(
       name: "gossip-simulator", dependencies: ["Gossip", "GossipSimulator"], path: "Benchmarks/gossip-simulator",
       swiftSettings: swift),
