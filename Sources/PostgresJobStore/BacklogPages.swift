@@ -2,7 +2,7 @@ import JobStoreSupport
 import Supervisor
 
 /// Reads pages of one runner's backlog (docs/decisions/0022). Only the first page costs more as the backlog grows: it
-/// skips the delayed jobs in an index, and holds all resident jobs.
+/// skips the delayed and the blocked jobs in an index.
 struct BacklogPages {
   /// Returns the clauses that select a runner's queued jobs, written so that only the indexes for paging can serve
   /// them, and no other query uses those (see `Schema.isWaiting`).
@@ -19,7 +19,6 @@ struct BacklogPages {
   }
 
   /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
-  /// Only the first page has resident jobs (`JobTiming.isResident`), and it has all of them.
   func page(_ query: BacklogQuery, limit: Int) async throws(JobStoreError) -> BacklogPage {
     var page = BacklogPage()
     switch query {
@@ -27,10 +26,10 @@ struct BacklogPages {
       let future = now + .milliseconds(1)
       try await addDelayed(from: future, limit: limit, to: &page)
       let found = try await pool.read(
-        [priorities, residents, firstDeadline(after: .min)], within: SessionSettings.readTimeout)
+        [priorities, blocked(.after(.min), limit: 1), firstDeadline(after: .min)], within: SessionSettings.readTimeout)
       let positions = Dictionary(uniqueKeysWithValues: found[0].rows.map { (Int($0.int(0)!), Int64.min) })
       try await addJobs(after: positions, delayedBefore: future, limit: limit, to: &page)
-      page.jobs += found[1].rows.map { WaitingJob($0) }
+      page.hasBlockedJobs = found[1].first != nil
       page.nextDeadline = found[2].first?.int(0).map(Timestamp.init(milliseconds:))
     case .next(let positions, let time):
       try await addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
@@ -55,7 +54,7 @@ struct BacklogPages {
     where jobs.count == limit {
       page.ends[priority] = jobs.map(\.position).max()
     }
-    page.jobs += found.filter { $0.timing.value?.isResident != true }
+    page.jobs += found
   }
 
   /// Adds up to `limit` delayed jobs. Jobs that are due at the same time are either all added or all left out.
@@ -63,7 +62,7 @@ struct BacklogPages {
     let found = try await pool.read([delayed(from: time, limit: limit + 1)])[0].rows.map { WaitingJob($0) }
     let end = found.count > limit ? found[limit].timing.value?.notBefore : nil
     page.delayedFrom = end
-    page.jobs += found.filter { $0.timing.value?.notBefore != end && $0.timing.value?.isResident != true }
+    page.jobs += found.filter { $0.timing.value?.notBefore != end && $0.timing.value?.isBlocked != true }
   }
 
   // MARK: Statements
@@ -83,10 +82,32 @@ struct BacklogPages {
         """, parameters: [runner])
   }
 
-  var residents: Statement {
-    Statement(
-      name: "residents", sql: "SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.isResident)",
-      parameters: [runner])
+  /// Selects the blocked jobs that `query` asks for (`JobStore.blockedJobs`). No two jobs share a position here.
+  func blocked(_ query: BlockedJobQuery, limit: Int) -> Statement {
+    switch query {
+    case .after(let position):
+      Statement(
+        name: "blocked jobs",
+        sql: """
+          SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.isBlocked) AND queue_order > $2
+          ORDER BY queue_order LIMIT $3
+          """, parameters: [runner, .int(position), .int(Int64(limit))])
+    case .dependents(let positions):
+      // `status / 1` keeps the planner from the other indexes of waiting jobs.
+      Statement(
+        name: "dependents",
+        sql: """
+          SELECT j.* FROM unnest($2::text[], $3::bigint[]) AS x(dependency, position) CROSS JOIN LATERAL (
+            SELECT \(BacklogReader.waitingColumns) FROM hero_jobs AS j
+            WHERE runner = $1 AND (status / 1) = 1 AND \(Schema.isBlocked) AND \(Schema.firstUnmet) = x.dependency
+              AND queue_order > x.position
+            ORDER BY queue_order LIMIT $4
+          ) AS j
+          """,
+        parameters: [
+          runner, .texts(positions.keys.map { [$0].text }), .ints(positions.values.map { $0 }), .int(Int64(limit)),
+        ])
+    }
   }
 
   /// Selects up to `limit` further jobs of each priority, except those that are delayed until `time` or later.
@@ -96,7 +117,7 @@ struct BacklogPages {
       sql: """
         SELECT j.* FROM unnest($2::bigint[], $3::bigint[]) AS x(priority, position) CROSS JOIN LATERAL (
           SELECT \(BacklogReader.waitingColumns) \(Self.waiting()) AND \(Schema.priority) = x.priority
-            AND queue_order > x.position AND \(Schema.dueAt) < COALESCE($4, 'infinity')
+            AND queue_order > x.position AND \(Schema.dueAt) < COALESCE($4, 'infinity') AND \(Schema.blockedFlag) = 0
           ORDER BY queue_order LIMIT $5
         ) AS j
         """,
@@ -132,7 +153,7 @@ struct BacklogPages {
 
   /// Counts the jobs of some runners that have a higher priority, or the same one and a lower position.
   static func count(of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int) -> Statement {
-    let jobs = "SELECT 1 \(waiting(for: "x.name")) AND \(Schema.priority)"
+    let jobs = "SELECT 1 \(waiting(for: "x.name")) AND \(Schema.blockedFlag) = 0 AND \(Schema.priority)"
     // The inner LIMITs make the planner use plain index scans, which can stop early.
     return Statement(
       name: "count ahead",

@@ -175,6 +175,13 @@ extension PostgresJobStore {
     return pages
   }
 
+  public func blockedJobs(
+    of runner: RunnerName, _ query: BlockedJobQuery, limit: Int
+  ) async throws(JobStoreError) -> [WaitingJob] {
+    let statement = BacklogPages(runner, pool: pool).blocked(query, limit: limit)
+    return try await pool.read([statement])[0].rows.map { WaitingJob($0) }
+  }
+
   public func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int {
     try await waitingCounter.count(of: runners)
   }

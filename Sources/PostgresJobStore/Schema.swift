@@ -216,8 +216,26 @@ enum Schema {
     Migration(statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS unmet TEXT"], allowsOlderWriters: true),
     Migration(
       statements: [
-        "CREATE INDEX IF NOT EXISTS hero_jobs_blocked ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isResident)",
+        "CREATE INDEX IF NOT EXISTS hero_jobs_blocked ON hero_jobs (('' || runner)) WHERE (status - 0) = 1 AND \(isBlocked)",
         "DROP INDEX IF EXISTS hero_jobs_dependent",
+      ], allowsOlderWriters: true),
+    // Blocked jobs are paged on their own, by position or by their first unmet dependency. The new indexes also serve
+    // the queries of older nodes, which is why `hero_jobs_by_rank` marks blocked jobs instead of leaving them out.
+    Migration(
+      statements: [
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_by_rank
+        ON hero_jobs (('' || runner), (\(priority)), queue_order, \(dueAt), (\(blockedFlag))) WHERE (status - 0) = 1
+        """,
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_blocked_line ON hero_jobs (('' || runner), queue_order)
+        WHERE (status - 0) = 1 AND \(isBlocked)
+        """,
+        """
+        CREATE INDEX IF NOT EXISTS hero_jobs_by_dependency ON hero_jobs (\(firstUnmet), runner, queue_order)
+        WHERE (status / 1) = 1 AND \(isBlocked)
+        """,
+        "DROP INDEX IF EXISTS hero_jobs_by_priority", "DROP INDEX IF EXISTS hero_jobs_blocked",
       ], allowsOlderWriters: true),
   ]
 
@@ -228,8 +246,11 @@ enum Schema {
   /// When a job's delay ends; before all times if it has none.
   static let dueAt = "COALESCE(not_before, '-infinity')"
   private static let hasDependencies = "options ~ '(^| )after='"
-  /// SQL for `JobTiming.isResident`: the job has unmet dependencies, so its queue keeps it in memory.
-  static let isResident = "\(hasDependencies) AND unmet IS DISTINCT FROM ''"
+  /// SQL for `JobTiming.isBlocked`, as a condition and as 1 or 0.
+  static let isBlocked = "\(hasDependencies) AND unmet IS DISTINCT FROM ''"
+  static let blockedFlag = "CASE WHEN \(isBlocked) THEN 1 ELSE 0 END"
+  /// The first unmet dependency of a blocked job, as in `[JobID].text`.
+  static let firstUnmet = "split_part(COALESCE(unmet, substring(options FROM '(?:^| )after=([^ ,]*)')), ',', 1)"
   static let hasDeadline = "options ~ '(^| )start_before='"
   /// The start deadline of a job that has one, in milliseconds since 1970.
   static let deadline = "CAST(substring(options FROM '(?:^| )start_before=(-?[0-9]+)') AS BIGINT)"

@@ -5,10 +5,15 @@ import Supervisor
 struct BacklogReader {
   // `?1` is the runner in every statement, and status 1 is `queued`. Without `INDEXED BY` the planner would choose
   // other indexes.
-  private static let byPriority = "FROM jobs INDEXED BY jobs_by_priority WHERE status = 1 AND runner = ?1"
+  private static let byPriority =
+    "FROM jobs INDEXED BY jobs_by_priority WHERE status = 1 AND runner = ?1 AND \(Schema.isNotBlocked)"
   private static let byTime = "FROM jobs INDEXED BY jobs_delayed WHERE status = 1 AND runner = ?1 AND not_before >= ?2"
-  private static let residents =
-    "FROM jobs INDEXED BY jobs_resident WHERE status = 1 AND runner = ?1 AND \(Schema.isResident)"
+  private static let blocked =
+    "FROM jobs INDEXED BY jobs_blocked WHERE status = 1 AND runner = ?1 AND \(Schema.isBlocked)"
+  private static let byDependency = """
+    FROM jobs INDEXED BY jobs_by_dependency WHERE status = 1 AND runner = ?1 AND \(Schema.isBlocked)
+    AND \(Schema.firstUnmet) = ?4
+    """
   private static let byDeadline =
     "FROM jobs INDEXED BY jobs_by_deadline WHERE status = 1 AND runner = ?1 AND \(Schema.hasDeadline)"
 
@@ -31,9 +36,6 @@ struct BacklogReader {
   }
 
   /// Returns the page that `query` asks for: up to about `limit` jobs that are due, and up to `limit` delayed ones.
-  ///
-  /// The first page also contains all resident jobs, however many there are, and later pages contain none. A job is
-  /// resident if it has unmet dependencies, because its queue then always keeps it in memory.
   func page(_ query: BacklogQuery, limit: Int) throws -> BacklogPage {
     var page = BacklogPage()
     switch query {
@@ -42,7 +44,7 @@ struct BacklogReader {
       try addDelayed(from: future, limit: limit, to: &page)
       let firstPositions = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
       try addJobs(after: firstPositions, delayedBefore: future, limit: limit, to: &page)
-      page.jobs += try jobs(Self.residents, [])
+      page.hasBlockedJobs = try database.int("SELECT 1 \(Self.blocked) LIMIT 1", [runner]) != nil
       page.nextDeadline = try firstDeadline(after: .min)
     case .next(let positions, let time): try addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
     case .delayed(let time): try addDelayed(from: time, limit: limit, to: &page)
@@ -55,6 +57,22 @@ struct BacklogReader {
         ? page.jobs.last?.timing.value?.startBefore : firstDeadline(after: time.milliseconds)
     }
     return page
+  }
+
+  /// Returns the blocked jobs that `query` asks for (`JobStore.blockedJobs`).
+  func blockedJobs(_ query: BlockedJobQuery, limit: Int) throws -> [WaitingJob] {
+    func next(_ source: String, after position: Int64, _ values: BoundValue...) throws -> [WaitingJob] {
+      let following = "\(source) AND queue_order > ?2"
+      let end = "coalesce((SELECT queue_order \(following) ORDER BY 1 LIMIT 1 OFFSET ?3 - 1), \(Int64.max))"
+      return try jobs(
+        "\(following) AND queue_order <= \(end) ORDER BY queue_order",
+        [.integer(position), .integer(Int64(limit))] + values)
+    }
+    switch query {
+    case .after(let position): return try next(Self.blocked, after: position)
+    case .dependents(let positions):
+      return try positions.flatMap { try next(Self.byDependency, after: $1, .text([$0].text)) }
+    }
   }
 
   private func firstDeadline(after milliseconds: Int64) throws -> Timestamp? {
@@ -87,7 +105,7 @@ struct BacklogReader {
         next += try jobs("\(sequence) AND queue_order = ?4", values + [.integer(end)])
         page.ends[priority] = end
       }
-      page.jobs += next.filter { $0.timing.value?.isResident != true }
+      page.jobs += next
     }
   }
 
@@ -98,7 +116,7 @@ struct BacklogReader {
       "SELECT not_before \(Self.byTime) ORDER BY not_before LIMIT 1 OFFSET ?3", [runner, start, .integer(Int64(limit))])
     page.delayedFrom = end.map(Timestamp.init(milliseconds:))
     page.jobs += try jobs("\(Self.byTime) AND not_before < ?3", [start, .integer(end ?? .max)])
-      .filter { $0.timing.value?.isResident != true }
+      .filter { $0.timing.value?.isBlocked != true }
   }
 
   private func jobs(_ source: String, _ values: [BoundValue]) throws -> [WaitingJob] {

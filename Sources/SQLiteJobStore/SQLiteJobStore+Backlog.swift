@@ -71,6 +71,12 @@ extension SQLiteJobStore {
     }
   }
 
+  public func blockedJobs(
+    of runner: RunnerName, _ query: BlockedJobQuery, limit: Int
+  ) async throws(JobStoreError) -> [WaitingJob] {
+    try await connections.reading { try BacklogReader(runner, in: $0).blockedJobs(query, limit: limit) }
+  }
+
   public func backlog(
     _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage] {

@@ -22,8 +22,13 @@ enum Schema {
     THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
     """
   private static let hasDependencies = "instr(' ' || options, ' after=') > 0"
-  /// SQL for `JobTiming.isResident`: the job has unmet dependencies, so its queue keeps it in memory.
-  static let isResident = "\(hasDependencies) AND unmet IS NOT ''"
+  /// SQL for `JobTiming.isBlocked`, and for its opposite.
+  static let isBlocked = "\(hasDependencies) AND unmet IS NOT ''"
+  static let isNotBlocked = "(\(isBlocked)) IS NOT 1"
+  /// A text that begins with a blocked job's unmet dependencies. The 6 is the length of `after=`.
+  private static let unmet = "coalesce(unmet, substr(options, instr(' ' || options, ' after=') + 6))"
+  /// The first unmet dependency of a blocked job, as in `[JobID].text`.
+  static let firstUnmet = "substr(\(unmet), 1, instr(replace(\(unmet), ' ', ',') || ',', ',') - 1)"
   static let hasDeadline = "instr(' ' || options, ' start_before=') > 0"
   /// The start deadline of a job that has one. The 13 is the length of `start_before=`.
   static let deadline = "CAST(substr(options, instr(' ' || options, ' start_before=') + 13) AS INTEGER)"
@@ -214,7 +219,15 @@ enum Schema {
     ALTER TABLE jobs ADD COLUMN unmet TEXT;
     ALTER TABLE incoming ADD COLUMN unmet TEXT;
     DROP INDEX jobs_resident;
-    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isResident);
+    CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(isBlocked);
+    """,
+    // Blocked jobs are paged on their own, by position or by their first unmet dependency.
+    """
+    DROP INDEX jobs_resident;
+    DROP INDEX jobs_by_priority;
+    CREATE INDEX jobs_by_priority ON jobs (runner, \(priority), queue_order, not_before) WHERE status = 1 AND \(isNotBlocked);
+    CREATE INDEX jobs_blocked ON jobs (runner, queue_order) WHERE status = 1 AND \(isBlocked);
+    CREATE INDEX jobs_by_dependency ON jobs (runner, \(firstUnmet), queue_order) WHERE status = 1 AND \(isBlocked);
     """,
   ]
 

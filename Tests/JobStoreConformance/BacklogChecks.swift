@@ -11,6 +11,10 @@ private func page(_ query: BacklogQuery, of store: any JobStore) async throws ->
   return (page.jobs.map(\.id.rawValue), page)
 }
 
+private func blocked(_ query: BlockedJobQuery, of store: any JobStore) async throws -> [String] {
+  try await store.blockedJobs(of: runner, query, limit: 3).map(\.id.rawValue)
+}
+
 extension StoreCheck {
   static let backlogs = [
     StoreCheck("delayed jobs are read by time, and by position once they are due") { under in
@@ -30,7 +34,7 @@ extension StoreCheck {
       #expect(try await page(.next(after: [0: .min], delayedFrom: .at(500)), of: store).ids == ["1", "3", "8"])
       #expect(try await page(.next(after: [0: .min], delayedFrom: nil), of: store).ids == ["0", "1", "2"])
     },
-    StoreCheck("jobs with dependencies all come with the first page, and with no other") { under in
+    StoreCheck("blocked jobs are in no page of the backlog, and are read by position") { under in
       let store = under.store
       for number in 0..<8 {
         var options = JobOptions()
@@ -41,9 +45,31 @@ extension StoreCheck {
         _ = try await store.create(record)
       }
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
-      #expect(ids.sorted() == (0..<8).map(String.init))
+      #expect(ids.isEmpty && first.hasBlockedJobs)
       #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
       #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
+      #expect(try await page(.expired(at: .at(9000)), of: store).ids.count == 3)
+      #expect(try await store.countWaiting(of: [runner], before: .max, priority: 0, atMost: 99) == 0)
+      #expect(try await blocked(.after(.min), of: store) == ["0", "1", "2"])
+      let position = try #require(try await store.record(JobID(trusted: "5")).position)
+      #expect(try await blocked(.after(position), of: store) == ["6", "7"])
+    },
+    StoreCheck("blocked jobs are found by their first unmet dependency") { under in
+      let store = under.store
+      let (x, y, odd) = (JobID(trusted: "x"), JobID(trusted: "xy"), JobID(trusted: "x,é %"))
+      for (number, after) in [[x], [x, y], [y, x], [odd, x], [x], [y, odd, x], [x], [x], [x]].enumerated() {
+        var options = JobOptions()
+        options.after = after
+        // Other options precede and follow that one.
+        if number.isMultiple(of: 2) { (options.priority, options.onFailure) = (1, .run) }
+        _ = try await store.create(.queued(.sample("\(number)", runner: number == 8 ? "b" : "a", options: options)))
+      }
+      #expect(try await blocked(.dependents([x: .min]), of: store) == ["0", "1", "4"])
+      let position = try #require(try await store.record(JobID(trusted: "4")).position)
+      #expect(try await blocked(.dependents([x: position, y: .min]), of: store).sorted() == ["2", "5", "6", "7"])
+      _ = try await store.transition(JobID(trusted: "5"), .narrowDependencies(to: [odd, x], at: .at(1)))
+      _ = try await store.transition(JobID(trusted: "2"), .narrowDependencies(to: [], at: .at(1)))
+      #expect(try await blocked(.dependents([odd: .min, y: .min]), of: store) == ["3", "5"])
     },
     StoreCheck("a job waits only for its unmet dependencies, is paged once it has none, and a retry resets them") {
       under in
@@ -60,7 +86,8 @@ extension StoreCheck {
       }
       let store = try await under.reopen()
       let (ids, first) = try await page(.first(now: .at(2)), of: store)
-      #expect(ids == ["0", "1", "2", "5"] && first.jobs.map(\.timing.value?.after) == [nil, nil, nil, [y]])
+      #expect(ids == ["0", "1", "2"] && first.jobs.allSatisfy { $0.timing.value == nil })
+      #expect(try await store.blockedJobs(of: runner, .after(.min), limit: 9).map(\.timing.value?.after) == [[y]])
       #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids == ["3", "4"])
 
       let id = JobID(trusted: "1")
@@ -68,7 +95,7 @@ extension StoreCheck {
       #expect(try await store.transition(id, .requeue(at: .at(4))).unmetDependencies == [])
       _ = try await store.transition(id, .failed(at: .at(5)))
       _ = try await store.transition(id, .retry(at: .at(6)))
-      let retried = try await page(.first(now: .at(7)), of: store).1.jobs.first { $0.id == id }
+      let retried = try await store.blockedJobs(of: runner, .after(.min), limit: 9).first { $0.id == id }
       #expect(retried?.timing.value?.after == [x, y])
     },
     StoreCheck("jobs with a start deadline are paged, and are found by that time once it has passed") { under in
@@ -90,7 +117,7 @@ extension StoreCheck {
       let (rest, last) = try await page(.expired(at: .at(1000)), of: store)
       #expect(rest == ["0"] && last.nextDeadline == nil)
     },
-    StoreCheck("a key that looks like another option changes neither priority nor residence") { under in
+    StoreCheck("a key that looks like another option neither sets a priority nor blocks a job") { under in
       let store = under.store
       let text = ExactText("x priority=7 after=y start_before=1")
       for number in 0..<12 {
@@ -103,6 +130,7 @@ extension StoreCheck {
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
       #expect(
         ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100] && first.nextDeadline == nil)
+      #expect(!first.hasBlockedJobs)
       #expect(
         try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
     },

@@ -15,7 +15,8 @@ struct BacklogPagesTests {
         INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, status, attempt,
           created_at, updated_at, step, queue_order, options, not_before)
         SELECT 'j' || i, i, 'r', 'e', '', '', convert_to(repeat('x', 300), 'UTF8'), 0, 1, 0, now(), now(), 1, i,
-          CASE WHEN i > 19990 THEN 'priority=5 after=x' WHEN i % 3 > 0 THEN 'start_before=' || i END,
+          CASE WHEN i > 19990 THEN 'priority=5 after=x' WHEN i % 4 = 1 THEN 'after=y,z'
+            WHEN i % 3 > 0 THEN 'start_before=' || i END,
           CASE WHEN i % 2 = 0 THEN to_timestamp(i) END
         FROM generate_series(1, 20000) AS i
         """
@@ -43,7 +44,9 @@ extension PostgresJobStore {
   fileprivate func pageStatements(of runner: RunnerName) -> [Statement] {
     let (pages, time) = (BacklogPages(runner, pool: pool), Timestamp(milliseconds: 10_000_000))
     return [
-      pages.priorities, pages.residents, pages.delayed(from: time, limit: 10),
+      pages.priorities, pages.blocked(.after(5000), limit: 10),
+      pages.blocked(.dependents([JobID(trusted: "x"): .min, JobID(trusted: "y"): 5000]), limit: 10),
+      pages.delayed(from: time, limit: 10),
       pages.expired(at: time, limit: 10), pages.firstDeadline(after: 10_000),
       pages.jobs(after: [0: 15_000, 5: .min], delayedBefore: time, limit: 10),
       BacklogPages.count(of: [runner], before: 19_000, priority: 0, atMost: 30),

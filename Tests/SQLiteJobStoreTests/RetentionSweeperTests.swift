@@ -177,7 +177,8 @@ struct RetentionSweeperTests {
         try database.execute(
           """
           DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
-          DROP INDEX jobs_by_priority; DROP INDEX jobs_delayed; DROP INDEX jobs_resident; DROP INDEX jobs_by_deadline;
+          DROP INDEX jobs_by_priority; DROP INDEX jobs_delayed; DROP INDEX jobs_by_deadline;
+          DROP INDEX jobs_blocked; DROP INDEX jobs_by_dependency;
           DROP INDEX jobs_waiting; CREATE INDEX jobs_unfinished ON jobs (queue_order);
           ALTER TABLE jobs DROP COLUMN unmet; ALTER TABLE incoming DROP COLUMN unmet;
           ALTER TABLE jobs DROP COLUMN history; ALTER TABLE incoming DROP COLUMN history;

@@ -75,6 +75,43 @@ struct LongQueueTests {
     }
   }
 
+  @Test func `jobs behind thousands of blocked ones are released, failed and expired, also after a restart`()
+    async throws
+  {
+    var options = TestNode.Options()
+    let directory = TemporaryDirectory()
+    options.database = "\(directory.path)/jobs.db"
+    func submit(_ jobs: [JSON], to node: TestNode) async throws {
+      let answers = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": .array(jobs)])
+      #expect(answers.arrayValue?.allSatisfy { $0["error"] == nil } == true)
+    }
+    func echo(_ id: String, after: JSON) -> JSON { job(id, executor: "echo").with("after", value: after) }
+    try await TestNode.run(options) { node async throws in
+      for part in stride(from: 0, to: 2400, by: 800) {
+        try await submit((part..<part + 800).map { echo("j\($0)", after: ["never"]) }, to: node)
+      }
+      // Each link precedes the one that it waits for.
+      let chain = (1...20).reversed().map { echo("link\($0)", after: [.string("link\($0 - 1)")]) }
+      try await submit(
+        chain + [echo("doomed", after: ["never", "bad"]), echo("half", after: ["link0", "never"])], to: node)
+    }
+    try await TestNode.run(options) { node async throws in
+      #expect(try await node.call("get_runner_status", ["r"])["queued"] == 2422)
+      #expect(try await node.call("job.get", ["job_id": "half"])["waiting"] == "after link0, never")
+      _ = try await node.run(job("link0", executor: "echo"))
+      try await node.expect("link20", becomes: "completed")
+      #expect(try await node.call("job.get", ["job_id": "half"])["waiting"] == "after never")
+
+      // Only a sweep finds the end of a dependency that is not the first.
+      try await submit([echo("bad", after: ["never"]).with("start_before", value: "2001-01-01T00:00:00Z")], to: node)
+      try await node.expect("doomed", becomes: "failed")
+
+      try await submit([echo("late", after: ["link20"])], to: node)
+      try await node.expect("late", becomes: "completed")
+      #expect(try await node.call("get_runner_status", ["r"])["queued"] == 2401)
+    }
+  }
+
   @Test func `delayed and urgent jobs that are only in the store start in their order`() async throws {
     var options = TestNode.Options()
     let directory = TemporaryDirectory()

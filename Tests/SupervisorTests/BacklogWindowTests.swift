@@ -16,7 +16,9 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
     let limit = BacklogPage.share(of: limit, among: positions.count)
     let due = waiting.filter { ticket in ticket.notBefore.flatMap { own in time.map { own < $0 } } ?? true }
     for (priority, position) in positions {
-      let next = due.filter { $0.priority == priority && $0.position > position }.sorted { $0.position < $1.position }
+      let next = due.filter { !$0.isBlocked && $0.priority == priority && $0.position > position }.sorted {
+        $0.position < $1.position
+      }
       if next.count >= limit { page.ends[priority] = next[limit - 1].position }
       found += next.filter { $0.position <= page.ends[priority] ?? .max }
     }
@@ -26,8 +28,7 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
     if next.count > limit { page.delayedFrom = next[limit].notBefore }
     found += next.filter { ticket in page.delayedFrom.map { ticket.notBefore! < $0 } ?? true }
   }
-  // The jobs that are listed whether or not they are resident.
-  var residents: [Backlog.Ticket] = []
+  var expired: [Backlog.Ticket] = []
   let expiring = waiting.filter { $0.startBefore != nil }.sorted { $0.startBefore! < $1.startBefore! }
   switch query {
   case .first(let now):
@@ -35,15 +36,15 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
     addJobs(
       after: Dictionary(waiting.map { ($0.priority, .min) }, uniquingKeysWith: min),
       delayedBefore: now + .milliseconds(1))
-    residents = waiting.filter(\.isResident)
+    page.hasBlockedJobs = waiting.contains(where: \.isBlocked)
     page.nextDeadline = expiring.first?.startBefore
   case .expired(let time):
-    residents = Array(expiring.prefix(limit).filter { $0.startBefore! <= time })
-    page.nextDeadline = expiring.dropFirst(residents.count).first?.startBefore
+    expired = Array(expiring.prefix(limit).filter { $0.startBefore! <= time })
+    page.nextDeadline = expiring.dropFirst(expired.count).first?.startBefore
   case .next(let positions, let time): addJobs(after: positions, delayedBefore: time)
   case .delayed(let time): addDelayed(from: time)
   }
-  page.jobs = (found.filter { !$0.isResident } + residents).map {
+  page.jobs = (found.filter { !$0.isBlocked } + expired).map {
     WaitingJob(id: $0.id, runner: $0.runner, executor: $0.executor, position: $0.position, timing: $0.timing.value)
   }
   return page

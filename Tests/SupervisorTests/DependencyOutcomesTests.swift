@@ -23,4 +23,15 @@ struct DependencyOutcomesTests {
     #expect(outcomes.take(3).map(\.outcome) == [.met(second.id), .partlyMet(waiting.id)])
     #expect(outcomes.isEmpty)
   }
+
+  @Test func `a narrowing does not replace an admission, which is pending until its batch is finished`() {
+    let job = ticket("job", at: 1)
+    var outcomes = DependencyOutcomes()
+    outcomes.add(.met(job.id), of: job)
+    outcomes.add(.narrowed(job.id, to: [JobID(trusted: "other")]), of: job)
+    #expect(outcomes.take(2).map(\.outcome) == [.met(job.id)])
+    #expect(outcomes.isPending(for: job))
+    outcomes.finishBatch()
+    #expect(!outcomes.isPending(for: job))
+  }
 }

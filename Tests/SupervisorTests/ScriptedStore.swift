@@ -133,6 +133,9 @@ actor ScriptedStore: JobStore {
         (runner, BacklogPage(query, of: shared.waiting.filter { $0.runner == runner }.map { .init($0) }, limit: limit))
       })
   }
+  func blockedJobs(of runner: RunnerName, _ query: BlockedJobQuery, limit: Int) -> [WaitingJob] {
+    query.answer(from: shared.waiting.filter { $0.runner == runner }.map { .init($0) }, limit: limit)
+  }
   func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner] { [] }
   func save(_ runner: RegisteredRunner) async throws(JobStoreError) {}
   func forget(_ runner: RunnerName) async throws(JobStoreError) {}

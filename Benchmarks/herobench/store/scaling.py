@@ -360,7 +360,7 @@ DIMENSIONS = (
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
     Dimension("deadlines", "jobs with a start deadline", JOBS, deadline_jobs),
     Dimension("released", "waiting jobs whose dependencies are met", JOBS, released_jobs),
-    Dimension("chained", "jobs that each wait for the one before", (1000, 10_000, 100_000), chained_jobs),
+    Dimension("chained", "jobs that each wait for the one before", (1000, 10_000, 100_000, 1_000_000), chained_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
     Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),

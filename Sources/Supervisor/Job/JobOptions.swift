@@ -314,9 +314,9 @@ public struct JobTiming: Hashable, Sendable {
   public var onFailure = DependencyPolicy.fail
   /// The concurrency and rate limit of the job's key.
   public var limit: ConcurrencyLimit?
-  /// Whether the job's queue must keep it in memory, even if the backlog is so long that most of it is only in the
-  /// store. That holds for a job whose dependencies the store lists as unmet, since they must be watched.
-  public internal(set) var isResident: Bool
+  /// Whether the store lists dependencies of the job as unmet. Such a job is in no page of its backlog; it is read with
+  /// `JobStore.blockedJobs`.
+  public internal(set) var isBlocked: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
@@ -328,7 +328,7 @@ public struct JobTiming: Hashable, Sendable {
     after = unmet ?? options?.after ?? []
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
-    isResident = !after.isEmpty
-    if priority == 0 && notBefore == nil && startBefore == nil && !isResident && limit == nil { return nil }
+    isBlocked = !after.isEmpty
+    if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil { return nil }
   }
 }

@@ -42,7 +42,9 @@ extension LocalJobs {
     if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
       return "runner \(other) requires what this node does not have: \(settings.nodes.text)"
     }
-    let unmet = await context.dependencies.unmet(for: record.job.id)
+    // What is known of a watched job may not be stored yet.
+    let watched = await context.dependencies.unmet(for: record.job.id)
+    let unmet = watched.isEmpty ? (record.unmetDependencies ?? record.job.options?.after ?? []).sorted() : watched
     if !unmet.isEmpty { return "after \(unmet.map(\.rawValue).joined(separator: ", "))" }
     if let time = record.notBefore, time > context.store.time.now {
       return "\(record.attempt == 0 ? "until" : "for its next attempt, until") \(time)"

@@ -16,8 +16,10 @@ extension Backlog {
     var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
-    /// Whether the ticket stays in memory however long the backlog is: `JobTiming.isResident`.
-    var isResident: Bool { timing.value?.isResident ?? false }
+    /// The jobs that must end before this one may start.
+    var dependencies: [JobID] { timing.value?.after ?? [] }
+    /// Whether the store lists the job as blocked, so that no page of the backlog contains it (`JobTiming.isBlocked`).
+    var isBlocked: Bool { timing.value?.isBlocked ?? false }
 
     /// The ticket once its dependencies are met.
     var withoutDependencies: Ticket {
@@ -30,7 +32,7 @@ extension Backlog {
     /// The ticket once the store has recorded that its dependencies are met.
     var pageable: Ticket {
       var (ticket, timing) = (self, timing.value)
-      timing?.isResident = false
+      timing?.isBlocked = false
       ticket.timing = Rare(timing)
       return ticket
     }

@@ -9,7 +9,7 @@
 /// With per-node stores, the previous owner transfers its waiting jobs in order and reports those that it still runs
 /// (`Transfer`). Until the transfer completes, no job starts whose position is after the last one received.
 ///
-/// Only the front of a long backlog is in memory (`BacklogWindow`).
+/// Only the front of a long backlog is in memory (`BacklogWindow`, `ParkedJobs`).
 struct Backlog: Sendable {
   /// A started job whose result is not committed yet.
   private struct Held {
@@ -34,6 +34,8 @@ struct Backlog: Sendable {
   private var deadlines = JobDeadlines()
   private var slots = QueueSlots()
   private var window: BacklogWindow
+  /// For each runner with blocked jobs that are not watched.
+  private var parked: [RunnerName: ParkedJobs] = [:]
   /// How many ready and how many delayed jobs may be in memory before some are evicted.
   private var capacity = (ready: Int.max, delayed: Int.max)
   private var held: [JobID: Held] = [:]
@@ -87,7 +89,7 @@ struct Backlog: Sendable {
   func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
 
   /// Whether a job that waits in the store should be in memory, but is not.
-  func lacks(_ ticket: Ticket) -> Bool { !knows(ticket.id) && window.covers(ticket) }
+  func lacks(_ ticket: Ticket) -> Bool { !knows(ticket.id) && window.covers(ticket) && !isBeyondWatched(ticket) }
 
   /// Whether a job submitted now would start immediately on this runner.
   func isFree(for runner: RunnerName) -> Bool {
@@ -118,6 +120,7 @@ struct Backlog: Sendable {
   mutating func remove(_ runner: RunnerName) {
     slots[runner] = nil
     window.remove(runner)
+    for id in parked.removeValue(forKey: runner)?.visitors ?? [] { deferred.watch(id) }
     arrivedUpTo = arrivedUpTo.filter { $0.key.runner != runner }
     runningAtGivers = runningAtGivers.filter { $0.key.runner != runner }
   }
@@ -173,7 +176,7 @@ struct Backlog: Sendable {
     // A later position means a new job with the id of a deleted one, whose runner is still cleaning up.
     if let former = held[ticket.id], ticket.position > former.position { return insertAgain(ticket) }
     let ticket = ready.prepared(ticket)
-    guard !knows(ticket.id), window.admit(ticket) else { return }
+    guard !knows(ticket.id), window.admit(ticket), !parkUnlessWatched(ticket) else { return }
     deadlines.add(ticket)
     if !deferred.setAside(ticket) { ready.insert(ticket) }
     evictIfFull()
@@ -185,7 +188,7 @@ struct Backlog: Sendable {
     guard window.size < .max, !window.isReading else { return }
     capacity = (min(capacity.ready, doubled(ready.count)), min(capacity.delayed, doubled(deferred.delayed.count)))
     guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed else { return }
-    let isEvictable = { [slots] (ticket: Ticket) in !ticket.isResident && slots[ticket.runner] != nil }
+    let isEvictable = { [slots] (ticket: Ticket) in !ticket.isBlocked && slots[ticket.runner] != nil }
     if ready.count > capacity.ready, !ready.needsPage {
       window.evict(ready.evict(keeping: window.size, where: isEvictable))
       capacity.ready = doubled(ready.count)
@@ -218,7 +221,7 @@ struct Backlog: Sendable {
     guard let ticket = deferred.admit(id) else { return }
     guard isStored else { return insert(ticket) }
     // A page or snapshot that is being read may still list the dependencies.
-    window.noteRemoved(id)
+    noteRemoved(id)
     noteRescheduled(id)
     insert(ticket.pageable)
   }
@@ -231,7 +234,7 @@ struct Backlog: Sendable {
     var new: [Ticket] = []
     for ticket in tickets {
       let ticket = ready.prepared(ticket)
-      guard !knows(ticket.id), window.admit(ticket) else { continue }
+      guard !knows(ticket.id), window.admit(ticket), !parkUnlessWatched(ticket) else { continue }
       deadlines.add(ticket)
       if !deferred.setAside(ticket) { new.append(ticket) }
     }
@@ -241,10 +244,99 @@ struct Backlog: Sendable {
   /// Removes a waiting job and returns whether it was present.
   @discardableResult
   mutating func withdraw(_ id: JobID) -> Bool {
-    window.noteRemoved(id)
+    noteRemoved(id)
     let wasReturning = returning.removeValue(forKey: id) != nil
     let wasSetAside = deferred.remove(id)
     return ready.remove(id) || wasSetAside || wasReturning
+  }
+
+  /// Tells the reads in flight that what they return for a job may be stale.
+  private mutating func noteRemoved(_ id: JobID) {
+    window.noteRemoved(id)
+    if !parked.isEmpty { for runner in parkingRunners { parked[runner]!.noteRemoved(id) } }
+  }
+
+  // MARK: Parked jobs
+
+  /// The runners for which `nextStep(for:at:)` is to be called.
+  var parkingRunners: [RunnerName] { parked.isEmpty ? [] : Array(parked.keys) }
+
+  /// How many more blocked jobs of a runner may be watched.
+  private func room(for runner: RunnerName) -> Int { 2 * window.size - deferred.dependentCounts[runner, default: 0] }
+
+  /// Whether a job is blocked and follows one that is parked.
+  private func isBeyondWatched(_ ticket: Ticket) -> Bool {
+    !ticket.dependencies.isEmpty && ticket.position > parked[ticket.runner]?.horizon ?? .max
+  }
+
+  /// Parks a blocked job that cannot be watched, or makes it a visitor. Returns whether it did either.
+  private mutating func parkUnlessWatched(_ ticket: Ticket) -> Bool {
+    guard !ticket.dependencies.isEmpty, window.size < .max, slots[ticket.runner] != nil,
+      room(for: ticket.runner) <= 0 || isBeyondWatched(ticket)
+    else { return false }
+    beginParking(ticket.runner, deadline: ticket.timing.value?.startBefore)
+    if parked[ticket.runner]!.add(ticket) { addVisitor(ticket) }
+    return true
+  }
+
+  private mutating func beginParking(_ runner: RunnerName, deadline: Timestamp? = nil) {
+    window.noteParked(by: runner, deadline: deadline)
+    if parked[runner] == nil { parked[runner] = ParkedJobs(batch: max(window.size / 4, 1)) }
+  }
+
+  private mutating func addVisitor(_ ticket: Ticket) {
+    deadlines.add(ticket)
+    deferred.addUnwatched(ticket)
+  }
+
+  /// Records the end of a job that parked jobs may wait for.
+  mutating func noteEnded(_ id: JobID, isSuccess: Bool) {
+    for runner in parkingRunners { parked[runner]!.noteEnded(id, isSuccess: isSuccess) }
+  }
+
+  /// Returns what an examination has found for a visitor; `nil` if nothing has changed, or the job was withdrawn since.
+  /// - Parameter statuses: of the dependencies that were found.
+  func outcome(for visitor: Ticket, given statuses: [JobID: JobStatus]) -> JobDependencies.Outcome? {
+    // A job with another position was retried meanwhile, and so may its dependencies have been.
+    guard dependent(visitor.id)?.position == visitor.position else { return nil }
+    return JobDependencies.Outcome(visitor) { id in
+      guard let status = statuses[id] else { return parked[visitor.runner]?.knownEnd(of: id, for: visitor) }
+      return status.isFinal ? status == .completed : nil
+    }
+  }
+
+  /// Begins the next step for a runner's parked jobs; `nil` once it has none.
+  mutating func nextStep(for runner: RunnerName, at now: ContinuousClock.Instant) -> ParkedJobs.Step? {
+    let room = room(for: runner)
+    if let step = parked[runner]?.nextStep(room: room, at: now) { return step }
+    parked[runner] = nil
+    window.endParking(runner)
+    return nil
+  }
+
+  /// Completes a `read` step.
+  mutating func takeBlocked(_ jobs: [WaitingJob], of runner: RunnerName, at now: Timestamp) {
+    guard let (watch, visit) = parked[runner]?.endReading(jobs.map { Ticket($0, at: now) }) else { return }
+    insert(watch)
+    for ticket in visit where !knows(ticket.id) {
+      parked[runner]!.addVisitor(ticket.id)
+      addVisitor(ready.prepared(ticket))
+    }
+  }
+
+  /// Abandons a `read` step that has failed.
+  mutating func cancelBlocked(of runner: RunnerName) { parked[runner]?.cancelReading() }
+
+  /// Completes an `examine` step once its outcomes are stored, and parks the visitors that are still blocked.
+  /// - Returns: the jobs that were parked.
+  mutating func endExamination(of runner: RunnerName) -> [JobID] {
+    let tickets = (parked[runner]?.endExamination() ?? []).compactMap { deferred.removeDependent($0) }
+    for ticket in tickets {
+      // The ID may belong to a new job of another runner by now.
+      beginParking(ticket.runner, deadline: ticket.timing.value?.startBefore)
+      parked[ticket.runner]!.park(ticket)
+    }
+    return tickets.map(\.id)
   }
 
   // MARK: Time
@@ -284,7 +376,7 @@ struct Backlog: Sendable {
   /// - Parameter ticket: the job as the store has it now, without the delay.
   mutating func endDelay(_ ticket: Ticket) {
     // A page that is being read may still list the job as delayed, so ignore the job in that page.
-    window.noteRemoved(ticket.id)
+    noteRemoved(ticket.id)
     noteRescheduled(ticket.id)
     held[ticket.id]?.skipsDelay = true
     if deferred.contains(ticket.id) { makeDue(ticket.id) } else { insert(ticket) }
@@ -311,7 +403,7 @@ struct Backlog: Sendable {
     slots[runner]!.executing += 1
     if let rate = slots[runner]!.rate { slots[runner]!.recentStarts.add(now, by: rate) }
     held[ticket.id] = Held(runner: runner, position: ticket.position)
-    window.noteRemoved(ticket.id)
+    noteRemoved(ticket.id)
     if starts == .one { starts = .none }
     for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
     return start
@@ -464,6 +556,10 @@ struct Backlog: Sendable {
     let lackedFirst = ready.lacksFirst && !window.isBlocked
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
+    for (runner, page) in pages where page.hasBlockedJobs && slots[runner] != nil {
+      beginParking(runner)
+      parked[runner]!.restart()
+    }
     let (waiting, expired) = window.endReading(pages, at: now)
     insert(waiting)
     // Raise `capacity` so that the jobs just read are not evicted. They were needed to find a job that can start, and

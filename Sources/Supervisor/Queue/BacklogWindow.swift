@@ -3,9 +3,9 @@
 ///
 /// A runner's jobs of one priority form a *sequence*, ordered by position. A sequence that continues in the store has a
 /// *horizon*: its jobs up to that position are in memory, or about to be inserted by the call that enqueued them. A
-/// runner's delayed jobs have a horizon in time, and join their sequence when they are due. Resident jobs
-/// (`JobTiming.isResident`) are always in memory. Of the start deadlines of jobs in the store only the earliest is kept;
-/// when it passes, the expired jobs are read.
+/// runner's delayed jobs have a horizon in time, and join their sequence when they are due. Blocked jobs are in no
+/// sequence; `ParkedJobs` tracks those that are only in the store. Of the start deadlines of jobs in the store only the
+/// earliest is kept; when it passes, the expired jobs are read.
 struct BacklogWindow: Sendable {
   typealias Ticket = Backlog.Ticket
 
@@ -49,6 +49,8 @@ struct BacklogWindow: Sendable {
   let size: Int
   /// The runners whose backlog continues in the store.
   private var extents: [RunnerName: Extent] = [:]
+  /// The runners that may have parked jobs.
+  private var parking: Set<RunnerName> = []
   private var reading: Reading?
   /// Whether a runner needs a page before it is known which job is next.
   private(set) var isBlocked = false
@@ -68,7 +70,7 @@ struct BacklogWindow: Sendable {
   /// When `markOverdue` is to be called; `nil` for never.
   var due: Timestamp? { .earlier(timeHorizon, deadline) }
   /// Whether the whole backlog is in memory.
-  var isComplete: Bool { extents.isEmpty }
+  var isComplete: Bool { extents.isEmpty && parking.isEmpty }
   /// Whether all jobs that are due are in memory.
   var hasAllDueJobs: Bool { !isBlocked && firstHorizon == nil }
   var isReading: Bool { reading != nil }
@@ -93,7 +95,7 @@ struct BacklogWindow: Sendable {
 
   /// Whether a waiting job belongs in memory; if not, a later page contains it.
   func covers(_ ticket: Ticket) -> Bool {
-    guard !isComplete, let extent = extents[ticket.runner], !ticket.isResident else { return true }
+    guard !isComplete, let extent = extents[ticket.runner], !ticket.isBlocked else { return true }
     guard extent.state != .unread else { return false }
     if let time = ticket.timing.value?.notBefore { return extent.time.map { time < $0 } ?? true }
     return ticket.position <= extent.positions[ticket.priority] ?? .max
@@ -113,6 +115,15 @@ struct BacklogWindow: Sendable {
     reading?.removed.insert(id)
     reading?.queued[id] = nil
   }
+
+  /// Records that a runner has parked jobs, until `endParking`.
+  /// - Parameter time: the start deadline of a job that is being parked.
+  mutating func noteParked(by runner: RunnerName, deadline time: Timestamp? = nil) {
+    parking.insert(runner)
+    deadline = .earlier(deadline, time)
+  }
+
+  mutating func endParking(_ runner: RunnerName) { parking.remove(runner) }
 
   /// Lowers the horizons below jobs that leave memory. No read may be in flight.
   mutating func evict(_ tickets: [Ticket]) {
@@ -155,6 +166,7 @@ struct BacklogWindow: Sendable {
   /// Forgets a runner that has left the queue.
   mutating func remove(_ runner: RunnerName) {
     reading?.queries[runner] = nil
+    parking.remove(runner)
     if extents.removeValue(forKey: runner) != nil { summarize() }
   }
 
@@ -186,7 +198,8 @@ struct BacklogWindow: Sendable {
   /// Begins a read of the jobs that have missed their start deadline, and returns the query for each runner.
   /// - Parameter started: jobs that run, or are about to.
   mutating func beginReadingExpired(started: Set<JobID>, at now: Timestamp) -> [RunnerName: BacklogQuery] {
-    let queries = extents.mapValues { _ in BacklogQuery.expired(at: now) }
+    let queries = Dictionary(
+      uniqueKeysWithValues: parking.union(extents.keys).map { ($0, BacklogQuery.expired(at: now)) })
     hasExpiredJobs = false
     reading = Reading(queries: queries, removed: started)
     return queries
@@ -205,7 +218,9 @@ struct BacklogWindow: Sendable {
     guard let reading = reading.take() else { return ([], []) }
     var (tickets, expired) = (Array(reading.queued.values), [Ticket]())
     for (runner, query) in reading.queries {
-      guard let page = pages[runner], var extent = extents[runner] else { continue }
+      guard let page = pages[runner], var extent = extents[runner] ?? (parking.contains(runner) ? Extent() : nil) else {
+        continue
+      }
       let found = page.jobs.filter { !reading.removed.contains($0.id) && reading.queued[$0.id] == nil }
         .map { Ticket($0, at: now) }
       if case .expired = query { expired += found } else { tickets += found }
@@ -220,7 +235,7 @@ struct BacklogWindow: Sendable {
         extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }
       extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
-      if extents[runner] != nil { deadline = .earlier(deadline, page.nextDeadline) }
+      if extents[runner] != nil || parking.contains(runner) { deadline = .earlier(deadline, page.nextDeadline) }
     }
     summarize()
     return (tickets, expired)

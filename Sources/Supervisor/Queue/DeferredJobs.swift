@@ -7,6 +7,8 @@ struct DeferredJobs: Sendable {
   /// Jobs that wait for dependencies, and those among them that `takeDependent` has not returned yet.
   private(set) var dependent: [JobID: Ticket] = [:]
   private var newlyDependent: [Ticket] = []
+  /// How many jobs of each runner are in `dependent`.
+  private(set) var dependentCounts: [RunnerName: Int] = [:]
 
   var count: Int { delayed.count + dependent.count }
 
@@ -16,14 +18,30 @@ struct DeferredJobs: Sendable {
   mutating func setAside(_ ticket: Ticket) -> Bool {
     guard let timing = ticket.timing.value else { return false }
     if !timing.after.isEmpty {
-      dependent[ticket.id] = ticket
-      newlyDependent.append(ticket)
+      addUnwatched(ticket)
+      watch(ticket.id)
     } else if timing.notBefore != nil {
       delayed[ticket.id] = ticket
     } else {
       return false
     }
     return true
+  }
+
+  /// Sets aside a job with dependencies that `takeDependent` is not to return.
+  mutating func addUnwatched(_ ticket: Ticket) {
+    if dependent.updateValue(ticket, forKey: ticket.id) == nil { dependentCounts[ticket.runner, default: 0] += 1 }
+  }
+
+  /// Makes `takeDependent` return a job, if it is set aside with dependencies.
+  mutating func watch(_ id: JobID) { if let ticket = dependent[id] { newlyDependent.append(ticket) } }
+
+  /// Removes and returns a job that waits for dependencies.
+  mutating func removeDependent(_ id: JobID) -> Ticket? {
+    guard let ticket = dependent.removeValue(forKey: id) else { return nil }
+    let count = dependentCounts[ticket.runner]! - 1
+    dependentCounts[ticket.runner] = count == 0 ? nil : count
+    return ticket
   }
 
   /// Returns the jobs with dependencies that were set aside since the last call.
@@ -33,7 +51,7 @@ struct DeferredJobs: Sendable {
   }
 
   /// Removes a job whose dependencies are met, and returns its ticket without them.
-  mutating func admit(_ id: JobID) -> Ticket? { dependent.removeValue(forKey: id)?.withoutDependencies }
+  mutating func admit(_ id: JobID) -> Ticket? { removeDependent(id)?.withoutDependencies }
 
   /// Ends a job's delay. Removes and returns the job, unless it still has unmet dependencies.
   mutating func endDelay(_ id: JobID) -> Ticket? {
@@ -53,6 +71,6 @@ struct DeferredJobs: Sendable {
 
   /// Removes a job and returns whether it was present.
   mutating func remove(_ id: JobID) -> Bool {
-    delayed.removeValue(forKey: id) != nil || dependent.removeValue(forKey: id) != nil
+    delayed.removeValue(forKey: id) != nil || removeDependent(id) != nil
   }
 }

@@ -16,7 +16,7 @@ struct DependencyOutcomes {
     static func < (a: Place, b: Place) -> Bool { (b.priority, a.position) < (a.priority, b.position) }
   }
 
-  /// The outcomes that admit or fail a job.
+  /// The outcomes that admit or fail a job, and those that an examination waits for.
   private var decisive: [Place: JobDependencies.Outcome] = [:]
   private var order = Heap<Place>()
   /// The jobs that keep waiting. No start waits for these writes, so they come last.
@@ -24,7 +24,13 @@ struct DependencyOutcomes {
   /// Those of `partlyMet` that no decisive outcome has replaced.
   private var stillPartlyMet: Set<Place> = []
 
+  /// The batch that was taken last, until `finishBatch`.
+  private var batch: [Place] = []
+
   var isEmpty: Bool { order.isEmpty && stillPartlyMet.isEmpty }
+
+  /// Whether an outcome of this job is being stored, or waits for that and is not `partlyMet`.
+  func isPending(for ticket: Backlog.Ticket) -> Bool { decisive[Place(ticket)] != nil || batch.contains(Place(ticket)) }
 
   /// Adds a job's outcome, which replaces an earlier one.
   mutating func add(_ outcome: JobDependencies.Outcome, of ticket: Backlog.Ticket) {
@@ -32,6 +38,8 @@ struct DependencyOutcomes {
     if case .partlyMet = outcome {
       if stillPartlyMet.insert(place).inserted { partlyMet.append(place) }
     } else {
+      // The watch of a job may have found more than an examination that began before it.
+      if case .narrowed = outcome, decisive[place] != nil { return }
       stillPartlyMet.remove(place)
       if decisive.updateValue(outcome, forKey: place) == nil { order.insert(place) }
     }
@@ -48,6 +56,10 @@ struct DependencyOutcomes {
     }
     // Frees the storage, which may be large.
     if isEmpty { self = Self() }
+    batch = taken.map(\.place)
     return taken
   }
+
+  /// Records that the batch is stored.
+  mutating func finishBatch() { batch = [] }
 }

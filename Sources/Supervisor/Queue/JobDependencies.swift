@@ -20,6 +20,7 @@ public struct JobDependent: Hashable, Sendable {
 }
 
 /// Watches the dependencies of local jobs anywhere in the cluster, and admits or fails the dependents when they end.
+/// The queues limit how many jobs are watched (`ParkedJobs`).
 ///
 /// A dependency's status is looked up first. If the job is unfinished, a task waits for its end. Both take memory, so
 /// both are limited for each runner. A dependency that is missing, or for which no wait is free, is looked up again
@@ -32,14 +33,29 @@ actor JobDependencies {
   enum Outcome: Equatable, Sendable {
     /// Some are met, and others are not.
     case partlyMet(JobID)
+    /// The same for a job that is not watched, with those that are not met.
+    case narrowed(JobID, to: [JobID])
     case met(JobID)
     case failed(JobID, dependency: JobID)
 
     /// The dependent job.
     var job: JobID {
       switch self {
-      case .partlyMet(let id), .met(let id), .failed(let id, _): id
+      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .failed(let id, _): id
       }
+    }
+
+    /// Derives the outcome for a job that is not watched; `nil` if nothing has changed for it.
+    /// - Parameter end: returns whether a dependency has succeeded; `nil` unless it has ended.
+    init?(_ ticket: Backlog.Ticket, end: (JobID) -> Bool?) {
+      let policy = ticket.timing.value?.onFailure
+      if policy == .fail, let failed = ticket.dependencies.first(where: { end($0) == false }) {
+        self = .failed(ticket.id, dependency: failed)
+        return
+      }
+      let unmet = ticket.dependencies.filter { policy == .run ? end($0) == nil : end($0) != true }
+      guard unmet.count < ticket.dependencies.count else { return nil }
+      self = unmet.isEmpty ? .met(ticket.id) : .narrowed(ticket.id, to: unmet)
     }
   }
 
@@ -91,6 +107,8 @@ actor JobDependencies {
   private var accounts: [RunnerName: Account] = [:]
   private var watches: [JobID: Watch] = [:]
   private var lookup: Lookup?
+  /// The handlers of `observeEnds`, by group.
+  private var endObservers: [ObjectIdentifier: @Sendable (JobID, Bool) -> Void] = [:]
 
   /// The most dependencies whose end one runner awaits at a time.
   static var maximumWaits: Int { 1000 }
@@ -151,6 +169,26 @@ actor JobDependencies {
     case .asking, .awaiting: watches[id]!.pause = .zero
     case nil: break
     }
+  }
+
+  /// Like `noteChanged`, for a job that has ended.
+  func noteEnded(_ record: JobRecord) {
+    noteChanged(record.job.id)
+    for handler in endObservers.values { handler(record.job.id, record.status == .completed) }
+  }
+
+  // MARK: Jobs that are not watched
+
+  /// Calls `handler` on the loop with each job that ends on this node, or whose end settles a watch, and with whether
+  /// it has succeeded. `nil` stops that.
+  func observeEnds(group: ObjectIdentifier, _ handler: (@Sendable (JobID, Bool) -> Void)?) {
+    endObservers[group] = handler
+  }
+
+  /// Looks jobs up once, all at the same time, and returns the statuses of those that were found.
+  func statuses(of ids: [JobID]) async -> [JobID: JobStatus] {
+    let statuses = await ids.concurrentMap(on: loop) { [lookup] in try? await lookup?($0, false) }
+    return zip(ids, statuses).reduce(into: [:]) { $0[$1.0] = $1.1 }
   }
 
   // MARK: Lookups
@@ -250,5 +288,6 @@ actor JobDependencies {
       }
     }
     if watches[id]?.dependents.isEmpty == true { removeWatch(id) }
+    if watches[id] == nil { for handler in endObservers.values { handler(id, isSuccess) } }
   }
 }

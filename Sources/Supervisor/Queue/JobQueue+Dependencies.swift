@@ -27,6 +27,7 @@ extension JobQueue {
       for ((place, outcome), isStored) in zip(batch, stored) where dependent(at: place) != nil {
         if case .met = outcome { backlog.admit(place.id, isStored: isStored) }
       }
+      outcomes.finishBatch()
       pump()
     }
     outcomeWriting = nil
@@ -48,6 +49,7 @@ extension JobQueue {
       unmet = await dependencies.unmet(for: id)
       // The job is no longer watched. If that is because of another outcome, a later batch has it.
       if unmet.isEmpty { return false }
+    case .narrowed(_, let rest): unmet = rest
     case .met: break
     }
     while runners[ticket.runner] != nil, dependent(at: place) != nil, !isClosed {

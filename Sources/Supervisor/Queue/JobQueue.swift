@@ -19,6 +19,9 @@ public actor JobQueue {
   /// What became of dependencies and is not stored yet, and the task that stores it.
   var outcomes = DependencyOutcomes()
   var outcomeWriting: Task<Void, Never>?
+  /// For each runner with parked jobs, the task that looks after them; `parkedWork` wakes those tasks.
+  var examiners: [RunnerName: Task<Void, Never>] = [:]
+  let parkedWork: ChangeSignal
   /// The store from which a long backlog is paged in.
   var store: any JobStore { context.store }
   /// The page read in flight.
@@ -26,8 +29,8 @@ public actor JobQueue {
   /// How many expired jobs are being failed in the store; `expiryEnds` resumes when that number falls.
   private var expiring = 0
   private let expiryEnds: Waiters
-  /// Whether the last page read failed.
-  private var isUnreadable = false
+  /// Whether the last read of the store failed.
+  var isUnreadable = false
   /// Wakes the queue to check for due and expired jobs.
   private let dueAlarm: Alarm<Timestamp>
   /// Wakes the queue when a rate limit allows another start.
@@ -59,6 +62,7 @@ public actor JobQueue {
     self.context = context
     let settings = context.settings
     expiryEnds = Waiters(on: context.loop)
+    parkedWork = ChangeSignal(on: context.loop)
     dueAlarm = Alarm(on: context.loop)
     rateAlarm = Alarm(on: context.loop)
     backlog = Backlog(
@@ -159,7 +163,10 @@ public actor JobQueue {
   @discardableResult
   func withdraw(_ id: JobID) -> Bool {
     dependencies.assumeIsolated { $0.forget(id) }
-    defer { readNextPageIfNeeded() }
+    defer {
+      readNextPageIfNeeded()
+      examineParkedJobsIfNeeded()
+    }
     return backlog.withdraw(id)
   }
 
@@ -250,6 +257,7 @@ public actor JobQueue {
     rateAlarm.clear()
     pageReading?.cancel()
     outcomeWriting?.cancel()
+    for task in examiners.values { task.cancel() }
     dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
     onClose?()
     onClose = nil
@@ -371,15 +379,20 @@ public actor JobQueue {
       isUnreadable = false
     } catch {
       backlog.cancelPages()
-      if !isUnreadable {
-        context.logger.warning(
-          "cannot read the jobs of a queue, trying again", metadata: ["queue": "\(name)", "reason": "\(error)"])
-      }
-      isUnreadable = true
-      try? await loop.sleep(for: .milliseconds(200))
+      await pause(after: error)
     }
     pageReading = nil
     pump()
+  }
+
+  /// Logs the first of a series of failed reads, and waits before the next attempt.
+  func pause(after error: JobStoreError) async {
+    if !isUnreadable {
+      context.logger.warning(
+        "cannot read the jobs of a queue, trying again", metadata: ["queue": "\(name)", "reason": "\(error)"])
+    }
+    isUnreadable = true
+    try? await loop.sleep(for: .milliseconds(200))
   }
 
   // MARK: Reading a shared store
@@ -423,6 +436,7 @@ public actor JobQueue {
     }
     rateAlarm.set(to: isClosed ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
     readNextPageIfNeeded()
+    examineParkedJobsIfNeeded()
     return last
   }
 

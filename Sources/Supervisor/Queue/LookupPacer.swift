@@ -11,8 +11,8 @@ final class LookupPacer {
     static func < (a: Lookup, b: Lookup) -> Bool { a.time < b.time }
   }
 
-  private static let lookupsPerRound = 100
-  private static let roundLength = Duration.milliseconds(50)
+  static let lookupsPerRound = 100
+  static let roundLength = Duration.milliseconds(50)
   static let maximumUnanswered = 500
 
   private let timer: Timer

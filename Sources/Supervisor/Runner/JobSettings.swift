@@ -126,7 +126,7 @@ public final class RunnerContext: Sendable {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     guard let record = try? await store.transition(id, step) else { return }
     logEnd(of: record, reason: reason)
-    await dependencies.noteChanged(id)
+    await dependencies.noteEnded(record)
   }
 
   /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.

@@ -136,7 +136,8 @@ extension Runner {
       let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
       let record = try await mappingStoreErrors(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)
-      await context.dependencies.noteChanged(id)
+      await queue.withdrawBlocked(record)
+      await context.dependencies.noteEnded(record)
     }
   }
 

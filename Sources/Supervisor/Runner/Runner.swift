@@ -413,7 +413,7 @@ public actor Runner: QueueConsumer {
   func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
     ended.add(record.status)
     context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
-    context.dependencies.assumeIsolated { $0.noteChanged(record.job.id) }
+    context.dependencies.assumeIsolated { $0.noteEnded(record) }
   }
 }
 

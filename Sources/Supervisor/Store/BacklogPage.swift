@@ -1,7 +1,7 @@
-/// Which part of a runner's backlog to read from the store (docs/decisions/0022).
+/// Which part of a runner's backlog to read from the store (docs/decisions/0022). Only `expired` returns blocked
+/// jobs (`JobTiming.isBlocked`).
 public enum BacklogQuery: Hashable, Sendable {
-  /// The beginning: all jobs that must stay in memory (`JobTiming.isResident`), the first jobs of each priority, and
-  /// the delayed jobs that are due next after `now`.
+  /// The beginning: the first jobs of each priority, and the delayed jobs that are due next after `now`.
   case first(now: Timestamp)
   /// The next jobs of some priorities; `after` maps each priority to the position after which to read. Leaves out jobs
   /// that are delayed until `delayedFrom` or later.
@@ -23,6 +23,8 @@ public struct BacklogPage: Hashable, Sendable {
   /// No start deadline of a job that was left out is before this time; `nil` if none has a deadline. Set only for
   /// `first` and `expired`.
   public var nextDeadline: Timestamp?
+  /// Whether the runner has blocked jobs. Set only for `first`.
+  public var hasBlockedJobs = false
 
   /// Creates the page of an empty backlog.
   public init() {}
@@ -31,4 +33,12 @@ public struct BacklogPage: Hashable, Sendable {
   /// - Parameter limit: the size for all lists together. Each gets at least a fiftieth of it, so more than 50 lists
   ///   exceed it.
   public static func share(of limit: Int, among count: Int) -> Int { max(limit / min(max(count, 1), 50), 1) }
+}
+
+/// Which of a runner's blocked jobs (`JobTiming.isBlocked`) to read from the store.
+public enum BlockedJobQuery: Hashable, Sendable {
+  /// The next jobs after this position.
+  case after(Int64)
+  /// For each of these jobs, the next ones after a position that have it as their first unmet dependency.
+  case dependents([JobID: Int64])
 }

@@ -106,7 +106,7 @@ public protocol JobStore: Sendable {
   func countWaiting(of runners: [RunnerName]) async throws(JobStoreError) -> Int
 
   /// How many jobs of these runners wait with a higher priority than `priority`, or with the same one before
-  /// `position`. Counts at most `limit`.
+  /// `position`. Counts at most `limit`, and no blocked jobs.
   /// - Throws: `unavailable`.
   func countWaiting(
     of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int
@@ -118,6 +118,14 @@ public protocol JobStore: Sendable {
   func backlog(
     _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage]
+
+  /// Reads blocked jobs of a runner. The caller must disregard jobs that change during the call.
+  /// - Parameter limit: how many jobs to read, by position; with `dependents`, for each dependency. Further jobs at the
+  ///   last position are included.
+  /// - Throws: `unavailable`.
+  func blockedJobs(
+    of runner: RunnerName, _ query: BlockedJobQuery, limit: Int
+  ) async throws(JobStoreError) -> [WaitingJob]
 
   /// Runners that were registered and not removed, in the order of their registration.
   func registeredRunners() async throws(JobStoreError) -> [RegisteredRunner]
