@@ -8,7 +8,7 @@ let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefa
 // Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
-// Unoptimised, the simulated clusters of the tests would compute for five minutes.
+// Unoptimised, the simulated clusters of the tests would compute for five minutes. Assertions stay on.
 let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 // Less for the dynamic linker to read at each start: packed relocations (glibc 2.36) and no exported symbols.
