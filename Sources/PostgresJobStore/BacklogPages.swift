@@ -1,8 +1,8 @@
 import JobStoreSupport
 import Supervisor
 
-/// Reads pages of one runner's backlog (docs/decisions/0022). Only the first page costs more as the backlog grows: it
-/// skips the delayed and the blocked jobs in an index.
+/// Reads pages of one runner's backlog (docs/decisions/0022). A page or a count passes over the delayed and the
+/// blocked jobs in its range, in an index; otherwise its cost does not grow with the backlog.
 struct BacklogPages {
   /// Returns the clauses that select a runner's queued jobs, written so that only the indexes for paging can serve
   /// them, and no other query uses those (see `Schema.isWaiting`).
@@ -26,10 +26,10 @@ struct BacklogPages {
       let future = now + .milliseconds(1)
       try await addDelayed(from: future, limit: limit, to: &page)
       let found = try await pool.read(
-        [priorities, blocked(.after(.min), limit: 1), firstDeadline(after: .min)], within: SessionSettings.readTimeout)
+        [priorities, lastBlocked, firstDeadline(after: .min)], within: SessionSettings.readTimeout)
       let positions = Dictionary(uniqueKeysWithValues: found[0].rows.map { (Int($0.int(0)!), Int64.min) })
       try await addJobs(after: positions, delayedBefore: future, limit: limit, to: &page)
-      page.hasBlockedJobs = found[1].first != nil
+      page.lastBlocked = found[1].first?.int(0)
       page.nextDeadline = found[2].first?.int(0).map(Timestamp.init(milliseconds:))
     case .next(let positions, let time):
       try await addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
@@ -80,6 +80,12 @@ struct BacklogPages {
           FROM found WHERE priority IS NOT NULL
         ) SELECT priority FROM found WHERE priority IS NOT NULL
         """, parameters: [runner])
+  }
+
+  var lastBlocked: Statement {
+    Statement(
+      name: "last blocked", sql: "SELECT queue_order \(Self.waiting()) AND \(Schema.isBlocked) ORDER BY 1 DESC LIMIT 1",
+      parameters: [runner])
   }
 
   /// Selects the blocked jobs that `query` asks for (`JobStore.blockedJobs`). No two jobs share a position here.

@@ -199,7 +199,7 @@ enum Schema {
         WHERE (status - 0) = 1 AND options ~ '(^| )(start_before|after)='
         """,
       ], allowsOlderWriters: true),
-    // Jobs with a start deadline are no longer resident, and are found by that time instead. Dropping an index blocks
+    // Jobs with a start deadline are paged too, and are found by that time once it passes. Dropping an index blocks
     // reads until the commit, so it comes last.
     Migration(
       statements: [

@@ -44,7 +44,7 @@ struct BacklogReader {
       try addDelayed(from: future, limit: limit, to: &page)
       let firstPositions = Dictionary(uniqueKeysWithValues: try priorities().map { ($0, Int64.min) })
       try addJobs(after: firstPositions, delayedBefore: future, limit: limit, to: &page)
-      page.hasBlockedJobs = try database.int("SELECT 1 \(Self.blocked) LIMIT 1", [runner]) != nil
+      page.lastBlocked = try database.int("SELECT max(queue_order) \(Self.blocked)", [runner])
       page.nextDeadline = try firstDeadline(after: .min)
     case .next(let positions, let time): try addJobs(after: positions, delayedBefore: time, limit: limit, to: &page)
     case .delayed(let time): try addDelayed(from: time, limit: limit, to: &page)

@@ -208,7 +208,7 @@ enum Schema {
     CREATE INDEX jobs_resident ON jobs (runner)
       WHERE status = 1 AND (instr(' ' || options, ' start_before=') > 0 OR instr(' ' || options, ' after=') > 0);
     """,
-    // Jobs with a start deadline are no longer resident, and are found by that time instead.
+    // Jobs with a start deadline are paged too, and are found by that time once it passes.
     """
     DROP INDEX jobs_resident;
     CREATE INDEX jobs_resident ON jobs (runner) WHERE status = 1 AND \(hasDependencies);

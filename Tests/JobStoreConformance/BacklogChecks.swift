@@ -45,8 +45,9 @@ extension StoreCheck {
         _ = try await store.create(record)
       }
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
-      #expect(ids.isEmpty && first.hasBlockedJobs)
-      #expect(try await page(.next(after: first.ends, delayedFrom: nil), of: store).ids.isEmpty)
+      let last = try #require(try await store.record(JobID(trusted: "7")).position)
+      #expect(ids.isEmpty && first.lastBlocked == last)
+      #expect(try await page(.next(after: [0: .min], delayedFrom: nil), of: store).ids.isEmpty)
       #expect(try await page(.delayed(from: .at(0)), of: store).ids.isEmpty)
       #expect(try await page(.expired(at: .at(9000)), of: store).ids.count == 3)
       #expect(try await store.countWaiting(of: [runner], before: .max, priority: 0, atMost: 99) == 0)
@@ -130,7 +131,7 @@ extension StoreCheck {
       let (ids, first) = try await page(.first(now: .at(0)), of: store)
       #expect(
         ids.sorted() == ["0", "1", "2"] && first.ends.keys.sorted() == [-100, 0, 100] && first.nextDeadline == nil)
-      #expect(!first.hasBlockedJobs)
+      #expect(first.lastBlocked == nil)
       #expect(
         try await page(.next(after: [100: first.ends[100]!], delayedFrom: nil), of: store).ids == ["5", "8", "11"])
     },

@@ -44,7 +44,7 @@ extension PostgresJobStore {
   fileprivate func pageStatements(of runner: RunnerName) -> [Statement] {
     let (pages, time) = (BacklogPages(runner, pool: pool), Timestamp(milliseconds: 10_000_000))
     return [
-      pages.priorities, pages.blocked(.after(5000), limit: 10),
+      pages.priorities, pages.lastBlocked, pages.blocked(.after(5000), limit: 10),
       pages.blocked(.dependents([JobID(trusted: "x"): .min, JobID(trusted: "y"): 5000]), limit: 10),
       pages.delayed(from: time, limit: 10),
       pages.expired(at: time, limit: 10), pages.firstDeadline(after: 10_000),

@@ -75,7 +75,7 @@ struct LongQueueTests {
     }
   }
 
-  @Test func `jobs behind thousands of blocked ones are released, failed and expired, also after a restart`()
+  @Test func `jobs behind thousands of blocked ones are released and failed, also after a restart`()
     async throws
   {
     var options = TestNode.Options()

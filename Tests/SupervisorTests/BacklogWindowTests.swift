@@ -36,7 +36,7 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
     addJobs(
       after: Dictionary(waiting.map { ($0.priority, .min) }, uniquingKeysWith: min),
       delayedBefore: now + .milliseconds(1))
-    page.hasBlockedJobs = waiting.contains(where: \.isBlocked)
+    page.lastBlocked = waiting.filter(\.isBlocked).map(\.position).max()
     page.nextDeadline = expiring.first?.startBefore
   case .expired(let time):
     expired = Array(expiring.prefix(limit).filter { $0.startBefore! <= time })

@@ -338,9 +338,13 @@ struct ParkedJobsTests {
     queue(16..<50, after: deleted)
     backlog.noteEnded(deleted, isSuccess: true)
     queue(50..<60, after: deleted)
+    // There is room for a refill, and other jobs end all the time.
+    for ticket in waiting.prefix(16) { backlog.withdraw(ticket.id) }
+    waiting.removeFirst(16)
     let instant = ContinuousClock.now
     var released: [Int64] = []
-    for _ in 0..<200 {
+    for step in 0..<200 {
+      backlog.noteEnded(JobID(trusted: "other\(step)"), isSuccess: true)
       switch backlog.nextStep(for: runner, at: instant) {
       case .read(let query, let limit):
         backlog.takeBlocked(query.answer(from: waiting, limit: limit), of: runner, at: .now)
@@ -356,6 +360,26 @@ struct ParkedJobsTests {
       }
     }
     #expect(released == Array(16..<50))
+  }
+
+  @Test func `a job that is parked during a refill stays beyond the horizon`() {
+    var parked = ParkedJobs(batch: 2)
+    parked.restart(upTo: 0)
+    #expect(parked.nextStep(room: 2, at: .now) == .read(.after(.min), limit: 2))
+    parked.park(sampleTicket(7))
+    _ = parked.endReading([])
+    #expect(parked.horizon == 6)
+  }
+
+  @Test func `a visitor does not overtake the jobs that a wake has yet to read`() {
+    var backlog = Backlog(window: 4)
+    let tickets = (Int64(0)..<9).map { sampleTicket($0) { $0.after = [JobID(trusted: "x")] } }
+    backlog.add(tickets[0].runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
+    for ticket in tickets { backlog.insert(ticket) }
+    let statuses = [JobID(trusted: "x"): JobStatus.completed]
+    #expect(backlog.outcome(for: tickets[8], given: statuses) == .met(tickets[8].id))
+    backlog.noteEnded(JobID(trusted: "x"), isSuccess: true)
+    #expect(backlog.outcome(for: tickets[8], given: statuses) == nil)
   }
 
   @Test func `five thousand blocked jobs take the memory of two thousand`() {

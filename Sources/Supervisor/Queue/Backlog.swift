@@ -253,7 +253,7 @@ struct Backlog: Sendable {
   /// Tells the reads in flight that what they return for a job may be stale.
   private mutating func noteRemoved(_ id: JobID) {
     window.noteRemoved(id)
-    if !parked.isEmpty { for runner in parkingRunners { parked[runner]!.noteRemoved(id) } }
+    for runner in parkingRunners { parked[runner]!.noteRemoved(id) }
   }
 
   // MARK: Parked jobs
@@ -294,11 +294,12 @@ struct Backlog: Sendable {
     for runner in parkingRunners { parked[runner]!.noteEnded(id, isSuccess: isSuccess) }
   }
 
-  /// Returns what an examination has found for a visitor; `nil` if nothing has changed, or the job was withdrawn since.
+  /// Returns what an examination has found for a visitor; `nil` if there is nothing to store for it now.
   /// - Parameter statuses: of the dependencies that were found.
   func outcome(for visitor: Ticket, given statuses: [JobID: JobStatus]) -> JobDependencies.Outcome? {
     // A job with another position was retried meanwhile, and so may its dependencies have been.
-    guard dependent(visitor.id)?.position == visitor.position else { return nil }
+    guard dependent(visitor.id)?.position == visitor.position, parked[visitor.runner]?.awaitsWake(visitor) != true
+    else { return nil }
     return JobDependencies.Outcome(visitor) { id in
       guard let status = statuses[id] else { return parked[visitor.runner]?.knownEnd(of: id, for: visitor) }
       return status.isFinal ? status == .completed : nil
@@ -556,9 +557,10 @@ struct Backlog: Sendable {
     let lackedFirst = ready.lacksFirst && !window.isBlocked
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
-    for (runner, page) in pages where page.hasBlockedJobs && slots[runner] != nil {
+    for (runner, page) in pages where slots[runner] != nil {
+      guard let position = page.lastBlocked else { continue }
       beginParking(runner)
-      parked[runner]!.restart()
+      parked[runner]!.restart(upTo: position)
     }
     let (waiting, expired) = window.endReading(pages, at: now)
     insert(waiting)

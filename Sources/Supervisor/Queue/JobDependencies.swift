@@ -125,7 +125,7 @@ actor JobDependencies {
   /// Returns a job's unmet dependencies, sorted.
   func unmet(for id: JobID) -> [JobID] { (waiting[id]?.unmet ?? []).sorted() }
 
-  /// Returns the local jobs that wait for job `id`, sorted by their ids.
+  /// Returns the watched jobs that wait for job `id`, sorted by their ids.
   /// - Parameter limit: how many at most.
   func dependents(of id: JobID, limit: Int) -> [JobDependent] {
     (watches[id]?.dependents ?? []).sorted().prefix(limit).compactMap { dependent in

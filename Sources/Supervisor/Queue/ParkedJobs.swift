@@ -32,10 +32,10 @@ struct ParkedJobs: Sendable {
   /// The end of a job that parked jobs may wait for.
   private struct End {
     let isSuccess: Bool
+    /// Dependents beyond this position were queued later, and may mean a new job with the same ID.
+    let limit: Int64
     /// The position after which its dependents are yet to be read.
     var position = Int64.min
-    /// Dependents beyond this position were queued later, and may mean a new job with the same ID.
-    var limit = Int64.max
   }
 
   /// The read in flight.
@@ -44,21 +44,24 @@ struct ParkedJobs: Sendable {
     let limit: Int
     /// Jobs that were withdrawn or changed since it began.
     var stale: Set<JobID> = []
-    /// The horizon that the jobs parked since it began allow.
+    /// The horizon may not rise above this, because jobs were parked during the read.
     var horizon = Int64.max
   }
 
   /// The runner's blocked jobs up to this position are in memory; `.max` if none is parked.
   private(set) var horizon = Int64.max
+  /// The highest position of a job that was not watched.
+  private var lastPosition = Int64.min
   /// The visitors that wait for their examination, and those that are being examined.
   private var waiting: [JobID] = []
   private var examined: [JobID] = []
   /// The ends whose dependents are yet to be read, and their order.
   private var ends: [JobID: End] = [:]
   private var order = Deque<JobID>()
-  /// The ends of the latest read for them.
+  /// The ends whose dependents the last wake has read.
   private var latestEnds: [JobID: End] = [:]
-  /// Whether the last read for `ends` has left dependents out. Jobs that a refill read now could overtake those.
+  /// Whether a wake may have more dependents to read. Other reads wait, because their jobs could overtake earlier ones
+  /// or miss the end of a job that is deleted by then.
   private var isReleasing = false
   /// The position after which the present sweep continues; `nil` between sweeps.
   private var sweep: Int64?
@@ -76,6 +79,9 @@ struct ParkedJobs: Sendable {
   private static var sweepInterval: Duration { .milliseconds(100) }
   private static var jobsPerSweepRead: Int { 100 }
 
+  /// Bounds the memory for ends while the store is slow to read.
+  private var maximumEnds: Int { 40 * batch }
+
   /// - Parameter batch: how many jobs are read at a time, at least 1.
   init(batch: Int) { self.batch = batch }
 
@@ -88,16 +94,18 @@ struct ParkedJobs: Sendable {
     latestEnds[dependency].flatMap { ticket.position <= $0.limit ? $0.isSuccess : nil }
   }
 
+  /// Whether a wake is yet to read a job. To release it earlier would let it overtake others.
+  func awaitsWake(_ ticket: Ticket) -> Bool {
+    ticket.position > ticket.dependencies.first.flatMap { ends[$0]?.position } ?? .max
+  }
+
   // MARK: Events
 
   /// Takes a job that was queued and cannot be watched.
   /// - Returns: whether it becomes a visitor; if not, it is parked, and a sweep examines it.
   mutating func add(_ ticket: Ticket) -> Bool {
     sweepPause = Self.shortestPause
-    for id in ticket.dependencies {
-      if let end = ends[id] { ends[id]!.limit = min(end.limit, ticket.position - 1) }
-      if let end = latestEnds[id] { latestEnds[id]!.limit = min(end.limit, ticket.position - 1) }
-    }
+    lastPosition = max(lastPosition, ticket.position)
     guard waiting.count < batch else {
       park(ticket)
       return false
@@ -113,7 +121,9 @@ struct ParkedJobs: Sendable {
   mutating func park(_ ticket: Ticket) { lowerHorizon(to: ticket.position - 1) }
 
   /// Records that any of the runner's blocked jobs may be only in the store.
-  mutating func restart() {
+  /// - Parameter position: that of the last one.
+  mutating func restart(upTo position: Int64) {
+    lastPosition = max(lastPosition, position)
     sweepPause = Self.shortestPause
     lowerHorizon(to: .min)
   }
@@ -125,19 +135,19 @@ struct ParkedJobs: Sendable {
 
   /// Records that a job has ended. If too many ends are pending, it is left to a sweep.
   mutating func noteEnded(_ id: JobID, isSuccess: Bool) {
-    guard ends.count < 40 * batch else {
+    guard ends.count < maximumEnds else {
       sweepPause = Self.shortestPause
       return
     }
-    if ends.updateValue(End(isSuccess: isSuccess), forKey: id) == nil { order.append(id) }
+    if ends.updateValue(End(isSuccess: isSuccess, limit: lastPosition), forKey: id) == nil { order.append(id) }
   }
 
-  /// Has the dependents of one of the `latestEnds` read on, unless that job has ended again since.
+  /// Puts an end back at the front, to read its remaining dependents, unless the job has ended again.
   private mutating func resume(_ id: JobID, after position: Int64) {
     guard ends[id] == nil, var end = latestEnds[id] else { return }
     end.position = position
     ends[id] = end
-    order.append(id)
+    order.prepend(id)
   }
 
   /// Records that a job was withdrawn or has changed in the store.
@@ -161,7 +171,7 @@ struct ParkedJobs: Sendable {
         return beginReading(.dependents(latestEnds.mapValues(\.position)), limit: max(batch / latestEnds.count, 2))
       case .refill where horizon < .max && room >= batch && !isReleasing:
         return beginReading(.after(horizon), limit: batch)
-      case .sweep where horizon < .max && sweepTime <= now:
+      case .sweep where horizon < .max && sweepTime <= now && !isReleasing:
         lastSweepRead = now
         return beginReading(.after(max(sweep ?? .min, horizon)), limit: min(batch, Self.jobsPerSweepRead))
       case .examination where !waiting.isEmpty:
@@ -198,10 +208,11 @@ struct ParkedJobs: Sendable {
     case .sweep:
       sweep = end(of: found)
       if sweep == nil { sweepPause = min(sweepPause * 2, Self.longestPause) }
-    case .wake, .examination:
+    case .examination: preconditionFailure("a read has ended during an examination")
+    case .wake:
       let rest = Dictionary(grouping: found, by: { $0.dependencies[0] }).compactMapValues(end)
       for (id, position) in rest.sorted(by: <) { resume(id, after: position) }
-      isReleasing = !rest.isEmpty
+      isReleasing = !rest.isEmpty || latestEnds.count == batch && !ends.isEmpty
     }
     return ([], current)
   }

@@ -58,7 +58,7 @@ extension RunnerRegistry {
     try await routing.details(id, of: scope)
   }
 
-  /// Returns the jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
+  /// Returns the watched jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
   /// - Parameter limit: the maximum number of jobs to return.
   public func dependents(of id: JobID, limit: Int) async -> [JobDependent] {
     let nodes = view.ownership.peers + [node]

@@ -23,8 +23,8 @@ public struct BacklogPage: Hashable, Sendable {
   /// No start deadline of a job that was left out is before this time; `nil` if none has a deadline. Set only for
   /// `first` and `expired`.
   public var nextDeadline: Timestamp?
-  /// Whether the runner has blocked jobs. Set only for `first`.
-  public var hasBlockedJobs = false
+  /// The position of the runner's last blocked job; `nil` if it has none. Set only for `first`.
+  public var lastBlocked: Int64?
 
   /// Creates the page of an empty backlog.
   public init() {}
