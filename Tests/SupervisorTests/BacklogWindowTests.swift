@@ -45,7 +45,9 @@ private func page(_ query: BacklogQuery, of waiting: [Backlog.Ticket], limit: In
   case .delayed(let time): addDelayed(from: time)
   }
   page.jobs = (found.filter { !$0.isBlocked } + expired).map {
-    WaitingJob(id: $0.id, runner: $0.runner, executor: $0.executor, position: $0.position, timing: $0.timing.value)
+    WaitingJob(
+      id: $0.id, runner: $0.runner, executor: $0.executor, position: $0.position, timing: $0.timing.value,
+      callerID: $0.caller?.rawValue ?? "")
   }
   return page
 }
@@ -62,7 +64,7 @@ extension Backlog.Ticket {
 
   fileprivate func delayed(until time: Timestamp?) -> Self {
     var options = JobOptions()
-    (options.priority, options.startBefore) = (priority, startBefore)
+    (options.priority, options.startBefore, options.limit) = (priority, startBefore, timing.value?.limit)
     var ticket = self
     ticket.timing = Rare(JobTiming(options, notBefore: time))
     return ticket
@@ -108,19 +110,24 @@ private struct WindowModel {
   let delayRarity: Int
   /// One in so many jobs has a start deadline.
   let deadlineRarity: Int
+  /// The keys from which jobs choose their limit, and how many jobs of a caller may run at a time.
+  let keys: [ExactText?]
+  let perCaller: Int?
 
   init(seed: UInt64) {
     random = SeededGenerator(seed: seed)
     size = Int.random(in: 2...8, using: &random)
     delayRarity = [1, 2, 5, 1000].randomElement(using: &random)!
     deadlineRarity = [1, 3, 12, 1000].randomElement(using: &random)!
+    keys = [[nil], [nil], ["a"], ["a", "a", "a", "b", nil]].randomElement(using: &random)!
+    perCaller = [nil, nil, 1].randomElement(using: &random)!
     backlog = Backlog(window: size)
     restart()
   }
 
   /// A node that starts finds what the store has.
   mutating func restart() {
-    backlog = Backlog(window: size)
+    backlog = Backlog(window: size, perCaller: perCaller)
     (asked, answer, snapshot) = (nil, nil, nil)
     for place in rows.indices {
       rows[place].isTold = true
@@ -146,10 +153,12 @@ private struct WindowModel {
     if Int.random(in: 0..<deadlineRarity, using: &random) == 0 {
       options.startBefore = Bool.random(using: &random) ? someTime() : Timestamp(milliseconds: 1 << 40)
     }
+    options.limit = keys.randomElement(using: &random)!.map { ConcurrencyLimit(key: $0, concurrency: 1) }
     let notBefore = Int.random(in: 0..<delayRarity, using: &random) == 0 ? someTime() : nil
     let ticket = Backlog.Ticket(
       id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!, executor: .shell,
-      position: place ?? lastPosition, timing: Rare(JobTiming(options, notBefore: notBefore)))
+      position: place ?? lastPosition, timing: Rare(JobTiming(options, notBefore: notBefore)),
+      caller: Int.random(in: 0..<4, using: &random) == 0 ? "rare" : "busy")
     rows.append(Row(ticket: ticket))
   }
 
@@ -184,6 +193,17 @@ private struct WindowModel {
     }
   }
 
+  /// Whether a running job has the same key or, if that is limited, the same caller.
+  private func isHeldBack(_ ticket: Backlog.Ticket) -> Bool {
+    let limit = ticket.timing.value?.limit
+    guard limit != nil || perCaller != nil else { return false }
+    return rows.contains { row in
+      row.status == .running
+        && (limit != nil && row.ticket.timing.value?.limit == limit
+          || perCaller != nil && row.ticket.caller == ticket.caller)
+    }
+  }
+
   mutating func start() {
     expire(backlog.elapsed(at: now))
     while let start = backlog.next(at: .now) {
@@ -202,8 +222,10 @@ private struct WindowModel {
       if let time = start.ticket.startBefore, time <= now { violations.append("\(start.ticket.id) started too late") }
       for row in rows where row.status == .queued && row.isTold && rank(row.ticket) < rank(start.ticket) {
         if let time = row.ticket.notBefore, time > now { continue }
+        if isHeldBack(row.ticket) { continue }
         violations.append("\(start.ticket.id) started before \(row.ticket.id)")
       }
+      if isHeldBack(start.ticket) { violations.append("\(start.ticket.id) started beyond its limit") }
       rows[place].status = .running
       rows[place].starts += 1
       rows[place].ticket = rows[place].ticket.delayed(until: nil)
@@ -534,6 +556,93 @@ struct BacklogWindowTests {
       backlog.drop(start.ticket.id)
     }
     #expect(waiting.isEmpty)
+  }
+
+  @Test(arguments: [false, true])
+  func `jobs that a limit holds back stay in the store, keep their order, and let others pass`(isRate: Bool) {
+    let (count, size) = (Int64(600), 10)
+    var limit = ConcurrencyLimit(key: "k", concurrency: isRate ? 9 : 1)
+    limit.rate = isRate ? StartRate(starts: 1, seconds: 1) : nil
+    var waiting = (0..<count).map { sampleTicket($0) { $0.limit = limit } } + [sampleTicket(count)]
+    var backlog = Backlog(window: size)
+    backlog.add(runner, concurrency: 4, executors: nil, isOpen: true, isLoaded: true)
+    backlog.restart(runner)
+    var (order, most, read, now) = ([Int64](), 0, 0, ContinuousClock.now)
+    for _ in 0...count {
+      var started: [Backlog.Ticket] = []
+      repeat {
+        read += readOn(&backlog, waiting)
+        while let start = backlog.next(at: now) {
+          started.append(start.ticket)
+          waiting.removeAll { $0.id == start.ticket.id }
+        }
+        most = max(most, backlog.count)
+      } while backlog.wantsMore
+      if order.isEmpty { #expect(backlog.gapKey(of: waiting.last!) == .named("k")) }
+      order += started.map(\.position)
+      for ticket in started { backlog.drop(ticket.id) }
+      now += .seconds(1)
+    }
+    #expect(order == [0, count] + Array(1..<count))
+    #expect(most <= 4 * size && read <= 3 * count && backlog.isWhole, "\(most) in memory, \(read) read")
+  }
+
+  @Test func `a held-back job that was evicted still expires`() {
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
+    let now = Timestamp(milliseconds: 5)
+    let waiting = (Int64(0)..<30).map { position in
+      sampleTicket(position) {
+        ($0.limit, $0.startBefore) = (.init(key: "k", concurrency: 1), position == 15 ? now : nil)
+      }
+    }
+    for ticket in waiting {
+      backlog.insert(ticket)
+      _ = backlog.next(at: .now)
+    }
+    #expect(backlog.elapsed(at: now).isEmpty && backlog.wantsMore)
+    let (queries, limit) = backlog.beginPages(at: now)
+    let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
+    #expect(expired.map(\.id) == [waiting[15].id])
+  }
+
+  @Test func `held-back jobs are not read again when other jobs arrive, or when their two limits take turns`() {
+    var limit = ConcurrencyLimit(key: "k", concurrency: 9)
+    limit.rate = StartRate(starts: 1, seconds: 1)
+    var waiting = (Int64(0)..<1000).map { position in
+      var ticket = sampleTicket(position) { $0.limit = limit }
+      ticket.caller = "busy"
+      return ticket
+    }
+    var backlog = Backlog(window: 10, perCaller: 1)
+    backlog.add(runner, concurrency: 4, executors: nil, isOpen: true, isLoaded: true)
+    backlog.restart(runner)
+    var now = ContinuousClock.now
+    /// Starts all jobs that can start, and ends those of other callers. Returns how many were read for that.
+    func startAll() -> Int {
+      var read = 0
+      repeat {
+        read += readOn(&backlog, waiting)
+        while let ticket = backlog.next(at: now)?.ticket {
+          waiting.removeAll { $0.id == ticket.id }
+          if ticket.caller != "busy" { backlog.drop(ticket.id) }
+        }
+      } while backlog.wantsMore
+      return read
+    }
+    #expect(startAll() >= 1000)
+    var read = 0
+    for position in Int64(0)..<6 {
+      // First only the caller's limit holds, then only the rate, or the other way round.
+      if position.isMultiple(of: 2) { now += .seconds(1) } else { backlog.drop(sampleTicket(position).id) }
+      read += startAll()
+      if position.isMultiple(of: 2) { backlog.drop(sampleTicket(position).id) } else { now += .seconds(1) }
+      read += startAll()
+    }
+    waiting += plain(1050).suffix(50)
+    for ticket in waiting.suffix(50) { backlog.insert(ticket) }
+    read += startAll()
+    #expect(waiting.map(\.position) == Array(7..<1000) && read < 200, "\(read) read")
   }
 
   @Test func `during a transfer, the jobs that may not start yet stay in the store`() {

@@ -172,6 +172,18 @@ def chained_jobs(run, size):
         return *echo_cost(node), node.ready_ms
 
 
+def limited_jobs(run, size):
+    """All jobs share one limit, so the node reads through them in search of another job for its free slots."""
+    with with_backlog(run, "limited", size, options="'limit=1,key'") as node:
+        node.rpc("runner.update", {"secret": node.secret, "name": "parked", "concurrency": 4})
+        fetch = {**workers.fetch(node), "runner": "parked"}
+        node.rpc("work.fetch", fetch)
+        node.rpc("jobs.submit", {"secret": node.secret, "jobs": [{**job("last", "echo"), "runner": "parked"}]})
+        if [taken["job"]["id"] for taken in node.rpc("work.fetch", fetch)] != ["last"]:
+            raise SystemExit("no figure: the job behind the limited ones has not started")
+        return *echo_cost(node), node.ready_ms
+
+
 def shared_jobs(run, size):
     """A third of the jobs are scheduled, and a third have a priority. A worker takes and finishes the others first."""
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
@@ -360,7 +372,8 @@ DIMENSIONS = (
     Dimension("scheduled", "scheduled jobs", JOBS, scheduled_jobs),
     Dimension("deadlines", "jobs with a start deadline", JOBS, deadline_jobs),
     Dimension("released", "waiting jobs whose dependencies are met", JOBS, released_jobs),
-    Dimension("chained", "jobs that each wait for the one before", (1000, 10_000, 100_000, 1_000_000), chained_jobs),
+    Dimension("chained", "jobs that each wait for the one before", JOBS, chained_jobs),
+    Dimension("limited", "jobs that one limit holds back", JOBS, limited_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
     Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),

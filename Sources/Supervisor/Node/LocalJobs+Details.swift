@@ -52,7 +52,7 @@ extension LocalJobs {
     if runner.settings.workers == .remote, await !runner.queue.hasFetcher(of: name), await runner.running.isEmpty {
       return "no worker asks for jobs of runner \(name), which has \"workers\": \"remote\""
     }
-    switch await runner.queue.blockingKey(of: record.job.id) {
+    switch await runner.queue.blockingKey(of: record) {
     case .named(let key):
       let limit = record.job.options?.limit
       let rateText = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""

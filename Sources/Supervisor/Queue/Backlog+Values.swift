@@ -21,6 +21,11 @@ extension Backlog {
     /// Whether the store lists the job as blocked, so that no page of the backlog contains it (`JobTiming.isBlocked`).
     var isBlocked: Bool { timing.value?.isBlocked ?? false }
 
+    /// The groups of jobs with which this one shares a limit.
+    var limitGroups: [KeyedLimits.Group] {
+      [timing.value?.limit.map { .named($0) }, caller.map { .caller($0) }].compactMap(\.self)
+    }
+
     /// The ticket once its dependencies are met.
     var withoutDependencies: Ticket {
       var (ticket, timing) = (self, timing.value)

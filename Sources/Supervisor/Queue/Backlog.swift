@@ -36,8 +36,9 @@ struct Backlog: Sendable {
   private var window: BacklogWindow
   /// For each runner with blocked jobs that are not watched.
   private var parked: [RunnerName: ParkedJobs] = [:]
-  /// How many ready and how many delayed jobs may be in memory before some are evicted.
-  private var capacity = (ready: Int.max, delayed: Int.max)
+  /// How many ready and how many delayed jobs may be in memory before some are evicted; `heldBack` is the number of
+  /// ready jobs at which those that a limit holds back are evicted.
+  private var capacity = (ready: Int.max, delayed: Int.max, heldBack: Int.max)
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Ticket] = [:]
@@ -84,6 +85,9 @@ struct Backlog: Sendable {
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
   func blockingKey(of id: JobID) -> KeyedLimits.Key? { ready.blockingKey(of: id) }
+
+  /// Returns the key of the gap that contains a job, if any.
+  func gapKey(of ticket: Ticket) -> KeyedLimits.Key? { window.gaps.gap(of: ticket)?.group.key }
 
   /// Whether a job waits, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
@@ -186,9 +190,10 @@ struct Backlog: Sendable {
   /// remains may double before the next eviction, which keeps the cost per job constant even if few can be evicted.
   private mutating func evictIfFull() {
     guard window.size < .max, !window.isReading else { return }
-    capacity = (min(capacity.ready, doubled(ready.count)), min(capacity.delayed, doubled(deferred.delayed.count)))
+    evictHeldBackIfFull()
+    capacity.ready = min(capacity.ready, doubled(ready.count))
+    capacity.delayed = min(capacity.delayed, doubled(deferred.delayed.count))
     guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed else { return }
-    let isEvictable = { [slots] (ticket: Ticket) in !ticket.isBlocked && slots[ticket.runner] != nil }
     if ready.count > capacity.ready, !ready.needsPage {
       window.evict(ready.evict(keeping: window.size, where: isEvictable))
       capacity.ready = doubled(ready.count)
@@ -198,6 +203,20 @@ struct Backlog: Sendable {
       capacity.delayed = doubled(deferred.delayed.count)
     }
   }
+
+  /// Evicts all but a page of each group of jobs that a limit holds back. The queue has to read past those to find a job
+  /// that can start.
+  private mutating func evictHeldBackIfFull() {
+    capacity.heldBack = min(capacity.heldBack, doubled(ready.count))
+    guard ready.count > capacity.heldBack else { return }
+    for (gap, tickets) in ready.evictHeldBack(keeping: window.size, where: isEvictable) {
+      window.evict(tickets, into: gap)
+    }
+    capacity.heldBack = doubled(ready.count)
+  }
+
+  /// Whether a page could bring a job back into memory.
+  private var isEvictable: (Ticket) -> Bool { { [slots] in !$0.isBlocked && slots[$0.runner] != nil } }
 
   private func doubled(_ count: Int) -> Int { 2 * max(window.size, count) }
 
@@ -398,6 +417,7 @@ struct Backlog: Sendable {
     if ready.isEmpty { ready.resetNeedsPage() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
+    window.openGaps { !ready.holdsBack($0, at: now) }
     guard let start = takeFirst(at: now) else { return nil }
     let (ticket, runner) = (start.ticket, start.runner)
     if let fetcher = start.fetcher { fetchers.assignJob(to: fetcher) }
@@ -516,7 +536,7 @@ struct Backlog: Sendable {
   var wantsMore: Bool { !window.isReading && (lacksJobs || window.hasExpiredJobs) }
 
   /// Whether the store has jobs that are due, and those in memory do not suffice.
-  private var lacksJobs: Bool { !window.hasAllDueJobs && (window.isBlocked || isLow || ready.needsPage) }
+  private var lacksJobs: Bool { !window.hasAllDueJobs && (window.isStalled || isLow || ready.needsPage) }
 
   private var isLow: Bool { ready.count < window.size / 2 }
 
@@ -534,7 +554,7 @@ struct Backlog: Sendable {
   mutating func beginPages(at now: Timestamp) -> (queries: [RunnerName: BacklogQuery], limit: Int) {
     guard lacksJobs else { return (window.beginReadingExpired(started: Set(held.keys), at: now), window.size) }
     let all = window.horizons
-    // If few ready jobs are left or the window is blocked, let the window read for all runners that need it. Otherwise
+    // If few ready jobs are left or the window is stalled, let the window read for all runners that need it. Otherwise
     // memory has enough jobs, but `takeFirst` lacked a particular one that is only in the store. Then read only beyond
     // the horizon that hides that job, and only one horizon's share of a page, or else jobs that cannot start yet would
     // pile up in memory.
@@ -542,9 +562,10 @@ struct Backlog: Sendable {
       ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil,
       ready.lacksOldest ? window.oldestHorizon : nil,
     ]
-    let isForAll = isLow || window.isBlocked
+    let isForAll = isLow || window.isStalled
     let queries = window.beginReading(
-      beyond: isForAll ? all : obstacles.compactMap(\.self), started: Set(held.keys), at: now)
+      beyond: isForAll ? all + window.gaps.horizons { _ in true } : obstacles.compactMap(\.self),
+      started: Set(held.keys), at: now)
     return (queries, BacklogPage.share(of: window.size, among: isForAll ? queries.count : all.count))
   }
 
@@ -554,7 +575,7 @@ struct Backlog: Sendable {
   /// - Returns: the jobs that have missed their start deadline while they were only in the store.
   @discardableResult
   mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) -> [Ticket] {
-    let lackedFirst = ready.lacksFirst && !window.isBlocked
+    let lackedFirst = ready.lacksFirst && !window.isStalled
     // `takeFirst` sets `needsPage` again if the job that it needs is still only in the store.
     ready.resetNeedsPage()
     for (runner, page) in pages where slots[runner] != nil {
@@ -564,6 +585,7 @@ struct Backlog: Sendable {
     }
     let (waiting, expired) = window.endReading(pages, at: now)
     insert(waiting)
+    if window.size < .max { evictHeldBackIfFull() }
     // Raise `capacity` so that the jobs just read are not evicted. They were needed to find a job that can start, and
     // would be read again at once.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }

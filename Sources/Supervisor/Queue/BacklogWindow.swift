@@ -3,7 +3,8 @@
 ///
 /// A runner's jobs of one priority form a *sequence*, ordered by position. A sequence that continues in the store has a
 /// *horizon*: its jobs up to that position are in memory, or about to be inserted by the call that enqueued them. A
-/// runner's delayed jobs have a horizon in time, and join their sequence when they are due. Blocked jobs are in no
+/// runner's delayed jobs have a horizon in time, and join their sequence when they are due. A sequence may have
+/// *gaps* before its horizon (`BacklogGaps`); a gap counts as a horizon whenever its jobs may start. Blocked jobs are in no
 /// sequence; `ParkedJobs` tracks those that are only in the store. Of the start deadlines of jobs in the store only the
 /// earliest is kept; when it passes, the expired jobs are read.
 struct BacklogWindow: Sendable {
@@ -51,13 +52,14 @@ struct BacklogWindow: Sendable {
   private var extents: [RunnerName: Extent] = [:]
   /// The runners that may have parked jobs.
   private var parking: Set<RunnerName> = []
+  private(set) var gaps = BacklogGaps()
+  /// Where the gaps begin whose jobs may start (`openGaps`).
+  private var gapHorizons: [Horizon] = []
   private var reading: Reading?
   /// Whether a runner needs a page before it is known which job is next.
-  private(set) var isBlocked = false
-  /// The horizon that comes first by priority, then position: no due job ahead of it is missing from memory.
-  private var firstHorizon: Horizon?
-  /// The horizon with the lowest position: no due job up to that position is missing from memory.
-  private(set) var oldestHorizon: Horizon?
+  private(set) var isStalled = false
+  /// Of the horizons of the sequences, the first by priority, then position, and the one with the lowest position.
+  private var earliest: (byRank: Horizon?, byPosition: Horizon?)
   /// The earliest horizon in time.
   private var timeHorizon: Timestamp?
   /// No job that is only in the store has a start deadline before this time, unless expired jobs are yet to be read.
@@ -69,10 +71,18 @@ struct BacklogWindow: Sendable {
 
   /// When `markOverdue` is to be called; `nil` for never.
   var due: Timestamp? { .earlier(timeHorizon, deadline) }
+  /// The horizon that comes first by priority, then position: no job ahead of it that may start is missing from memory.
+  private var firstHorizon: Horizon? {
+    gapHorizons.reduce(earliest.byRank) { first, gap in first.map { $0.rank < gap.rank ? $0 : gap } ?? gap }
+  }
+  /// The horizon with the lowest position: no job up to that position that may start is missing from memory.
+  var oldestHorizon: Horizon? {
+    gapHorizons.reduce(earliest.byPosition) { first, gap in first.map { $0.position < gap.position ? $0 : gap } ?? gap }
+  }
   /// Whether the whole backlog is in memory.
   var isComplete: Bool { extents.isEmpty && parking.isEmpty }
   /// Whether all jobs that are due are in memory.
-  var hasAllDueJobs: Bool { !isBlocked && firstHorizon == nil }
+  var hasAllDueJobs: Bool { !isStalled && earliest.byRank == nil && gaps.isEmpty }
   var isReading: Bool { reading != nil }
   /// Whether no page was read since `restart`.
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { extents[runner]?.state == .unread }
@@ -80,16 +90,16 @@ struct BacklogWindow: Sendable {
   /// Whether all due jobs that start before one with this priority and position are in memory.
   /// - Parameter limit: jobs beyond this position are disregarded.
   func coversAll(ahead priority: Int, _ position: Int64, upTo limit: Int64 = .max) -> Bool {
-    !isBlocked && firstHorizon(below: limit).map { (-priority, position) <= $0.rank } ?? true
+    !isStalled && firstHorizon(below: limit).map { (-priority, position) <= $0.rank } ?? true
   }
 
   /// Returns the horizon that comes first by priority, then position, of those below a position.
   func firstHorizon(below limit: Int64) -> Horizon? {
-    limit == .max ? firstHorizon : horizons.filter { $0.position < limit }.min { $0.rank < $1.rank }
+    limit == .max ? firstHorizon : (horizons + gapHorizons).filter { $0.position < limit }.min { $0.rank < $1.rank }
   }
 
   /// Whether all due jobs up to this position are in memory.
-  func coversAll(upTo position: Int64) -> Bool { !isBlocked && position <= oldestHorizon?.position ?? .max }
+  func coversAll(upTo position: Int64) -> Bool { !isStalled && position <= oldestHorizon?.position ?? .max }
 
   // MARK: Jobs
 
@@ -98,13 +108,14 @@ struct BacklogWindow: Sendable {
     guard !isComplete, let extent = extents[ticket.runner], !ticket.isBlocked else { return true }
     guard extent.state != .unread else { return false }
     if let time = ticket.timing.value?.notBefore { return extent.time.map { time < $0 } ?? true }
-    return ticket.position <= extent.positions[ticket.priority] ?? .max
+    return ticket.position <= extent.positions[ticket.priority] ?? .max && gaps.gap(of: ticket) == nil
   }
 
   /// Records a job that was enqueued or has become due.
   /// - Returns: whether to keep it in memory (`covers`).
   mutating func admit(_ ticket: Ticket) -> Bool {
     if covers(ticket) { return true }
+    if ticket.timing.value?.notBefore == nil, let gap = gaps.gap(of: ticket) { gaps.add(ticket, to: gap) }
     reading?.queued[ticket.id] = ticket
     deadline = .earlier(deadline, ticket.timing.value?.startBefore)
     return false
@@ -141,7 +152,23 @@ struct BacklogWindow: Sendable {
     summarize()
   }
 
-  /// Marks each runner that has due jobs beyond its horizon in time. The queue is blocked until they are read. Also
+  /// Records the gap that held-back jobs leave in their sequence. No read may be in flight.
+  mutating func evict(_ tickets: [Ticket], into gap: BacklogGaps.Gap) {
+    precondition(!isReading, "jobs were evicted during a page read, which would move the gap past them")
+    if extents[gap.runner] == nil { extents[gap.runner] = Extent() }
+    for ticket in tickets {
+      gaps.add(ticket, to: gap)
+      deadline = .earlier(deadline, ticket.timing.value?.startBefore)
+    }
+  }
+
+  /// Sets which gaps count as horizons. Call it before a job is chosen.
+  /// - Parameter mayStart: whether a group's limit lets a job start now.
+  mutating func openGaps(where mayStart: (KeyedLimits.Group) -> Bool) {
+    if !gaps.isEmpty || !gapHorizons.isEmpty { gapHorizons = gaps.horizons(where: mayStart) }
+  }
+
+  /// Marks each runner that has due jobs beyond its horizon in time. The queue is stalled until they are read. Also
   /// notes whether jobs in the store may have missed their start deadline.
   mutating func markOverdue(at now: Timestamp) {
     if let time = deadline, time <= now { (deadline, hasExpiredJobs) = (nil, true) }
@@ -167,6 +194,8 @@ struct BacklogWindow: Sendable {
   mutating func remove(_ runner: RunnerName) {
     reading?.queries[runner] = nil
     parking.remove(runner)
+    gaps.remove(runner)
+    gapHorizons.removeAll { $0.runner == runner }
     if extents.removeValue(forKey: runner) != nil { summarize() }
   }
 
@@ -177,8 +206,8 @@ struct BacklogWindow: Sendable {
     extents.flatMap { runner, extent in extent.positions.map { Horizon(runner: runner, priority: $0, position: $1) } }
   }
 
-  /// Begins a page read and returns the query for each runner. If the window `isBlocked`, it reads for the runners that
-  /// block it; otherwise it reads the jobs beyond `horizons`.
+  /// Begins a page read and returns the query for each runner. If the window `isStalled`, it reads for the runners that
+  /// stall it; otherwise it reads the jobs beyond `horizons`.
   /// - Parameter started: jobs that run, or are about to.
   mutating func beginReading(
     beyond horizons: [Horizon], started: Set<JobID>, at now: Timestamp
@@ -187,7 +216,7 @@ struct BacklogWindow: Sendable {
     for (runner, extent) in extents where extent.state != .current {
       queries[runner] = extent.state == .overdue ? .delayed(from: extent.time!) : .first(now: now)
     }
-    for (runner, own) in Dictionary(grouping: horizons, by: \.runner) where !isBlocked {
+    for (runner, own) in Dictionary(grouping: horizons, by: \.runner) where !isStalled {
       let positions = Dictionary(own.map { ($0.priority, $0.position) }, uniquingKeysWith: min)
       queries[runner] = .next(after: positions, delayedFrom: extents[runner]?.time)
     }
@@ -227,26 +256,34 @@ struct BacklogWindow: Sendable {
       switch query {
       case .expired: break
       case .first: extent = Extent(positions: page.ends, time: page.delayedFrom)
-      case .next(let positions, _): for priority in positions.keys { extent.positions[priority] = page.ends[priority] }
+      case .next(let positions, _):
+        for (priority, start) in positions {
+          let end = page.ends[priority]
+          gaps.noteRead(of: runner, priority: priority, after: start, upTo: end ?? .max)
+          // A read for a gap may lie anywhere before or beyond the horizon.
+          guard let horizon = extent.positions[priority], horizon >= start else { continue }
+          extent.positions[priority] = end.map { max($0, horizon) }
+        }
       case .delayed(let from):
         // If more than a page of delayed jobs is due at once, the job that should start first may be among those not
         // read, since this page is ordered by time. Paging then restarts at the beginning of the runner's backlog.
         let isFlooded = page.delayedFrom.map { $0 <= max(from, now) } ?? false
         extent = isFlooded ? Extent(state: .unread) : Extent(positions: extent.positions, time: page.delayedFrom)
       }
-      extents[runner] = extent.state == .current && extent.positions.isEmpty && extent.time == nil ? nil : extent
+      let isAllRead = extent.state == .current && extent.positions.isEmpty && extent.time == nil
+      extents[runner] = isAllRead && !gaps.hasGap(of: runner) ? nil : extent
       if extents[runner] != nil || parking.contains(runner) { deadline = .earlier(deadline, page.nextDeadline) }
     }
+    if gaps.isEmpty { gapHorizons = [] }
     summarize()
     return (tickets, expired)
   }
 
-  /// Recomputes `firstHorizon`, `oldestHorizon`, `isBlocked` and `timeHorizon` from `extents`.
+  /// Recomputes `earliest`, `isStalled` and `timeHorizon` from `extents`.
   private mutating func summarize() {
     let all = horizons
-    firstHorizon = all.min { $0.rank < $1.rank }
-    oldestHorizon = all.min { $0.position < $1.position }
-    isBlocked = extents.values.contains { $0.state != .current }
+    earliest = (all.min { $0.rank < $1.rank }, all.min { $0.position < $1.position })
+    isStalled = extents.values.contains { $0.state != .current }
     timeHorizon = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()
   }
 }

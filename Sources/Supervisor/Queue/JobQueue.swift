@@ -184,7 +184,9 @@ public actor JobQueue {
   }
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
-  func blockingKey(of id: JobID) -> KeyedLimits.Key? { backlog.blockingKey(of: id) }
+  func blockingKey(of record: JobRecord) -> KeyedLimits.Key? {
+    backlog.blockingKey(of: record.job.id) ?? Backlog.Ticket(record).flatMap(backlog.gapKey)
+  }
 
   /// Whether a job waits here, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { backlog.knows(id) }

@@ -10,6 +10,19 @@ struct KeyedLimits: Sendable {
     case caller(ExactText)
   }
 
+  /// The jobs that have the same key and the same limit for it, so that either all of them are held back or none.
+  enum Group: Hashable, Sendable {
+    case named(ConcurrencyLimit)
+    case caller(ExactText)
+
+    var key: Key {
+      switch self {
+      case .named(let limit): .named(limit.key)
+      case .caller(let caller): .caller(caller)
+      }
+    }
+  }
+
   private struct Bound {
     let key: Key
     let concurrency: Int
@@ -55,14 +68,26 @@ struct KeyedLimits: Sendable {
     bound.rate.flatMap { recentStarts[bound.key]?.opening(by: $0, at: now) }
   }
 
+  /// Whether a key is at its concurrency or rate limit. In the second case it gets an opening.
+  private mutating func isReached(_ bound: Bound, at now: ContinuousClock.Instant) -> Bool {
+    guard !isFull(bound) else { return true }
+    guard let time = opening(of: bound, at: now) else { return false }
+    scheduleOpening(bound.key, at: time)
+    return true
+  }
+
+  /// Whether the jobs of a group would be set aside now. If a rate limit is the reason, their key gets an opening.
+  mutating func holdsBack(_ group: Group, at now: ContinuousClock.Instant) -> Bool {
+    switch group {
+    case .named(let limit): isReached(Bound(key: group.key, concurrency: limit.concurrency, rate: limit.rate), at: now)
+    case .caller: isReached(Bound(key: group.key, concurrency: perCaller ?? .max), at: now)
+    }
+  }
+
   /// Sets aside a job whose turn has come if one of its keys is at its concurrency or rate limit.
   /// - Returns: whether the job was set aside.
   mutating func holdsBack(_ ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> Bool {
-    for bound in bounds(of: ticket) {
-      if !isFull(bound) {
-        guard let time = opening(of: bound, at: now) else { continue }
-        scheduleOpening(bound.key, at: time)
-      }
+    for bound in bounds(of: ticket) where isReached(bound, at: now) {
       aside[bound.key, default: [:]][Backlog.Lane(ticket), default: TicketLane()].insert(ticket)
       return true
     }
@@ -132,6 +157,15 @@ struct KeyedLimits: Sendable {
     }
     if !lanes.isEmpty { aside[key] = lanes }
     return tickets
+  }
+
+  /// Whether any job is set aside.
+  var hasAside: Bool { !aside.isEmpty }
+
+  /// Removes and returns all jobs that are set aside, stale tickets included.
+  mutating func takeAllAside() -> [Backlog.Ticket] {
+    defer { aside = [:] }
+    return aside.values.flatMap { $0.values.flatMap(\.all) }
   }
 
   /// Returns the key that holds a job back, if any.

@@ -13,6 +13,8 @@ struct ReadyJobs: Sendable {
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
   private var priorityStreak = 0
+  /// The time of the last `takeFirst`.
+  private var lastAttempt: ContinuousClock.Instant?
   /// Whether the last `takeFirst` needed a job that may be only in the store: the next one by priority and position
   /// (`lacksFirst`), or the one with the lowest position, which aging starts (`lacksOldest`).
   private(set) var (lacksFirst, lacksOldest) = (false, false)
@@ -39,7 +41,7 @@ struct ReadyJobs: Sendable {
   func count(before id: JobID, in window: BacklogWindow) -> Int? {
     guard let position = waiting[id] else { return nil }
     let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
-    guard window.coversAll(ahead: priority, position) else { return nil }
+    guard window.gaps.isEmpty, window.coversAll(ahead: priority, position) else { return nil }
     let before = lanes.reduce(0) { count, lane in
       if lane.key.priority < priority { return count }
       return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
@@ -94,6 +96,37 @@ struct ReadyJobs: Sendable {
     return evicted
   }
 
+  /// Removes the evictable jobs beyond the first `count` of each group that its limit holds back.
+  /// - Returns: their tickets, by the gap that they leave.
+  mutating func evictHeldBack(keeping count: Int, where isEvictable: (Ticket) -> Bool) -> [BacklogGaps.Gap: [Ticket]] {
+    guard let lastAttempt, limits.hasAside else { return [:] }
+    // Rebuild the lanes and what is set aside, because an evicted ticket may be the one whose turn would readmit others.
+    var seen = Set<JobID>()
+    let all = (limits.takeAllAside() + lanes.values.flatMap(\.all))
+      .filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted { $0.position < $1.position }
+    var members: [KeyedLimits.Group: [Ticket]] = [:]
+    for ticket in all where isEvictable(ticket) {
+      if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
+        members[group, default: []].append(ticket)
+      }
+    }
+    var evicted: [BacklogGaps.Gap: [Ticket]] = [:]
+    for (group, tickets) in members where tickets.count > count {
+      let sequences = Dictionary(grouping: tickets) { BacklogGaps.Gap($0, in: group) }
+      let share = BacklogPage.share(of: count, among: sequences.count)
+      for (gap, tickets) in sequences where tickets.count > share { evicted[gap] = Array(tickets[share...]) }
+    }
+    for ticket in evicted.values.joined() { waiting[ticket.id] = nil }
+    lanes = [:]
+    merge(all.filter { waiting[$0.id] != nil && !limits.holdsBack($0, at: lastAttempt) })
+    return evicted
+  }
+
+  /// Whether a group's limit keeps its jobs from starting now.
+  mutating func holdsBack(_ group: KeyedLimits.Group, at now: ContinuousClock.Instant) -> Bool {
+    limits.holdsBack(group, at: now)
+  }
+
   /// Clears `needsPage` until the next `takeFirst`.
   mutating func resetNeedsPage() { (lacksFirst, lacksOldest) = (false, false) }
 
@@ -120,6 +153,7 @@ struct ReadyJobs: Sendable {
     upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
     where isAllowed: (ExecutorName) -> Bool
   ) -> Ticket? {
+    lastAttempt = now
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
     for (lane, tickets) in lanes where isAllowed(lane.executor) {

@@ -8,6 +8,7 @@ struct TicketLane: Sendable {
 
   var first: Backlog.Ticket? { tickets.first }
   var count: Int { tickets.count }
+  var all: some Sequence<Backlog.Ticket> { tickets }
 
   func has(_ id: JobID, at position: Int64) -> Bool {
     let place = count(before: position)
