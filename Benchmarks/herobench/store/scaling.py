@@ -177,11 +177,16 @@ def limited_jobs(run, size):
     with with_backlog(run, "limited", size, options="'limit=1,key'") as node:
         node.rpc("runner.update", {"secret": node.secret, "name": "parked", "concurrency": 4})
         fetch = {**workers.fetch(node), "runner": "parked"}
-        node.rpc("work.fetch", fetch)
+        [first] = node.rpc("work.fetch", fetch)
         node.rpc("jobs.submit", {"secret": node.secret, "jobs": [{**job("last", "echo"), "runner": "parked"}]})
-        if [taken["job"]["id"] for taken in node.rpc("work.fetch", fetch)] != ["last"]:
+        second = node.rpc("work.fetch", fetch)
+        if [taken["job"]["id"] for taken in second] != ["last"]:
             raise SystemExit("no figure: the job behind the limited ones has not started")
-        return *echo_cost(node), node.ready_ms
+        cost = echo_cost(node)
+        # A node that stops would wait for them.
+        for taken in [first, *second]:
+            node.rpc("work.release", {"secret": node.secret, "lease": taken["lease"]})
+        return *cost, node.ready_ms
 
 
 def shared_jobs(run, size):
