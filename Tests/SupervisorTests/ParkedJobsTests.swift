@@ -382,6 +382,19 @@ struct ParkedJobsTests {
     #expect(backlog.outcome(for: tickets[8], given: statuses) == nil)
   }
 
+  @Test func `an end that is reported again holds back neither its release nor a sweep`() {
+    let (id, now) = (JobID(trusted: "x"), ContinuousClock.now)
+    let tickets = (Int64(0)..<3).map { sampleTicket($0) { $0.after = [id] } }
+    var parked = ParkedJobs(batch: 2)
+    parked.restart(upTo: 2)
+    parked.noteEnded(id, isSuccess: true)
+    #expect(parked.nextStep(room: 2, at: now) == .read(.dependents([id: .min]), limit: 2))
+    _ = parked.endReading(Array(tickets.prefix(2)))
+    parked.noteEnded(id, isSuccess: true)
+    #expect(tickets.map(parked.awaitsWake) == [false, false, true])
+    #expect(parked.nextStep(room: 2, at: now) == .read(.after(.min), limit: 2))
+  }
+
   @Test func `five thousand blocked jobs take the memory of two thousand`() {
     var backlog = Backlog(window: 1000)
     backlog.add(sampleTicket(0).runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)

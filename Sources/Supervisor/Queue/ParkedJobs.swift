@@ -60,7 +60,7 @@ struct ParkedJobs: Sendable {
   private var order = Deque<JobID>()
   /// The ends whose dependents the last wake has read.
   private var latestEnds: [JobID: End] = [:]
-  /// Whether a wake may have more dependents to read. Other reads wait, because their jobs could overtake earlier ones
+  /// Whether a wake may have more dependents to read. Refills wait, because their jobs could overtake earlier ones
   /// or miss the end of a job that is deleted by then.
   private var isReleasing = false
   /// The position after which the present sweep continues; `nil` between sweeps.
@@ -75,7 +75,7 @@ struct ParkedJobs: Sendable {
   /// The pause between two sweeps starts short when jobs are parked, and doubles with each sweep.
   private static var shortestPause: Duration { .seconds(1) }
   private static var longestPause: Duration { .seconds(60) }
-  /// A sweep visits 1,000 jobs a second at most, which takes about a tenth of a core.
+  /// A sweep visits 1,000 jobs a second at most, to leave the processor to other work.
   private static var sweepInterval: Duration { .milliseconds(100) }
   private static var jobsPerSweepRead: Int { 100 }
 
@@ -96,7 +96,9 @@ struct ParkedJobs: Sendable {
 
   /// Whether a wake is yet to read a job. To release it earlier would let it overtake others.
   func awaitsWake(_ ticket: Ticket) -> Bool {
-    ticket.position > ticket.dependencies.first.flatMap { ends[$0]?.position } ?? .max
+    guard let id = ticket.dependencies.first, let end = ends[id] else { return false }
+    // An end may be reported again and again. That must not hold back the jobs that the last wake has read for it.
+    return ticket.position > latestEnds[id]?.position ?? end.position
   }
 
   // MARK: Events
@@ -171,7 +173,7 @@ struct ParkedJobs: Sendable {
         return beginReading(.dependents(latestEnds.mapValues(\.position)), limit: max(batch / latestEnds.count, 2))
       case .refill where horizon < .max && room >= batch && !isReleasing:
         return beginReading(.after(horizon), limit: batch)
-      case .sweep where horizon < .max && sweepTime <= now && !isReleasing:
+      case .sweep where horizon < .max && sweepTime <= now:
         lastSweepRead = now
         return beginReading(.after(max(sweep ?? .min, horizon)), limit: min(batch, Self.jobsPerSweepRead))
       case .examination where !waiting.isEmpty:
@@ -211,6 +213,7 @@ struct ParkedJobs: Sendable {
     case .examination: preconditionFailure("a read has ended during an examination")
     case .wake:
       let rest = Dictionary(grouping: found, by: { $0.dependencies[0] }).compactMapValues(end)
+      for id in latestEnds.keys { latestEnds[id]!.position = rest[id] ?? .max }
       for (id, position) in rest.sorted(by: <) { resume(id, after: position) }
       isReleasing = !rest.isEmpty || latestEnds.count == batch && !ends.isEmpty
     }
