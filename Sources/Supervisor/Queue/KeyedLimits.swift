@@ -53,11 +53,16 @@ struct KeyedLimits: Sendable {
 
   private func bounds(of ticket: Backlog.Ticket) -> [Bound] {
     var bounds: [Bound] = []
-    if let limit = ticket.timing.value?.limit {
-      bounds.append(Bound(key: .named(limit.key), concurrency: limit.concurrency, rate: limit.rate))
-    }
-    if let perCaller, let caller = ticket.caller { bounds.append(Bound(key: .caller(caller), concurrency: perCaller)) }
+    if let limit = ticket.timing.value?.limit { bounds.append(bound(of: .named(limit))) }
+    if perCaller != nil, let caller = ticket.caller { bounds.append(bound(of: .caller(caller))) }
     return bounds
+  }
+
+  private func bound(of group: Group) -> Bound {
+    switch group {
+    case .named(let limit): Bound(key: group.key, concurrency: limit.concurrency, rate: limit.rate)
+    case .caller: Bound(key: group.key, concurrency: perCaller ?? .max)
+    }
   }
 
   /// Whether a key is at its concurrency limit.
@@ -78,10 +83,7 @@ struct KeyedLimits: Sendable {
 
   /// Whether the jobs of a group would be set aside now. If a rate limit is the reason, their key gets an opening.
   mutating func holdsBack(_ group: Group, at now: ContinuousClock.Instant) -> Bool {
-    switch group {
-    case .named(let limit): isReached(Bound(key: group.key, concurrency: limit.concurrency, rate: limit.rate), at: now)
-    case .caller: isReached(Bound(key: group.key, concurrency: perCaller ?? .max), at: now)
-    }
+    isReached(bound(of: group), at: now)
   }
 
   /// Sets aside a job whose turn has come if one of its keys is at its concurrency or rate limit.
