@@ -17,9 +17,10 @@ package struct StoreCheck: Sendable, CustomTestStringConvertible {
 
   package var testDescription: String { sentence }
 
-  package static let all =
-    creation + transitions + concurrency + waiting + contents + order + queries + paging + deletion + runners + history
-    + outputs + reopening + exports + backlogs
+  package static let all: [StoreCheck] = [
+    creation, transitions, concurrency, waiting, contents, order, queries, paging, deletion, runners, history, outputs,
+    reopening, exports, backlogs,
+  ].flatMap(\.self)
 
   /// Those that depend on where their tasks run.
   package static let ofTasks = concurrency + waiting
