@@ -12,8 +12,9 @@ struct OpenFiles: Equatable {
 
   /// The minimum reserve, if the limit allows it: for the store, peers and the jobs of runners registered later.
   private static let minimumReserve = 1024
-  /// The most descriptors that a running job uses.
-  private static let filesPerJob = 5
+  /// The most descriptors that a running job uses: three pipes, its order, its control group, and its launcher's pidfd
+  /// and channel.
+  private static let filesPerJob = 7
   /// The part of the reserve that does not depend on the number of jobs.
   private static let baseReserve = 256
   /// The upper bound of `HTTPServerConfiguration.maxRejections`.
