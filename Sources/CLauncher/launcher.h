@@ -15,6 +15,7 @@ enum {
   LAUNCHER_DESCRIPTOR = 5, /* this program */
   GROUP_DESCRIPTOR = 6,    /* with FLAG_GROUP: the directory of the job's control group */
   BEGIN_DESCRIPTOR = 7,    /* with FLAG_BEGIN: a pipe that is closed once the command has started or failed to */
+  CHANNEL_DESCRIPTOR = 7,  /* with FLAG_REUSE instead: a SOCK_SEQPACKET socket, by which further jobs arrive */
 };
 
 /* Bits of `flags`. */
@@ -27,6 +28,7 @@ enum {
   FLAG_USER_NAMESPACE = 32,   /* with a user namespace, for a node that is not root */
   FLAG_NETWORK = 64,          /* in the node's network namespace */
   FLAG_BEGIN = 128,           /* the node waits for EOF on BEGIN_DESCRIPTOR */
+  FLAG_REUSE = 256,           /* after the job, offer to run another one (reuse.c) */
 };
 
 /* Where the start of a job failed, for the node's error text. LaunchReport.swift has the same numbers. */
@@ -42,6 +44,7 @@ enum step {
   STEP_MOUNTS,
   STEP_FILTER,
   STEP_DEADLINE,
+  STEP_HANDOVER, /* written by the node before it sends a job to an idle launcher, and erased when that takes it */
 };
 
 /* The kinds of sandbox mount. A mount string is one of these letters followed by an absolute path, such as "r/usr". */
@@ -108,6 +111,19 @@ int limit_processes(const struct order *order);
 
 /* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
+
+/* reuse.c */
+
+/* Takes over the memory of the launcher's arguments, the last of which the node has made long enough for any title.
+   Shows the job's ID, which is the first argument. */
+void claim_title(int argc, char **argv);
+
+/* Tells the node that the job's processes are gone. Returns -1 if the node does not listen. */
+int offer_reuse(void);
+
+/* Receives the next job from CHANNEL_DESCRIPTOR: puts its descriptors in place, enters its directory and shows its ID.
+   Returns -1 if the node has closed the channel or the message is unusable. */
+int receive_job(void);
 
 /* sandbox.c */
 

@@ -1,14 +1,14 @@
 /* The launcher stands between a node and one job.
 
    It starts the job's command with the requested privileges, limits and environment, and exits once all the job's
-   processes are gone. The request (the "order") arrives in a memfd, so that nothing the job controls (environment,
-   PATH, arguments) affects a process with the node's privileges: the launcher has an empty environment, is
-   statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized processes are reparented
-   to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits (LIFE_DESCRIPTOR). It
-   forwards SIGTERM to the job's process group.
+   processes are gone, or waits for another job (reuse.c). The request (the "order") arrives in a memfd, so that nothing
+   the job controls (environment, PATH, arguments) affects a process with the node's privileges: the launcher has an
+   empty environment, is statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized
+   processes are reparented to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits
+   (LIFE_DESCRIPTOR). It forwards SIGTERM to the job's process group.
 
    A wrapper such as bwrap runs with the job's privileges but the node's environment. It runs the launcher again
-   (FLAG_INNER), which executes the command with the job's environment. The launcher ignores its own arguments,
+   (FLAG_INNER), which executes the command with the job's environment. The launcher's own arguments decide nothing,
    because they contain the client-chosen job ID. */
 
 #define _GNU_SOURCE
@@ -40,9 +40,15 @@ static const int64_t kill_seconds = 2;
 /* The node's nice value. */
 static int node_priority;
 
-static volatile sig_atomic_t got_sigterm, must_kill;
+static volatile sig_atomic_t got_sigterm, must_kill, was_signalled;
+
+enum { HANDLED_SIGNALS = 3 };
+static const int handled_signals[HANDLED_SIGNALS] = {SIGCHLD, SIGTERM, SIGQUIT};
+/* The signal mask for ppoll(2), which lets the handled signals through. Elsewhere all signals are blocked. */
+static sigset_t waiting_mask;
 
 static void on_signal(int number) {
+  if (number != SIGCHLD) was_signalled = 1;
   if (number == SIGTERM) got_sigterm = 1;
   if (number == SIGQUIT) must_kill = 1;
 }
@@ -94,6 +100,14 @@ static int read_work(struct work *work) {
   if (work->job.environment && work->job.words[0]) return 0;
   errno = EPROTO;
   return -1;
+}
+
+static void free_work(struct work *work) {
+  free(work->wrapper.words);
+  free(work->wrapper.environment);
+  free(work->mounts);
+  free(work->job.words);
+  free(work->job.environment);
 }
 
 /* Executes a command; returns if that failed. A name without a slash is looked up in the PATH of its own environment. */
@@ -188,9 +202,10 @@ static enum step become_job(const struct work *work, pid_t parent) {
   }
   if (close_range(first, ~0U, 0) != 0) return STEP_EXECUTE;
   /* Reset the signals that the launcher handles. The node has reset all others. */
-  static const int changed[] = {SIGCHLD, SIGTERM, SIGQUIT};
   static const unsigned long default_action[4];
-  for (int i = 0; i < 3; i++) syscall(SYS_rt_sigaction, changed[i], default_action, 0, sizeof(uint64_t));
+  for (int i = 0; i < HANDLED_SIGNALS; i++) {
+    syscall(SYS_rt_sigaction, handled_signals[i], default_action, 0, sizeof(uint64_t));
+  }
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);
@@ -208,6 +223,8 @@ static enum step become_sandbox(const struct work *work, int launcher) {
   enum step failed = enter_sandbox(work);
   if (!failed) failed = restrict_process(work->order);
   if (failed) return failed;
+  /* A change of user sets this to fs.suid_dumpable, and the memory is a copy of a launcher's that ran other jobs. */
+  prctl(PR_SET_DUMPABLE, 0);
   /* getppid(2) returns 0 in a new PID namespace, so poll the launcher's pidfd to check that it is alive. */
   struct pollfd end = {.fd = launcher, .events = POLLIN};
   if (die_with_parent(0) != 0 || poll(&end, 1, 0) != 0) return STEP_SESSION;
@@ -273,6 +290,8 @@ static pid_t start(const struct work *work) {
   int lacks_clone3 = child < 0 && errno == ENOSYS;
   if (lacks_clone3) child = syscall(SYS_clone, namespaces | SIGCHLD, 0, 0, 0, 0);
   if (child == 0) {
+    /* The node takes EOF on the channel for the launcher's end, so a child that hangs must not hold it open. */
+    if (order->flags & FLAG_REUSE) close(CHANNEL_DESCRIPTOR);
     enum step failed = lacks_clone3 && has_group && join_group() != 0 ? STEP_FORK : begin(work, parent, launcher);
     order->error = errno;
     order->failed_step = failed;
@@ -321,12 +340,6 @@ static int reap(struct order *order, pid_t job) {
 
 /* Forwards signals and reaps children until all the job's processes are gone. */
 static void supervise(struct order *order, pid_t job) {
-  /* The signal mask for ppoll(2): only these three signals are ever delivered. */
-  sigset_t others;
-  memset(&others, 0xFF, sizeof others);
-  sigdelset(&others, SIGCHLD);
-  sigdelset(&others, SIGTERM);
-  sigdelset(&others, SIGQUIT);
   struct pollfd life = {.fd = LIFE_DESCRIPTOR};
   int64_t deadline = 0;
   for (int round = 0; reap(order, job);) {
@@ -343,14 +356,14 @@ static void supervise(struct order *order, pid_t job) {
       }
       /* Catching a process that keeps forking takes polling faster than it forks. */
       struct timespec pause = {.tv_nsec = round < 3 ? 1000000 : 20000};
-      ppoll(0, 0, &pause, &others);
+      ppoll(0, 0, &pause, &waiting_mask);
       continue;
     }
     if (got_sigterm) {
       got_sigterm = 0;
       signal_job(job, SIGTERM);
     }
-    if (ppoll(&life, 1, 0, &others) > 0) must_kill = 1;
+    if (ppoll(&life, 1, 0, &waiting_mask) > 0) must_kill = 1;
   }
 }
 
@@ -365,7 +378,65 @@ static int run_inner(struct work *work) {
   return errno == ENOENT ? 127 : 126;
 }
 
-int main(void) {
+/* Runs the job of an order until all its processes are gone. Returns -1 if it could not be started. */
+static int run(struct order *order) {
+  struct work work = {.order = order};
+  /* Take the job (STEP_HANDOVER). */
+  order->failed_step = 0;
+  if (read_work(&work) != 0) {
+    order->error = errno;
+    order->failed_step = STEP_ORDER;
+    return -1;
+  }
+  pid_t child = start(&work);
+  if (child < 0) return -1;
+  /* The child has shared this flag, and a change of its user sets it to fs.suid_dumpable. */
+  prctl(PR_SET_DUMPABLE, 0);
+  free_work(&work);
+  if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
+  /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
+  close_range(0, 2, 0);
+  supervise(order, child);
+  return 0;
+}
+
+/* Returns whether SIGTERM or SIGQUIT has arrived. One that is still pending would hit the next job. */
+static int is_told_to_end(void) {
+  sigset_t pending;
+  sigpending(&pending);
+  return was_signalled || sigismember(&pending, SIGTERM) || sigismember(&pending, SIGQUIT);
+}
+
+/* Returns whether the launcher may run another job: only after an ordinary exit that left nothing behind. */
+static int is_reusable(const struct order *order) {
+  if (!(order->flags & FLAG_REUSE) || order->failed_step || order->survivors) return 0;
+  return WIFEXITED(order->status) && !is_told_to_end();
+}
+
+/* Drops a finished order and waits for the next. Returns a null pointer if the launcher is to exit instead. */
+static struct order *next_order(struct order *finished) {
+  if (!is_reusable(finished)) return 0;
+  munmap(finished, finished->size);
+  if (offer_reuse() != 0) return 0;
+  struct pollfd events[] = {{.fd = CHANNEL_DESCRIPTOR, .events = POLLIN}, {.fd = LIFE_DESCRIPTOR}};
+  while (ppoll(events, 2, 0, &waiting_mask) < 0) {
+    if (errno != EINTR || was_signalled) return 0;
+  }
+  if (events[1].revents || is_told_to_end() || receive_job() != 0) return 0;
+  return map_order(ORDER_DESCRIPTOR);
+}
+
+static void handle_signals(void) {
+  memset(&waiting_mask, 0xFF, sizeof waiting_mask);
+  sigprocmask(SIG_SETMASK, &waiting_mask, 0);
+  struct sigaction action = {.sa_handler = on_signal};
+  for (int i = 0; i < HANDLED_SIGNALS; i++) {
+    sigaction(handled_signals[i], &action, 0);
+    sigdelset(&waiting_mask, handled_signals[i]);
+  }
+}
+
+int main(int argc, char **argv) {
   struct order *order = map_order(ORDER_DESCRIPTOR);
   if (!order) {
     const char *reason = errno == EPROTO ? "it is of another version than its node, which must be started again"
@@ -373,8 +444,7 @@ int main(void) {
     fprintf(stderr, "hero-launcher: there is no order from hero-supervisor: %s (%s)\n", reason, strerror(errno));
     return 126;
   }
-  struct work work = {.order = order};
-  if (order->flags & FLAG_INNER) return run_inner(&work);
+  if (order->flags & FLAG_INNER) return run_inner(&(struct work){.order = order});
   /* Keep processes of the same user from tracing the launcher or reading its memory. */
   prctl(PR_SET_DUMPABLE, 0);
   prctl(PR_SET_NAME, "hero-launcher");
@@ -382,23 +452,10 @@ int main(void) {
   /* Run at a higher priority than the processes to be killed. This works only for root. */
   node_priority = getpriority(PRIO_PROCESS, 0);
   setpriority(PRIO_PROCESS, 0, -20);
-  if (read_work(&work) != 0) {
-    order->error = errno;
-    order->failed_step = STEP_ORDER;
-    return 126;
+  handle_signals();
+  if (order->flags & FLAG_REUSE) claim_title(argc, argv);
+  for (; order; order = next_order(order)) {
+    if (run(order) != 0) return 126;
   }
-  sigset_t all;
-  memset(&all, 0xFF, sizeof all);
-  sigprocmask(SIG_SETMASK, &all, 0);
-  struct sigaction action = {.sa_handler = on_signal};
-  sigaction(SIGCHLD, &action, 0);
-  sigaction(SIGTERM, &action, 0);
-  sigaction(SIGQUIT, &action, 0);
-  pid_t child = start(&work);
-  if (child < 0) return 126;
-  if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
-  /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
-  for (int stream = 0; stream < 3; stream++) close(stream);
-  supervise(order, child);
   return 0;
 }

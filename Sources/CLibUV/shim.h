@@ -2,6 +2,7 @@
 #include <uv.h>
 #include <fcntl.h>
 #include <spawn.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/pidfd.h>
 #include <sys/prctl.h>
@@ -30,4 +31,17 @@ struct hero_credentials { int pid; unsigned uid; unsigned gid; };
 static inline int hero_peer_credentials(int descriptor, struct hero_credentials *peer) {
   socklen_t size = sizeof *peer;
   return getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, peer, &size);
+}
+
+/* Sends one message with up to 8 descriptors (unix(7), SCM_RIGHTS), whose macros Swift cannot import. */
+static inline ssize_t hero_send_descriptors(int socket, const char *text, const int *descriptors, size_t count) {
+  _Alignas(struct cmsghdr) char control[CMSG_SPACE(8 * sizeof(int))] = {0};
+  if (count > 8) return errno = EINVAL, -1;
+  struct iovec bytes = {.iov_base = (void *)text, .iov_len = strlen(text)};
+  struct msghdr message = {
+      .msg_iov = &bytes, .msg_iovlen = 1, .msg_control = control, .msg_controllen = CMSG_SPACE(count * sizeof(int))};
+  struct cmsghdr *rights = CMSG_FIRSTHDR(&message);
+  *rights = (struct cmsghdr){.cmsg_len = CMSG_LEN(count * sizeof(int)), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+  memcpy(CMSG_DATA(rights), descriptors, count * sizeof(int));
+  return sendmsg(socket, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }

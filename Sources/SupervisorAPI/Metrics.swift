@@ -116,7 +116,7 @@ public final class Metrics: Sendable {
       Family("hero_job_wait_seconds", "From the creation of jobs to their first start.", jobs.waiting),
       Family("hero_job_run_seconds", "From the last start of jobs to their end.", jobs.running),
       Family(
-        "hero_job_launch_seconds", "Time from committing a job's start until its process exists.", jobs.launching),
+        "hero_job_launch_seconds", "Time from committing a job's start until a launcher has it.", jobs.launching),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
       Family("hero_work_leases_total", "Leases of remote workers, by how they ended.", outcomes: jobs.leases),
       Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),

@@ -142,6 +142,21 @@ struct OrphanProcessTests {
     }
   }
 
+  @Test("jobs that follow each other closely share a launcher, which then ends")
+  func launcherReused() async throws {
+    try await NodeProcess.run { node async throws in
+      var launchers: [Int32] = []
+      // A busy machine may take longer between two jobs than a launcher waits.
+      let isReused = try await eventually {
+        let result = try await node.run(job("j\(launchers.count)", "printf $PPID"))
+        launchers.append(try #require(result["success"]?.stringValue.flatMap { Int32($0) }))
+        return Set(launchers).count < launchers.count
+      }
+      #expect(isReused)
+      await expectGone(launchers)
+    }
+  }
+
   @Test("a job that stops its launcher ends all the same")
   func launcherStopped() async throws {
     try await NodeProcess.run { node async throws in

@@ -98,6 +98,8 @@ struct ShortageTests {
       let jobs = (0..<4).map { job("j\($0)", "echo $HERO_JOB_ID >> '\(node.directory.path)/order'", runner: "one") }
       _ = try await node.client.call("register_runner", ["name": "one", "queue": "one"])
       #expect(try await node.run(job("warm", "echo warm")) == ["success": "warm\n"])
+      // The shortage is the node's alone, so a launcher that is still there could start jobs.
+      try #require(await eventually { !node.hasLauncher })
       let start = ContinuousClock.now
       try shortage.set(true, of: node.pid, library)
       for job in jobs {

@@ -36,6 +36,27 @@ struct ControlGroupsTests {
     }
   }
 
+  @Test("are not shared by the jobs of a reused launcher")
+  func reuse() async throws {
+    try await LaunchFixture.withPool { fixture in
+      let groups = try groups()
+      defer { groups.remove() }
+      var launchers: Set<Int32> = []
+      for hasGroup in [true, true, false, true] {
+        let group = hasGroup ? try groups.make(.random(), limits: .init()) : nil
+        let job = try await fixture.run("grep ^0:: /proc/self/cgroup", in: group)
+        launchers.insert(job.launcher)
+        guard let group else {
+          #expect(job.stdout.hasPrefix("0::/") && !job.stdout.contains("hero-jobs"), "\(job)")
+          continue
+        }
+        #expect(job.stdout.hasSuffix("/\(group.path.split(separator: "/").last!)\n"), "\(job)")
+        #expect(group.closeIfEmpty())
+      }
+      #expect(launchers.count == 1)
+    }
+  }
+
   @Test("leave nothing of a job that killed its launcher", arguments: ContainmentTests.escapes.keys.sorted())
   func lost(escape: String) async throws {
     try await LaunchFixture.with { fixture in

@@ -9,6 +9,8 @@ struct Launched: Sendable {
   let ending: JobEnding
   let stdout: String
   let stderr: String
+  /// The launcher's process ID.
+  let launcher: Int32
   var lines: [String] { stdout.split(separator: "\n", omittingEmptySubsequences: false).map(String.init) }
 
   /// The value behind a name in a file such as `/proc/self/status`.
@@ -25,6 +27,7 @@ extension String {
 struct LaunchFixture {
   let loop: EventLoop
   let launcher: Launcher
+  var pool: LauncherPool?
   let scratch = ScratchDirectory()
 
   /// Whether the tests may change the user.
@@ -56,22 +59,40 @@ struct LaunchFixture {
     if let failure { throw failure }
   }
 
+  /// The same with launchers that are reused.
+  static func withPool(
+    idleTime: Duration = .seconds(3600), lifetime: Duration = .seconds(3600),
+    _ body: (LaunchFixture) async throws -> Void
+  ) async throws {
+    try await with { plain in
+      let loop = plain.loop
+      let pool = await Task(executorPreference: loop) { LauncherPool(idleTime: idleTime, lifetime: lifetime, on: loop) }
+        .value
+      var fixture = plain
+      fixture.pool = pool
+      var failure: (any Error)?
+      do { try await body(fixture) } catch { failure = error }
+      await Task(executorPreference: loop) { await pool.close() }.value
+      if let failure { throw failure }
+    }
+  }
+
   /// Runs a shell script, or another command.
   func run(
     _ script: String = "", id: String = "job", environment: [String] = ["PATH=/usr/local/bin:/usr/bin:/bin"],
     input: [UInt8]? = nil,
-    killGrace: Duration = .milliseconds(200), in group: ControlGroups.Group? = nil,
+    killGrace: Duration = .milliseconds(200), in group: ControlGroups.Group? = nil, directory: String? = nil,
     order adjust: (inout LaunchOrder) throws -> Void = { _ in },
     during: (@Sendable (JobProcess) async throws -> Void)? = nil
   ) async throws -> Launched {
     var order = LaunchOrder(command: ["/bin/sh", "-c", script], environment: environment)
     try adjust(&order)
-    let (loop, launcher, directory) = (loop, launcher, scratch.path)
+    let (loop, launcher, pool, directory) = (loop, launcher, pool, directory ?? scratch.path)
     let final = order
     return try await Task(executorPreference: loop) {
       let process = try JobProcess(
         final, job: JobID(trusted: id), in: directory, readsInput: input != nil, by: launcher,
-        group: group, maxOutputBytes: 1 << 20, killGrace: killGrace, on: loop)
+        from: pool, group: group, maxOutputBytes: 1 << 20, killGrace: killGrace, on: loop)
       let watching = Task(executorPreference: loop) { try await during?(process) }
       let ending = await process.run(input: input, timeout: .seconds(100))
       _ = await process.outputEnded(within: .seconds(60))
@@ -80,7 +101,7 @@ struct LaunchFixture {
       await process.close()
       return Launched(
         ending: ending, stdout: String(decoding: output.stdout, as: UTF8.self),
-        stderr: String(decoding: output.stderr, as: UTF8.self))
+        stderr: String(decoding: output.stderr, as: UTF8.self), launcher: process.pid)
     }.value
   }
 

@@ -8,7 +8,7 @@ public final class JobMeasurements: Sendable {
   public let waiting = Histogram(.long)
   /// From the last start of a job to its end.
   public let running = Histogram(.long)
-  /// From the committed start until the process exists, covering workspace, control group and launcher.
+  /// From the committed start until a launcher has the job, covering workspace and control group.
   public let launching = Histogram(.short)
   /// The schedule firings that this node has handled.
   public let firings = Tally<FiringOutcome>()

@@ -12,7 +12,7 @@ public enum GuardProcess {
 
   /// Runs until standard input ends, then kills what the node left, and returns.
   ///
-  /// Input lines: `+PID` (a job's launcher started), `-PID` (it ended), `=MILLISECONDS` (sets or replaces a deadline,
+  /// Input lines: `+PID` (a launcher has a job), `-PID` (no longer), `=MILLISECONDS` (sets or replaces a deadline,
   /// by `nowMilliseconds`, at which all jobs are killed even if the node is suspended by SIGSTOP), and `=` (clears it).
   public static func run(instance: String) {
     let node = getppid()

@@ -23,7 +23,7 @@ enum JobEnding: Hashable, Sendable {
 
 /// Supervises a job's processes: captures their output, enforces the timeout and reports how they ended.
 ///
-/// The node's direct child is the launcher, which spawns the job's main process and exits once all of the job's
+/// The node's direct child is the launcher, which spawns the job's main process and reports once all of the job's
 /// processes are gone.
 actor JobProcess {
   nonisolated let loop: EventLoop
@@ -31,7 +31,10 @@ actor JobProcess {
   /// The launcher's process ID.
   nonisolated let pid: Int32
 
-  private let child: ChildProcess
+  /// `nil` after `close`, when it may run another job and must not be signalled.
+  private var launcher: LauncherProcess?
+  private let pool: LauncherPool?
+  private let streams: LauncherProcess.Streams
   /// Holds the `LaunchOrder`; the launcher writes its `LaunchReport` into it.
   private let orderFile: MemoryFile
   private let group: ControlGroups.Group?
@@ -61,15 +64,17 @@ actor JobProcess {
   /// This much new output is flushed immediately; less is flushed after a second.
   private static var flushThreshold: Int { 65_536 }
 
-  /// Starts the launcher. On the loop.
+  /// Starts the job. On the loop.
   /// - Parameters:
   ///   - directory: where the job starts.
+  ///   - pool: supplies the launcher and takes it back; `nil` starts one for this job alone, as does `onExec`.
   ///   - group: its control group, which the caller closes.
   ///   - readsInput: whether the job's standard input is a pipe, which `run` feeds; otherwise it is empty.
   ///   - onExec: called on the loop when the job's command runs; not at all if it cannot.
   init(
     _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
-    group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration, on loop: EventLoop,
+    from pool: LauncherPool? = nil, group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration,
+    on loop: EventLoop,
     onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) {
     self.loop = loop
@@ -81,22 +86,31 @@ actor JobProcess {
     var order = order
     order.hasGroup = group != nil
     order.reportsStart = onExec != nil
+    let pool = order.reportsStart ? nil : pool
+    self.pool = pool
+    order.allowsReuse = pool != nil
     let file = try MemoryFile(try order.encoded(in: directory))
     self.orderFile = file
+    let assignment = LauncherProcess.Assignment(
+      order: file, id: job, directory: directory, readsInput: readsInput, group: group)
     var execPipe: ExecPipe?
+    let process: LauncherProcess
     do throws(UVError) {
       if onExec != nil { execPipe = try ExecPipe(on: loop) }
-      child = try ChildProcess.spawn(
-        launcher.options(
-          order: file, id: job, directory: directory, stdin: readsInput ? .pipe : .null, group: group,
-          execPipe: execPipe), on: loop)
+      if let pool {
+        process = try pool.start(assignment, by: launcher)
+      } else {
+        process = try LauncherProcess(launcher, for: assignment, execPipe: execPipe, on: loop)
+      }
     } catch {
       execPipe?.close()
       file.close()
       throw error
     }
     self.execPipe = execPipe
-    pid = child.pid
+    self.launcher = process
+    pid = process.pid
+    streams = process.streams
     self.killGrace = killGrace
     stdout = OutputCapture(limit: maxOutputBytes)
     stderr = OutputCapture(limit: maxOutputBytes)
@@ -107,24 +121,24 @@ actor JobProcess {
     }
   }
 
-  /// Feeds `input`, collects the output, and returns when the launcher has exited.
+  /// Feeds `input`, collects the output, and returns when the launcher has finished with the job.
   /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
   func run(input: [UInt8]?, timeout: Duration?) async -> JobEnding {
-    collect(child.stdout, isStderr: false)
-    collect(child.stderr, isStderr: true)
+    collect(streams.stdout, isStderr: false)
+    collect(streams.stderr, isStderr: true)
     if let timeout, cause == nil {
       timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
-    if let input, !input.isEmpty { child.stdin?.write(input) }
-    if child.stdin != nil { Task(executorPreference: loop) { await self.endInput() } }
-    let end = await child.exit()
+    if let input, !input.isEmpty { streams.stdin?.write(input) }
+    if streams.stdin != nil { Task(executorPreference: loop) { await self.endInput() } }
+    let launcherSignal = await launcher?.finish() ?? 0
     timer.cancel()
-    child.stdin?.close()
+    streams.stdin?.close()
     let report = LaunchReport(from: orderFile, command: command)
     if case .missing = report { hasSurvivors = true }
     if case .failed(let error) = report { return .notStarted(error) }
     if let cause { return cause }
-    guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: end.signal) }
+    guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: launcherSignal) }
     self.hasSurvivors = hasSurvivors
     if status.signal == SIGKILL, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
       return .outOfMemory(byOwnLimit: events["oom", default: 0] > 0)
@@ -143,10 +157,13 @@ actor JobProcess {
 
   /// Releases all resources. Must be the last call.
   func close() {
-    for stream in [child.stdout, child.stderr] { stream?.close() }
+    for stream in [streams.stdout, streams.stderr] { stream?.close() }
     execPipe?.close()
     timer.close()
-    child.close()
+    if let launcher {
+      if let pool { pool.release(launcher) } else { launcher.close() }
+    }
+    launcher = nil
     orderFile.close()
     outputSignal.signal()
   }
@@ -163,12 +180,14 @@ actor JobProcess {
 
   private func killAll() {
     // SIGQUIT tells the launcher to kill every process of the job.
-    child.kill(SIGQUIT)
+    launcher?.kill(SIGQUIT)
     // A job that runs as the node's user can suspend its launcher, so resume it. If the job keeps suspending it, the
     // timer kills the launcher itself. The job's processes are then reparented to the node, whose `ProcessGuard` kills
     // them.
-    child.kill(SIGCONT)
-    timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in self.assumeIsolated { $0.child.kill(SIGKILL) } }
+    launcher?.kill(SIGCONT)
+    timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in
+      self.assumeIsolated { $0.launcher?.kill(SIGKILL) }
+    }
   }
 
   /// How long to wait after SIGQUIT before killing the launcher itself, which spends up to three seconds on killing the
@@ -178,7 +197,7 @@ actor JobProcess {
   private func end(_ cause: JobEnding) {
     guard self.cause == nil else { return }
     self.cause = cause
-    child.kill(SIGTERM)
+    launcher?.kill(SIGTERM)
     timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
   }
 
@@ -234,8 +253,8 @@ actor JobProcess {
 
   /// Closes standard input. Errors are ignored, since the child need not read its input.
   private func endInput() async {
-    try? await child.stdin?.shutdownWrite()
-    child.stdin?.close()
+    try? await streams.stdin?.shutdownWrite()
+    streams.stdin?.close()
   }
 
   private func collect(_ stream: PipeStream?, isStderr: Bool) {

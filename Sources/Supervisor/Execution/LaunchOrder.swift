@@ -15,6 +15,8 @@ struct LaunchOrder: Sendable {
   var hasGroup = false
   /// Whether the node waits for the job's command to be executed (`ExecPipe`).
   var reportsStart = false
+  /// Whether the launcher may wait for another job afterwards (`LauncherPool`). Excludes `reportsStart`.
+  var allowsReuse = false
   /// The command line and environment of the executor's wrapper program, such as bwrap; empty for none. The wrapper
   /// runs a second launcher, which executes the job's command.
   var wrapper: [String] = []
@@ -54,6 +56,7 @@ struct LaunchOrder: Sendable {
   private var flags: UInt64 {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
     if reportsStart { flags |= 128 }
+    if allowsReuse { flags |= 256 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags
   }

@@ -1,7 +1,7 @@
 import EventLoop
 import Glibc
 
-/// What a launcher wrote about its job before it ended.
+/// What a launcher wrote about its job.
 enum LaunchReport: Hashable, Sendable {
   /// The job's main process exited or was ended by a signal. `hasSurvivors` is set if the launcher could not kill all
   /// other processes of the job.
@@ -41,6 +41,19 @@ enum LaunchReport: Hashable, Sendable {
   /// The error of a command that was not started because `LaunchOrder.deadline` had passed.
   static let tooLate = UVError(errno: ETIMEDOUT, operation: "start before the node's lease is over")
 
+  /// The error of a job that was sent to an idle launcher which ended before it took the job. Like a shortage, it
+  /// returns the job to its queue.
+  static let notTaken = UVError(errno: EAGAIN, operation: "hand the job to a launcher")
+
+  /// Writes `notTaken` into an order's file, where it stays until the launcher takes the job.
+  /// - Throws: the error of pwrite(2).
+  static func markNotTaken(in file: MemoryFile) throws(UVError) {
+    let fields: [UInt64] = [12, UInt64(EAGAIN)]
+    guard pwrite(file.descriptor, fields, 16, off_t(LaunchOrder.reportOffset)) == 16 else {
+      throw UVError(errno: errno, operation: notTaken.operation)
+    }
+  }
+
   /// Describes the step at which the launcher failed, for an error message. The numbers are `enum step` of launcher.h.
   private static func operation(_ step: UInt64, _ command: String) -> String {
     switch step {
@@ -54,6 +67,7 @@ enum LaunchReport: Hashable, Sendable {
     case 9: "make the root directory of a sandbox"
     case 10: "filter system calls"
     case 11: tooLate.operation
+    case 12: notTaken.operation
     default: "run \(command)"
     }
   }

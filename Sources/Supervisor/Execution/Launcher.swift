@@ -2,7 +2,7 @@ import EventLoop
 import Glibc
 
 /// The helper program through which a node starts each job (`Sources/CLauncher`). It drops privileges, sets resource
-/// limits, runs the job's command with the job's environment, and exits once all of the job's processes have exited.
+/// limits, runs the job's command with the job's environment, and reports once all of the job's processes have exited.
 ///
 /// The file is opened once and executed by its descriptor, so a running node keeps its matching launcher when an
 /// upgrade replaces the file.
@@ -63,25 +63,16 @@ public final class Launcher: Sendable {
   private static func duplicate(_ descriptor: Int32) -> Int32 { fcntl(descriptor, F_DUPFD_CLOEXEC, 16) }
 
   /// Returns the options that spawn the launcher for a job.
-  /// - Parameters:
-  ///   - order: a memory file that holds the `LaunchOrder`. The launcher writes its `LaunchReport` to the same file.
-  ///   - id: the job's ID, which ps(1) shows in the launcher's command line.
-  ///   - directory: the job's working directory.
-  ///   - group: the job's control group.
-  ///   - execPipe: the pipe that closes when the job's command starts or fails to start.
-  func options(
-    order: MemoryFile, id: JobID, directory: String, stdin: ChildProcess.Stream, group: ControlGroups.Group?,
-    execPipe: ExecPipe?
-  ) -> ChildProcess.Options {
+  /// - Parameter lastDescriptor: the `ExecPipe` or the channel, whichever the job's order announces.
+  func options(for job: LauncherProcess.Assignment, lastDescriptor: Int32?) -> ChildProcess.Options {
     // These become descriptors 3 to 7 (launcher.h), so 5 is the launcher itself. -1 stands in for a missing group.
-    var inherited = [order.descriptor, livenessPipe.read, program]
-    if group != nil || execPipe != nil { inherited.append(group?.descriptor ?? -1) }
-    if let execPipe { inherited.append(execPipe.descriptor) }
+    var inherited = [job.order.descriptor, livenessPipe.read, program]
+    if job.group != nil || lastDescriptor != nil { inherited.append(job.group?.descriptor ?? -1) }
+    if let lastDescriptor { inherited.append(lastDescriptor) }
     return ChildProcess.Options(
-      executable: "/proc/self/fd/5", name: Self.fileName, arguments: [id.rawValue], environment: [],
-      workingDirectory: directory,
-      stdin: stdin, stdout: .pipe, stderr: .pipe, newSession: true,
-      inherited: inherited)
+      executable: "/proc/self/fd/5", name: Self.fileName, arguments: [job.id.rawValue], environment: [],
+      workingDirectory: job.directory, stdin: job.readsInput ? .pipe : .null, stdout: .pipe, stderr: .pipe,
+      newSession: true, inherited: inherited)
   }
 }
 

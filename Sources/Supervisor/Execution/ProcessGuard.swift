@@ -15,6 +15,7 @@ public actor ProcessGuard {
   private let logger: Logger
   /// Launchers of running jobs.
   private var launchers: Set<Int32> = []
+  private var idleLaunchers: LauncherPool?
   private var guardProcess: ChildProcess?
   private var childSignals: SignalSource?
   private var isSweepDue = false
@@ -40,11 +41,15 @@ public actor ProcessGuard {
   public func start() throws(UVError) {
     loop.adoptOrphans()
     isSubreaper = true
+    idleLaunchers = LauncherPool(on: loop)
     childSignals = try SignalSource(SIGCHLD, on: loop) { [unowned self] in
       self.assumeIsolated { $0.scheduleSweep() }
     }
     try startGuardProcess()
   }
+
+  /// Where jobs get their launchers; `nil` until `start`. Read it on the loop.
+  nonisolated var pool: LauncherPool? { assumeIsolated { $0.idleLaunchers } }
 
   /// Registers a job's launcher.
   func add(_ pid: Int32) {
@@ -52,10 +57,10 @@ public actor ProcessGuard {
     guardProcess?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
-  /// How long to wait for EOF on a job's output pipes after its launcher has exited.
+  /// How long to wait for EOF on a job's output pipes after its launcher has finished with it.
   private static var outputTimeout: Duration { .milliseconds(50) }
 
-  /// Cleans up after a launcher has exited: kills surviving processes and closes `process`.
+  /// Cleans up after a launcher has finished with a job: kills surviving processes and closes `process`.
   func clear(after process: JobProcess, of job: JobID) async {
     launchers.remove(process.pid)
     guardProcess?.stdin?.write(Array("-\(process.pid)\n".utf8))
@@ -97,6 +102,7 @@ public actor ProcessGuard {
     childSignals?.close()
     sweep?.cancel()
     await sweep?.value
+    await idleLaunchers?.close()
     await killOrphans()
     if let guardProcess {
       guardProcess.stdin?.close()

@@ -105,7 +105,7 @@ public actor WorkExecution {
     // If this process is paused before the spawn, the job may be running at another worker by the time it resumes.
     order.deadline = running[lease].map { GuardProcess.milliseconds(at: $0.end) }
     let process = try JobProcess(
-      order, job: job.id, in: workspace.path, readsInput: readsInput, by: launcher, group: group,
+      order, job: job.id, in: workspace.path, readsInput: readsInput, by: launcher, from: processes.pool, group: group,
       maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace, on: loop)
     running[lease]?.process = process
     await processes.add(process.pid)

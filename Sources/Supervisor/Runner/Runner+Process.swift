@@ -37,7 +37,8 @@ extension Runner {
       let process = try JobProcess(
         order,
         job: id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: context.launcher,
-        group: group, maxOutputBytes: context.settings.maxOutputBytes, killGrace: context.settings.killGrace,
+        from: context.processes.pool, group: group, maxOutputBytes: context.settings.maxOutputBytes,
+        killGrace: context.settings.killGrace,
         on: context.loop, onExec: trialCallback(of: id))
       attach(process, to: id)
       context.measurements.launching.add(begun.duration(to: .now))

@@ -1,0 +1,124 @@
+import EventLoop
+import Glibc
+
+/// A running launcher, and the pipes of its current job. With a channel, it can take one job after another
+/// (`Sources/CLauncher/reuse.c`). Use it on the loop.
+final class LauncherProcess: @unchecked Sendable {
+  // @unchecked: used on the loop's thread only.
+
+  /// What a launcher is given for one job.
+  struct Assignment {
+    /// Holds the `LaunchOrder`. The launcher writes its `LaunchReport` to the same file.
+    let order: MemoryFile
+    /// Shown by ps(1) in the launcher's command line.
+    let id: JobID
+    /// The job's working directory.
+    let directory: String
+    /// Whether the job's standard input is a pipe; otherwise it is empty.
+    let readsInput: Bool
+    let group: ControlGroups.Group?
+  }
+
+  /// The node's ends of a job's standard streams, which `JobProcess` closes.
+  struct Streams {
+    let stdin, stdout, stderr: PipeStream?
+  }
+
+  private let child: ChildProcess
+  private let channel: DescriptorChannel?
+  private(set) var streams: Streams
+  /// Whether the launcher has reported that its job's processes are gone, and was given no job since.
+  private var isIdle = false
+  /// A signal may arrive after the job that it was meant for has ended, so such a launcher gets no other job.
+  private var wasSignalled = false
+
+  let startTime = ContinuousClock.now
+  var pid: Int32 { child.pid }
+  /// Whether the launcher can take another job.
+  var isReusable: Bool { isIdle && !wasSignalled && channel?.isClosed == false }
+
+  /// Starts a launcher that exits after its job.
+  /// - Parameter execPipe: closes when the job's command starts or fails to start.
+  init(_ launcher: Launcher, for job: Assignment, execPipe: ExecPipe?, on loop: EventLoop) throws(UVError) {
+    child = try ChildProcess.spawn(launcher.options(for: job, lastDescriptor: execPipe?.descriptor), on: loop)
+    channel = nil
+    streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
+  }
+
+  /// Starts a launcher that waits for another job after this one, whose order must have `allowsReuse` set.
+  init(reusable launcher: Launcher, for job: Assignment, on loop: EventLoop) throws(UVError) {
+    let ends = try DescriptorChannel.make(on: loop)
+    defer { Glibc.close(ends.theirs) }
+    var options = launcher.options(for: job, lastDescriptor: ends.theirs)
+    options.arguments.append(Self.roomForIDs)
+    do throws(UVError) { child = try ChildProcess.spawn(options, on: loop) } catch {
+      ends.ours.close()
+      throw error
+    }
+    channel = ends.ours
+    streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
+  }
+
+  /// An argument that the launcher overwrites with the IDs of later jobs.
+  private static let roomForIDs = String(repeating: " ", count: JobID.maximumBytes)
+
+  /// Gives a reusable launcher its next job.
+  /// - Throws: the system's error, for example if the launcher has just exited. The job has not started then.
+  func assign(_ job: Assignment) throws(UVError) {
+    var ours: [PipeStream?] = []
+    // The descriptors that are opened only to be sent.
+    var theirs: [Int32] = []
+    defer { for descriptor in theirs { Glibc.close(descriptor) } }
+    func open(_ path: String, _ flags: Int32) throws(UVError) {
+      let descriptor = Glibc.open(path, flags | O_CLOEXEC)
+      guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
+      theirs.append(descriptor)
+    }
+    do throws(UVError) {
+      if !job.readsInput {
+        try open("/dev/null", O_RDWR)
+        ours.append(nil)
+      }
+      for ourEnd in job.readsInput ? [1, 0, 0] : [0, 0] {
+        let pipe = try PipeStream.make(ourEnd: ourEnd, on: child.loop)
+        ours.append(pipe.ours)
+        theirs.append(pipe.theirs)
+      }
+      try open(job.directory, O_RDONLY | O_DIRECTORY)
+      var descriptors = theirs
+      descriptors.insert(contentsOf: [job.order.descriptor, job.group?.descriptor].compactMap(\.self), at: 3)
+      try LaunchReport.markNotTaken(in: job.order)
+      try channel?.send(job.id.rawValue, descriptors: descriptors)
+    } catch {
+      for stream in ours { stream?.close() }
+      throw error
+    }
+    // `ProcessGuard` resumes only stopped launchers that have a job.
+    child.kill(SIGCONT)
+    isIdle = false
+    streams = Streams(stdin: ours[0], stdout: ours[1], stderr: ours[2])
+  }
+
+  /// Waits until the launcher has finished with its job.
+  /// - Returns: the signal that ended the launcher; 0 if it has exited or waits for another job.
+  func finish() async -> Int32 {
+    isIdle = await channel?.receive() ?? false
+    return isIdle ? 0 : await child.exit().signal
+  }
+
+  /// Sends a signal to the launcher, unless it has ended.
+  func kill(_ signal: Int32) {
+    wasSignalled = true
+    child.kill(signal)
+  }
+
+  /// Ends a launcher that has finished with its job. It has no descendants, so nothing outlives it.
+  func close() {
+    channel?.close()
+    child.kill(SIGKILL)
+    child.close()
+  }
+
+  /// Waits until the launcher has been reaped.
+  func reaped() async { _ = await child.exit() }
+}
