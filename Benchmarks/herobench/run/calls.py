@@ -27,6 +27,7 @@ ECHO, ECHO_ALONE = "job.run echo, 64 connections", "job.run echo, 1 connection"
 TRUE, TRUE_ALONE = "job.run /bin/true, 64 connections", "job.run /bin/true, 1 connection"
 BACKLOG = f"/bin/true from a filled queue, {IN_FLIGHT} at a time"
 BARE, LAUNCHED, HOUSED = "posix_spawn (C)", "launcher (C)", "launcher and workspace (C)"
+REUSED = "reused launcher and workspace (C)"
 START = "start with a new data directory"
 
 
@@ -113,6 +114,7 @@ def measure_round(options, figures, nodes, n, stack):
     figures.add(BACKLOG, LAUNCHED, spawned(3000 // part, *means))
     with tempfile.TemporaryDirectory() as workspaces:
         figures.add(BACKLOG, HOUSED, spawned(3000 // part, *means, WORKSPACES=workspaces))
+        figures.add(BACKLOG, REUSED, spawned(3000 // part, *means, WORKSPACES=workspaces, REUSE="1"))
     for build in in_turn(options.builds, n):
         figures.add(BACKLOG, build.name, ran_backlog(build.binary, 4000 // part, options.quick))
 
@@ -183,6 +185,7 @@ def show_ratios(figures):
     ratio("job.run echo / list_runners: calls/s", ECHO, LISTING, "0.167", "rate", "node")
     ratio("/bin/true from a filled queue / launcher (C): jobs/s", BACKLOG, BACKLOG, "0.85", "rate", LAUNCHED)
     ratio(f"/bin/true from a filled queue / {HOUSED}: jobs/s", BACKLOG, BACKLOG, "-", "rate", HOUSED)
+    ratio(f"/bin/true from a filled queue / {REUSED}: jobs/s", BACKLOG, BACKLOG, "-", "rate", REUSED)
     ratio("/bin/true from a filled queue / posix_spawn (C): jobs/s", BACKLOG, BACKLOG, "0.5", "rate", BARE)
     ratio("list_runners / ceiling: processor time", LISTING, CEILING, "2.0", "cpu")
     ratio("list_runners by TLS / list_runners: processor time", SECURE, LISTING, "-", "cpu", "node")
@@ -190,9 +193,9 @@ def show_ratios(figures):
     ratio("job.run echo / ceiling: processor time", ECHO, CEILING, "9", "cpu")
     ratio("/bin/true from a filled queue / launcher (C): processor time", BACKLOG, BACKLOG, "-", "cpu", LAUNCHED)
     ratio("/bin/true from a filled queue / posix_spawn (C): processor time", BACKLOG, BACKLOG, "-", "cpu", BARE)
-    for who, aim in (("node", "150"), (HOUSED, "-")):
-        added = [a - b for a, b in zip(figures.of(BACKLOG, who, "cpu"), figures.of(BACKLOG, LAUNCHED, "cpu"))]
-        row(f"/bin/true from a filled queue: what {who} adds to {LAUNCHED}", added, aim, " us")
+    for who, base, aim in (("node", LAUNCHED, "150"), (HOUSED, LAUNCHED, "-"), ("node", REUSED, "-")):
+        added = [a - b for a, b in zip(figures.of(BACKLOG, who, "cpu"), figures.of(BACKLOG, base, "cpu"))]
+        row(f"/bin/true from a filled queue: what {who} adds to {base}", added, aim, " us")
 
 
 def show_restarts(build, rounds):
