@@ -1,3 +1,5 @@
+import ExactText
+
 // Serializes responses. Head and body share one buffer, so that a response takes one write and usually one packet.
 
 /// The properties of a response that the connection decides rather than the handler.
@@ -25,7 +27,7 @@ extension [UInt8] {
   mutating func append(headOf response: HTTPResponse, _ framing: ResponseFraming) {
     if response.isPlainJSON, framing.isPlain {
       append(jsonHead)
-      appendDecimal(response.body.count)
+      append(decimal: Int64(response.body.count))
       return append("\r\n\r\n")
     }
     appendStatusLine(response.status)
@@ -52,7 +54,7 @@ extension [UInt8] {
       return append(framing.isHTTP10 ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n")
     }
     append("Content-Length: ")
-    appendDecimal(response.body.count)
+    append(decimal: Int64(response.body.count))
     append("\r\n\r\n")
   }
 
@@ -75,16 +77,6 @@ extension [UInt8] {
     // Replace control characters with spaces, so that a value cannot inject a header.
     for offset in start..<count where self[offset] < 32 || self[offset] == 127 { self[offset] = 32 }
     append("\r\n")
-  }
-
-  private mutating func appendDecimal(_ number: Int) {
-    var divisor = 1
-    while number / divisor >= 10 { divisor *= 10 }
-    while divisor > 0 {
-      // 48 is ASCII "0".
-      append(UInt8(48 + number / divisor % 10))
-      divisor /= 10
-    }
   }
 
   private mutating func appendStatusLine(_ status: Int) {
@@ -111,7 +103,7 @@ extension [UInt8] {
     case 505: append("HTTP/1.1 505 HTTP Version Not Supported\r\n")
     default:
       append("HTTP/1.1 ")
-      appendDecimal(status)
+      append(decimal: Int64(status))
       append(" \r\n")
     }
   }

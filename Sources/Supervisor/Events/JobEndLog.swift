@@ -15,10 +15,12 @@ extension RunnerContext {
   }
 
   private func fields(of record: JobRecord, _ exitStatus: Int64?, _ reason: String?) -> Logger.Metadata {
-    var fields: Logger.Metadata = [
-      "job": "\(record.job.id)", "runner": "\(record.job.runner)", "outcome": "\(record.status.rawValue)",
-      "attempt": .stringConvertible(record.attempt), "node": "\(node)",
-    ]
+    var fields = Logger.Metadata(minimumCapacity: 9)
+    fields["job"] = .string(record.job.id.rawValue)
+    fields["runner"] = .string(record.job.runner.rawValue)
+    fields["outcome"] = .string(record.status.rawValue)
+    fields["attempt"] = .stringConvertible(record.attempt)
+    fields["node"] = .string(node.rawValue)
     if let start = record.startedAt, let end = record.completedAt {
       let milliseconds = max(0, end.milliseconds - start.milliseconds)
       fields["seconds"] = .stringConvertible(Double(milliseconds) / 1000)

@@ -74,8 +74,9 @@ public struct JobEvent: Hashable, Sendable {
 
   /// Truncates text and replaces its control characters with spaces.
   private static func singleLine(_ text: String) -> String {
+    if text.isEmpty { return text }
     let short = text.shortened(toBytes: maximumReasonBytes)
-    guard short.utf8.contains(where: { $0 < 0x20 || $0 == 0x7F }) else { return short }
+    if short.allBytesSatisfy({ $0 >= 0x20 && $0 != 0x7F }) { return short }
     return String(decoding: short.utf8.map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 }, as: UTF8.self)
   }
 
@@ -95,7 +96,9 @@ public struct JobEvent: Hashable, Sendable {
 extension JobEvent {
   /// Returns the events that lead up to the state of a newly stored record.
   public static func creation(of record: JobRecord, at node: NodeName, by who: String = "") -> [JobEvent] {
-    var events = [JobEvent(.created, at: record.createdAt, node: node, who: who)]
+    var events: [JobEvent] = []
+    events.reserveCapacity(4)
+    events.append(JobEvent(.created, at: record.createdAt, node: node, who: who))
     guard record.status != .created else { return events }
     events.append(JobEvent(.queued, at: record.createdAt, node: node, who: who))
     if let start = record.startedAt {
@@ -148,20 +151,18 @@ extension Collection<JobEvent> {
   public func text(at time: String? = nil, attempt: String? = nil) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(count * 80)
+    func append(field: String) {
+      bytes.append(UInt8(ascii: "\t"))
+      bytes.append(utf8: field)
+    }
     for event in self {
-      bytes.append(contentsOf: (time ?? String(event.at.milliseconds)).utf8)
-      bytes.append(UInt8(ascii: "\t"))
-      bytes.append(contentsOf: event.kind.rawValue.utf8)
-      bytes.append(UInt8(ascii: "\t"))
-      bytes.append(contentsOf: (attempt ?? String(event.attempt)).utf8)
-      for field in [event.node.rawValue, event.reason] {
-        bytes.append(UInt8(ascii: "\t"))
-        bytes.append(contentsOf: field.utf8)
-      }
-      if !event.who.utf8.isEmpty {
-        bytes.append(UInt8(ascii: "\t"))
-        bytes.append(contentsOf: event.who.utf8)
-      }
+      if let time { bytes.append(utf8: time) } else { bytes.append(decimal: event.at.milliseconds) }
+      append(field: event.kind.rawValue)
+      append(field: attempt ?? "")
+      if attempt == nil { bytes.append(decimal: Int64(event.attempt)) }
+      append(field: event.node.rawValue)
+      append(field: event.reason)
+      if !event.who.isEmpty { append(field: event.who) }
       bytes.append(UInt8(ascii: "\n"))
     }
     return String(decoding: bytes, as: UTF8.self)

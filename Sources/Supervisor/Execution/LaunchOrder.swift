@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 import Glibc
 
 /// What the launcher is to start, and with which rights; `Sources/CLauncher/launcher.h` describes the bytes.
@@ -93,7 +94,7 @@ struct LaunchOrder: Sendable {
     append(UInt64(deadline.map { max($0, 1) } ?? 0))
     bytes.append(contentsOf: repeatElement(0, count: Self.headerSize - bytes.count))
     for string in groups.joined() {
-      bytes.append(contentsOf: string.utf8)
+      bytes.append(utf8: string)
       bytes.append(0)
     }
     bytes.append(contentsOf: filter)

@@ -23,11 +23,11 @@ public enum ProcessTable {
     guard let bytes = KernelFiles.read("/proc/\(pid)/stat", limit: 4096),
       let end = bytes.lastIndex(of: UInt8(ascii: ")"))
     else { return nil }
-    let fields = String(decoding: bytes[(end + 1)...], as: UTF8.self).split(separator: " ")
-    guard fields.count > 19, let parent = Int32(fields[1]), let group = Int32(fields[2]),
-      let start = UInt64(fields[19])
+    let fields = bytes[(end + 1)...].split(separator: UInt8(ascii: " "), maxSplits: 20)
+    func text(_ field: Int) -> String { String(decoding: fields[field], as: UTF8.self) }
+    guard fields.count > 19, let parent = Int32(text(1)), let group = Int32(text(2)), let start = UInt64(text(19))
     else { return nil }
-    return ProcessEntry(pid: pid, parent: parent, group: group, isZombie: fields[0] == "Z", startTicks: start)
+    return ProcessEntry(pid: pid, parent: parent, group: group, isZombie: text(0) == "Z", startTicks: start)
   }
 
   /// Whether the environment that the process was started with contains exactly this `NAME=value`.

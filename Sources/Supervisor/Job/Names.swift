@@ -28,7 +28,7 @@ extension Name {
     guard string.utf8.count <= Self.maximumBytes else {
       throw InvalidName(reason: "must be at most \(Self.maximumBytes) bytes long, has \(string.utf8.count)")
     }
-    guard string.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
+    guard string.allBytesSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
       throw InvalidName(reason: "must not contain control characters")
     }
     self.init(trusted: string)
