@@ -6,7 +6,7 @@ public enum Executor: Sendable {
   /// In the node itself: the result is the payload. For smoke tests and latency measurements.
   case echo
   /// By a child process.
-  case process(ProcessExecutor)
+  indirect case process(ProcessExecutor)
 }
 
 /// A configured executor whose user has been looked up.

@@ -41,7 +41,7 @@ public final class Job: Hashable, Sendable {
     self.executor = executor
     self.timeoutSeconds = timeoutSeconds
     self.environment = environment
-    rareOptions = Rare(options == .plain ? nil : options)
+    rareOptions = if let options, options != .plain { .some(options) } else { .none }
   }
 
   public static func == (a: Job, b: Job) -> Bool {

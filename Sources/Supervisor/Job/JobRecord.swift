@@ -95,50 +95,103 @@ public struct OutputPiece: Hashable, Sendable {
 }
 
 /// A job and its state, as the store keeps it.
+///
+/// A record is one pointer to immutable fields, because it is copied far more often than changed. Each change allocates
+/// new fields, so make several at once through `fields`.
 public struct JobRecord: Hashable, Sendable {
+  /// The stored form of the properties of the same names.
+  struct Fields: Hashable, Sendable {
+    let job: Job
+    var status: JobStatus
+    var attempt: Int
+    let createdAt: Timestamp
+    var updatedAt: Timestamp
+    var startedAt: Timestamp?
+    var completedAt: Timestamp?
+    var result: JobResult?
+    var process: Rare<ProcessIdentity>
+    var position: Int64?
+    var notBefore: Timestamp?
+    var lease: Rare<JobLease>
+    var unmetDependencies: Rare<[JobID]>
+  }
+
+  private final class Storage: Sendable {
+    let fields: Fields
+    init(_ fields: Fields) { self.fields = fields }
+  }
+
+  private var storage: Storage
+
+  var fields: Fields {
+    get { storage.fields }
+    set { storage = Storage(newValue) }
+  }
+
   /// The job as the client submitted it.
-  public let job: Job
+  public var job: Job { storage.fields.job }
   /// The current stage of its life cycle.
-  public var status: JobStatus
+  public var status: JobStatus {
+    get { storage.fields.status }
+    set { fields.status = newValue }
+  }
   /// The number of attempts started so far. A start that ran nothing is rolled back and does not count.
-  public var attempt: Int
+  public var attempt: Int {
+    get { storage.fields.attempt }
+    set { fields.attempt = newValue }
+  }
   /// When the job was first recorded.
-  public let createdAt: Timestamp
+  public var createdAt: Timestamp { storage.fields.createdAt }
   /// The time of the latest transition, or of creation.
-  public var updatedAt: Timestamp
+  public var updatedAt: Timestamp {
+    get { storage.fields.updatedAt }
+    set { fields.updatedAt = newValue }
+  }
   /// When the latest attempt started; `nil` before the first and while requeued.
-  public var startedAt: Timestamp?
+  public var startedAt: Timestamp? {
+    get { storage.fields.startedAt }
+    set { fields.startedAt = newValue }
+  }
   /// When the job reached its final status, successful or not.
-  public var completedAt: Timestamp?
+  public var completedAt: Timestamp? {
+    get { storage.fields.completedAt }
+    set { fields.completedAt = newValue }
+  }
   /// Present exactly when `status.isFinal`, except in a list that omits it (`JobQuery.parts`).
-  public var result: JobResult?
+  public var result: JobResult? {
+    get { storage.fields.result }
+    set { fields.result = newValue }
+  }
   /// Present while running, once the child exists.
   public var process: ProcessIdentity? {
-    get { rareProcess.value }
-    set { rareProcess = Rare(newValue) }
+    get { storage.fields.process.value }
+    set { fields.process = Rare(newValue) }
   }
-  private var rareProcess: Rare<ProcessIdentity>
   /// The job's place in the backlog, assigned in increasing order when it is first enqueued and kept afterwards.
   ///
   /// To create a job that is already queued, set it to `QueuePosition.first(of: generation)`, where the generation is
   /// the queue's number that grows with each change of owner. The store then fills in the lower bits, which give the
   /// job's order within that generation.
-  public var position: Int64?
+  public var position: Int64? {
+    get { storage.fields.position }
+    set { if newValue != position { fields.position = newValue } }
+  }
   /// The earliest start time of a waiting job.
-  public var notBefore: Timestamp?
+  public var notBefore: Timestamp? {
+    get { storage.fields.notBefore }
+    set { fields.notBefore = newValue }
+  }
   /// The lease of the remote worker that executes the job, or did so last.
   public var lease: JobLease? {
-    get { rareLease.value }
-    set { rareLease = Rare(newValue) }
+    get { storage.fields.lease.value }
+    set { fields.lease = Rare(newValue) }
   }
-  private var rareLease: Rare<JobLease>
   /// The jobs of `JobOptions.after` that this job still waits for; `nil` stands for all of them. It is stored because a
   /// dependency that was met may be deleted before the job starts.
   public var unmetDependencies: [JobID]? {
-    get { rareUnmetDependencies.value }
-    set { rareUnmetDependencies = Rare(newValue) }
+    get { storage.fields.unmetDependencies.value }
+    set { fields.unmetDependencies = Rare(newValue) }
   }
-  private var rareUnmetDependencies: Rare<[JobID]>
 
   /// Creates a record; `updatedAt` defaults to `createdAt`.
   public init(
@@ -147,20 +200,17 @@ public struct JobRecord: Hashable, Sendable {
     process: ProcessIdentity? = nil, position: Int64? = nil, notBefore: Timestamp? = nil,
     lease: JobLease? = nil, unmetDependencies: [JobID]? = nil
   ) {
-    self.job = job
-    self.status = status
-    self.attempt = attempt
-    self.createdAt = createdAt
-    self.updatedAt = updatedAt ?? createdAt
-    self.startedAt = startedAt
-    self.completedAt = completedAt
-    self.result = result
-    rareProcess = Rare(process)
-    self.position = position
-    self.notBefore = notBefore
-    rareLease = Rare(lease)
-    rareUnmetDependencies = Rare(unmetDependencies)
+    self.init(
+      Fields(
+        job: job, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt ?? createdAt,
+        startedAt: startedAt, completedAt: completedAt, result: result, process: Rare(process), position: position,
+        notBefore: notBefore, lease: Rare(lease), unmetDependencies: Rare(unmetDependencies)))
   }
+
+  init(_ fields: Fields) { storage = Storage(fields) }
+
+  public static func == (a: JobRecord, b: JobRecord) -> Bool { a.storage.fields == b.storage.fields }
+  public func hash(into hasher: inout Hasher) { hasher.combine(storage.fields) }
 }
 
 extension JobRecord {

@@ -1,5 +1,7 @@
 /// A step in a job's life. `apply(to:)` is the only place that says which steps are legal; every store follows it.
-public enum JobTransition: Hashable, Sendable {
+///
+/// Indirect, because a step is copied several times on its way to the store.
+public indirect enum JobTransition: Hashable, Sendable {
   /// `created → queued`, at the end of the queue. `generation` is a number that grows when the queue changes owner; it
   /// becomes the upper bits of the job's position (`QueuePosition`).
   case enqueue(at: Timestamp, generation: UInt64 = 0)
@@ -29,7 +31,7 @@ public enum JobTransition: Hashable, Sendable {
   /// The record after this step.
   /// - Throws: `JobStoreError.wrongState` when the step is not legal from the record's status.
   public func apply(to record: JobRecord) throws(JobStoreError) -> JobRecord {
-    var next = record
+    var next = record.fields
     switch self {
     case .enqueue(let at, _) where record.status == .created:
       next.status = .queued
@@ -39,49 +41,49 @@ public enum JobTransition: Hashable, Sendable {
       next.attempt += 1
       next.notBefore = nil
       next.startedAt = at
-      next.lease = lease
+      next.lease = Rare(lease)
       next.updatedAt = at
     case .spawned(let process, let at) where record.status == .running:
-      next.process = process
+      next.process = .some(process)
       next.updatedAt = at
     case .requeue(let at, _) where record.status == .running, .putBack(let at) where record.status == .running:
       next.status = .queued
       if case .putBack = self { next.attempt -= 1 }
       next.startedAt = nil
-      next.process = nil
-      next.lease = nil
+      next.process = .none
+      next.lease = .none
       next.updatedAt = at
     case .retryAfterBackoff(_, let notBefore, let at) where record.status == .running:
       next.status = .queued
       next.notBefore = notBefore
       next.startedAt = nil
-      next.process = nil
+      next.process = .none
       next.updatedAt = at
     case .endDelay(let at) where record.status == .queued:
       next.notBefore = nil
       next.updatedAt = at
     case .narrowDependencies(let unmet, let at) where record.status == .queued:
-      next.unmetDependencies = unmet
+      next.unmetDependencies = .some(unmet)
       next.updatedAt = at
     case .retry(let at, _) where record.status.isFinal:
       next.status = .queued
-      next.unmetDependencies = nil
+      next.unmetDependencies = .none
       next.startedAt = nil
       next.completedAt = nil
       next.result = nil
-      next.lease = nil
+      next.lease = .none
       next.updatedAt = at
     case .finish(let status, let result, _, let at) where !record.status.isFinal:
       precondition(status.isFinal, "finish was given a status that is not final")
       next.status = status
       next.result = result
       next.completedAt = at
-      next.unmetDependencies = nil
-      next.process = nil
+      next.unmetDependencies = .none
+      next.process = .none
       next.updatedAt = at
     default:
       throw .wrongState(record.job.id, record.status)
     }
-    return next
+    return JobRecord(next)
   }
 }

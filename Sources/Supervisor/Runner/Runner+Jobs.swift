@@ -7,11 +7,7 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     try await context.refuseExcess(job)
-    _ = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await mappingFencedError(
-        await context.store.create(
-          JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt), output: nil))
-    }
+    _ = try await createUnlessDuplicate(JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt))
     await context.dependencies.noteChanged(job.id)
     await failIfRemoved(job.id)
   }
@@ -81,11 +77,8 @@ extension Runner {
     defer { endWrite() }
     let first = try firstRecord(of: job)
     if !first.status.isFinal { try await context.refuseExcess(job) }
-    let creation = try await unlessDuplicate(job) { () async throws(SupervisorError) in
-      try await mappingFencedError(await context.store.create(first, output: nil))
-    }
     let record: JobRecord
-    switch creation {
+    switch try await createUnlessDuplicate(first) {
     case .existed(let present): return try await continueExisting(present)
     case .created(let new): record = new
     }
@@ -99,21 +92,31 @@ extension Runner {
     return record
   }
 
+  /// Stores a new job, unless another one holds its unique key.
+  @inline(__always)
+  private func createUnlessDuplicate(_ record: JobRecord) async throws(SupervisorError) -> JobCreation {
+    // Most jobs have no key, and are spared two asynchronous calls.
+    if record.job.options?.unique == nil {
+      return try await mappingFencedError(await context.store.create(record, output: nil))
+    }
+    return try await unlessDuplicate(record.job) { () async throws(SupervisorError) in
+      try await mappingFencedError(await context.store.create(record, output: nil))
+    }
+  }
+
   /// Returns the record with which a submitted job is stored: queued, or already completed if it is an echo job that
   /// can run immediately.
   private func firstRecord(of job: Job) throws(SupervisorError) -> JobRecord {
     let now = Timestamp.now
-    var record = JobRecord(job: job, status: .queued, createdAt: now, notBefore: job.options?.runAt)
-    record.position = QueuePosition.first(of: queue.assumeIsolated { $0.generation })
-    guard case .echo? = try check(job), job.options == nil, queue.assumeIsolated({ $0.isFree(for: name) }) else {
-      return record
+    if case .echo? = try check(job), job.options == nil, queue.assumeIsolated({ $0.isFree(for: name) }) {
+      return JobRecord(
+        job: job, status: .completed, attempt: 1, createdAt: now, startedAt: now, completedAt: now,
+        result: .success(job.payload))
     }
-    record.status = .completed
-    record.attempt = 1
-    record.startedAt = now
-    record.completedAt = now
-    record.result = .success(job.payload)
-    return record
+    return JobRecord(
+      job: job, status: .queued, createdAt: now,
+      position: QueuePosition.first(of: queue.assumeIsolated { $0.generation }),
+      notBefore: job.options?.runAt)
   }
 
   /// Continues with a job that an earlier call has stored, whose response may have been lost.
@@ -158,6 +161,7 @@ extension Runner {
   }
 
   /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
+  @inline(__always)
   private func mappingFencedError<Value>(
     _ body: @autoclosure () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
