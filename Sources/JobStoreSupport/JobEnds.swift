@@ -41,7 +41,8 @@ public final class JobEnds {
 
   /// Resumes all waiters for a job with `end`.
   public func resolve(_ id: JobID, _ end: End) {
-    for wait in (waits.removeValue(forKey: id) ?? [:]).values { wait.resolve(end) }
+    guard !waits.isEmpty, let ofJob = waits.removeValue(forKey: id) else { return }
+    for wait in ofJob.values { wait.resolve(end) }
   }
 
   /// Fails all waiters with `closed`.

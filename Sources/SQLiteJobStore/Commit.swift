@@ -3,7 +3,7 @@ import Supervisor
 
 /// An accepted change to one job that is not committed yet, and the caller that waits for it.
 struct PendingStep: QueuedStep {
-  /// Indirect, because a step is copied several times and a record is large.
+  /// Indirect, because a step is copied several times.
   indirect enum Kind {
     case create(JobRecord, JobOutput?)
     case transition(JobTransition)
@@ -82,7 +82,8 @@ struct JobChange: Sendable {
     switch step.kind {
     case .create(let new, _):
       (eventCountBeforeRecreation, transferredHistory) = (events.count, "")
-      events += JobEvent.creation(of: new, at: node, by: step.who)
+      let creation = JobEvent.creation(of: new, at: node, by: step.who)
+      events = events.isEmpty ? creation : events + creation
     case .admit(let incoming):
       (eventCountBeforeRecreation, transferredHistory) = (events.count, incoming.history)
       events.append(
@@ -115,6 +116,7 @@ struct Commit: Sendable {
   init(_ steps: [PendingStep], of jobs: UnwrittenJobs, _ rows: [PendingRow], at time: Int64, node: NodeName) {
     self.time = time
     var indices: [JobID: Int] = [:]
+    indices.reserveCapacity(steps.count)
     changes.reserveCapacity(steps.count)
     for step in steps {
       let index = indices[step.id] ?? changes.count

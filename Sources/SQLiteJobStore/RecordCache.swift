@@ -19,6 +19,8 @@ struct RecordCache {
     }
   }
 
+  func contains(_ id: JobID) -> Bool { young[id] != nil || old[id] != nil }
+
   mutating func insert(_ record: JobRecord) {
     young[record.job.id] = record
     // What a record takes in memory, roughly.

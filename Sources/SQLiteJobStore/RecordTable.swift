@@ -77,9 +77,7 @@ final class RecordTable {
 
   /// Like `lockIfIdle`, but also returns `false` if the job is cached.
   func lockIfUnknown(_ id: JobID) -> Bool {
-    guard !reads.contains(id), known(id) == nil else { return false }
-    reads.lock(id)
-    return true
+    !cache.contains(id) && lockIfIdle(id)
   }
 
   /// Releases a lock, and repeats the lookups that waited for it.

@@ -156,6 +156,7 @@ public actor SQLiteJobStore: JobStore {
   }
 
   /// Applies a step that creates a job, unless an identical job already exists.
+  @inline(__always)
   func create(_ job: Job, by step: PendingStep.Kind) async throws(JobStoreError) -> JobCreation {
     while true {
       switch await submit(job.id, step) {

@@ -14,11 +14,16 @@ enum BoundValue {
 
 /// A prepared statement. Only the thread that has its `Database` may use it.
 final class Statement {
-  private var handle: OpaquePointer?
+  private let handle: OpaquePointer?
+
+  /// Texts and blobs are bound from this much space on the stack while it lasts. SQLite allocates a copy of any other.
+  private static let scratchBytes = 1024
 
   init(_ sql: String, on connection: OpaquePointer) throws(DatabaseError) {
+    var handle: OpaquePointer?
     let code = sqlite3_prepare_v2(connection, sql, -1, &handle, nil)
     guard code == SQLITE_OK else { throw DatabaseError(code, on: connection) }
+    self.handle = handle
   }
 
   deinit { sqlite3_finalize(handle) }
@@ -37,12 +42,21 @@ final class Statement {
   /// - Returns: whether `body` has accepted every row.
   @discardableResult
   func scan(_ values: [BoundValue], while body: (Row) throws -> Bool) throws -> Bool {
-    defer {
-      sqlite3_reset(handle)
-      // Free the bound values, since payloads and outputs may be large.
-      sqlite3_clear_bindings(handle)
+    // unsafe: SQLite keeps pointers into `scratch` until the bindings are cleared, which is before it goes away.
+    try withUnsafeTemporaryAllocation(byteCount: Self.scratchBytes, alignment: 1) { scratch in
+      defer {
+        sqlite3_reset(handle)
+        sqlite3_clear_bindings(handle)
+      }
+      var free = scratch[...]
+      for (index, value) in values.enumerated() {
+        try check(bind(value, at: Int32(index + 1), &free), expected: SQLITE_OK)
+      }
+      return try step(while: body)
     }
-    for (index, value) in values.enumerated() { try check(bind(value, at: Int32(index + 1)), expected: SQLITE_OK) }
+  }
+
+  private func step(while body: (Row) throws -> Bool) throws -> Bool {
     var code = sqlite3_step(handle)
     while code == SQLITE_ROW {
       guard try body(Row(statement: handle)) else { return false }
@@ -56,16 +70,13 @@ final class Statement {
     if code != expected { throw DatabaseError(code, on: sqlite3_db_handle(handle)) }
   }
 
-  private func bind(_ value: BoundValue, at index: Int32) -> Int32 {
+  private typealias Scratch = Slice<UnsafeMutableRawBufferPointer>
+
+  private func bind(_ value: BoundValue, at index: Int32, _ free: inout Scratch) -> Int32 {
     switch value {
-    case .text(var text?):
-      text.withUTF8 { utf8 in
-        utf8.withMemoryRebound(to: CChar.self) {
-          sqlite3_bind_text(handle, index, $0.baseAddress, Int32($0.count), hero_sqlite_transient())
-        }
-      }
-    case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), at: index) }
-    case .blob(let bytes?): bytes.withUnsafeBytes { bind($0, at: index) }
+    case .text(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), asText: true, at: index, &free) }
+    case .bytes(var text?): text.withUTF8 { bind(UnsafeRawBufferPointer($0), asText: false, at: index, &free) }
+    case .blob(let bytes?): bytes.withUnsafeBytes { bind($0, asText: false, at: index, &free) }
     case .integer(let number?): sqlite3_bind_int64(handle, index, number)
     case .real(let number): sqlite3_bind_double(handle, index, number)
     // A parameter is NULL until it is bound.
@@ -73,10 +84,19 @@ final class Statement {
     }
   }
 
-  private func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32) -> Int32 {
-    // An empty buffer may have no address, which would be NULL.
-    if bytes.isEmpty { return sqlite3_bind_zeroblob(handle, index, 0) }
-    return sqlite3_bind_blob64(handle, index, bytes.baseAddress, UInt64(bytes.count), hero_sqlite_transient())
+  private func bind(_ bytes: UnsafeRawBufferPointer, asText: Bool, at index: Int32, _ free: inout Scratch) -> Int32 {
+    var start = bytes.baseAddress
+    var destructor: sqlite3_destructor_type? = hero_sqlite_transient()
+    // Includes an empty buffer, whose own address may be null, which would bind NULL.
+    if bytes.count <= free.count {
+      let copy = UnsafeMutableRawBufferPointer(rebasing: free)
+      copy.copyMemory(from: bytes)
+      free = free.dropFirst(bytes.count)
+      // No destructor is SQLITE_STATIC.
+      (start, destructor) = (UnsafeRawPointer(copy.baseAddress), nil)
+    }
+    guard asText else { return sqlite3_bind_blob64(handle, index, start, UInt64(bytes.count), destructor) }
+    return sqlite3_bind_text(handle, index, start?.assumingMemoryBound(to: CChar.self), Int32(bytes.count), destructor)
   }
 }
 

@@ -32,16 +32,15 @@ struct UnwrittenJobs {
   /// Records a job's newly committed state.
   /// - Returns: the record that was on disk before.
   mutating func markCommitted(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
-    defer { entries[id]!.onDisk = record }
-    return entries[id]!.onDisk
+    exchange(&entries[id]!.onDisk, with: record)
   }
 
   /// Marks a step as committed.
   /// - Returns: the record on disk, which may include later steps of the same transaction.
   mutating func end(_ step: PendingStep) -> JobRecord? {
-    let index = entries.index(forKey: step.id)!
-    entries.values[index].steps -= 1
-    if entries.values[index].steps > 0 { return entries.values[index].onDisk }
-    return entries.remove(at: index).value.onDisk
+    var entry = entries.removeValue(forKey: step.id)!
+    entry.steps -= 1
+    if entry.steps > 0 { entries[step.id] = entry }
+    return entry.onDisk
   }
 }

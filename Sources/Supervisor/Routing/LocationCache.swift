@@ -13,6 +13,8 @@ struct LocationCache: Sendable {
       return node
     }
     set {
+      // Spares a standalone node two hashes for each job.
+      if newValue == nil && young.isEmpty && old.isEmpty { return }
       old[id] = nil
       if newValue != nil && young.count >= Self.entriesPerGeneration {
         old = young
