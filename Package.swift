@@ -87,7 +87,7 @@ let package = Package(
     .target(
       name: "EventLoop",
       dependencies: ["CLibUV", "CSpawn", .product(name: "DequeModule", package: "swift-collections")],
-      swiftSettings: swift),
+      swiftSettings: generic),
     .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
     .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),
     .target(name: "TLS", dependencies: ["COpenSSL", "EventLoop"], swiftSettings: swift),

@@ -33,7 +33,8 @@ extension [Scope] {
 public final class Authenticator: Sendable {
   static let missingKey = "params.secret or the header Authorization: Bearer is missing"
 
-  private let keys: [(scope: Scope, secret: [UInt8])]
+  /// The configured keys. `scopes` holds only `scope`, so that a call need not allocate that set.
+  private let keys: [(scope: Scope, scopes: Set<Scope>, secret: [UInt8])]
   /// The keys created at run time.
   private let created: KeyDirectory
   private let configuredOpenMethods: OpenMethods
@@ -60,7 +61,7 @@ public final class Authenticator: Sendable {
     callerRates = callsPerSecondPerCaller.map {
       CallRates(perSecond: $0, of: "caller_id", setting: "auth.max_calls_per_second_per_caller")
     }
-    self.keys = keys.map { ($0.scope, Array($0.secret.utf8)) }
+    self.keys = keys.map { ($0.scope, [$0.scope], Array($0.secret.utf8)) }
     self.created = created
     self.guesses = guesses
     configuredOpenMethods = openMethods
@@ -246,7 +247,7 @@ public final class Authenticator: Sendable {
     // Compare against every key in constant time, so that timing reveals nothing but their lengths.
     for (index, key) in keys.enumerated() {
       guard key.secret.count == given.count, CRYPTO_memcmp(key.secret, given, given.count) == 0 else { continue }
-      scopes.insert(key.scope)
+      scopes = scopes.isEmpty ? key.scopes : scopes.union(key.scopes)
       label = label ?? .configured(key.scope, number: keys[...index].count { $0.scope == key.scope })
     }
     if let label { return .valid(scopes, .everything, label: label) }

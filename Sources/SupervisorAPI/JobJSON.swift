@@ -27,7 +27,9 @@ extension Params {
     return Job(
       id: try name("id"), callerID: try stringWithoutNUL("caller_id"), contextID: try stringWithoutNUL("context_id"),
       payload: try payload(for: executor), runner: try name("runner"), executor: executor,
-      timeoutSeconds: try timeout(), environment: try environment(), options: try jobOptions())
+      timeoutSeconds: try timeout(), environment: try environment(),
+      // The contract's fields are all required, so an object of that size has no others.
+      options: object.count > JobField.contract.count ? try jobOptions() : nil)
   }
 
   /// Parses the payload, rejecting a shell script with a byte order mark: the shell would read it as an invisible part
@@ -43,7 +45,7 @@ extension Params {
   /// Parses a string without NUL, which neither a process environment nor a store column can hold.
   private func stringWithoutNUL(_ name: String) throws(JSONRPCError) -> String {
     let text = try string(name)
-    if text.utf8.contains(0) { throw invalid(name, expected: "a string without NUL") }
+    guard text.allBytesSatisfy({ $0 != 0 }) else { throw invalid(name, expected: "a string without NUL") }
     return text
   }
 
@@ -58,6 +60,7 @@ extension Params {
   }
 
   private func environment() throws(JSONRPCError) -> [VariableName: String] {
+    if object["env_vars"]?.objectValue?.isEmpty == true { return [:] }
     let variables = try params("env_vars")
     guard variables.object.count <= Job.maximumVariables else {
       throw .invalidParams(field: variables.path, expected: "at most \(Job.maximumVariables) variables")
