@@ -77,7 +77,10 @@ final class ConfigurationFindings {
     warnings.append(ConfigurationProblem(path: path, message: message, source: source ?? self.source(of: path)))
   }
 
-  func recordKnown(_ pattern: String, expected: String) {
+  /// Does nothing unless `describesSchema` is set.
+  func recordKnown(_ pattern: @autoclosure () -> String, expected: String) {
+    guard describesSchema else { return }
+    let pattern = pattern()
     if !known.contains(where: { $0.pattern == pattern }) {
       known.append(KnownSetting(pattern: pattern, expected: expected))
     }
@@ -89,6 +92,6 @@ final class ConfigurationFindings {
 
   /// The layer that set the setting at `path`.
   func source(of path: String) -> SettingSource {
-    effective.last { $0.path.description == path }?.source ?? .builtIn
+    effective.last { $0.source != .builtIn && $0.path.description == path }?.source ?? .builtIn
   }
 }
