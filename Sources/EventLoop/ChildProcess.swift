@@ -56,8 +56,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     /// Up to five descriptors to pass to the child as 3, 4 and so on; -1 fills the slot with /dev/null.
     ///
     /// The child copies them into their slots in order with dup2(2), which would overwrite a later descriptor whose
-    /// number is that of an earlier slot. So use numbers of 16 or higher (fcntl(2), F_DUPFD_CLOEXEC) for all but the
-    /// first.
+    /// number is that of an earlier slot. So get all but the first from `ChildProcess.inheritableCopy`.
     public var inherited: [Int32]
 
     /// Creates options that default to an empty environment and /dev/null for all standard streams.
@@ -106,6 +105,10 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   /// Call it before many are.
   public static func reserveDescriptors() { hero_spawn_reserve() }
 
+  /// Duplicates a descriptor to a number that suits `Options.inherited`. The copy is closed on exec.
+  /// - Returns: the copy, which the caller must close, or -1 with `errno` set.
+  public static func inheritableCopy(of descriptor: Int32) -> Int32 { fcntl(descriptor, F_DUPFD_CLOEXEC, 16) }
+
   /// Starts a program with default signal actions, an empty signal mask, and no descriptors other than the standard
   /// streams and `Options.inherited`.
   /// - Throws: the error of execve(2), clone(2) or chdir(2), or `UVError.invalid` if a string contains a zero byte. A
@@ -121,27 +124,19 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     guard let executable = Spawn.locate(options.executable, environment: options.environment) else {
       throw UVError(code: UVError.noEntry, operation: operation)
     }
-    var ours: [PipeStream?] = []
-    var theirs: [Int32] = []
-    defer { for descriptor in theirs where descriptor > 2 { Glibc.close(descriptor) } }
+    let streams = try ChildStreams(stdin: options.stdin, stdout: options.stdout, stderr: options.stderr, on: loop)
+    defer { streams.closeTheirs() }
     do throws(UVError) {
-      for (number, stream) in [options.stdin, options.stdout, options.stderr].enumerated() {
-        // The parent writes (end 1) to the child's standard input, and reads (end 0) the other two.
-        let pipe = stream == .pipe ? try PipeStream.make(ourEnd: number == 0 ? 1 : 0, on: loop) : nil
-        ours.append(pipe?.ours)
-        // -1 stands for /dev/null.
-        theirs.append(pipe?.theirs ?? (stream == .inherit ? Int32(number) : -1))
-      }
       let pid = Spawn.start(
         executable, argv: [name] + options.arguments, environment: options.environment,
         workingDirectory: options.workingDirectory, newSession: options.newSession,
-        descriptors: theirs + options.inherited)
+        descriptors: streams.theirs + options.inherited)
       try UVError.check(pid, operation)
       let child = try watch(pid, leadsGroup: options.newSession, operation, on: loop)
-      (child.stdin, child.stdout, child.stderr) = (ours[0], ours[1], ours[2])
+      (child.stdin, child.stdout, child.stderr) = (streams.ours[0], streams.ours[1], streams.ours[2])
       return child
     } catch {
-      for stream in ours { stream?.close() }
+      streams.closeOurs()
       throw error
     }
   }

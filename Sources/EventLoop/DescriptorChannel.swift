@@ -25,7 +25,7 @@ public final class DescriptorChannel: @unchecked Sendable {
       throw UVError(errno: errno, operation: operation)
     }
     defer { Glibc.close(ends[1]) }
-    let theirs = fcntl(ends[1], F_DUPFD_CLOEXEC, 16)
+    let theirs = ChildProcess.inheritableCopy(of: ends[1])
     do throws(UVError) {
       guard theirs >= 0 else { throw UVError(errno: errno, operation: operation) }
       return (try DescriptorChannel(ends[0], on: loop), theirs)

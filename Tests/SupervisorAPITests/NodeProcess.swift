@@ -89,9 +89,7 @@ struct NodeProcess {
 
   /// Whether the node has a launcher, be it only an idle one.
   var hasLauncher: Bool {
-    ProcessTable.pids().contains {
-      ProcessTable.entry($0)?.parent == pid && ProcessTable.name(of: $0) == Launcher.fileName
-    }
+    ProcessTable.children(of: pid).contains { ProcessTable.name(of: $0) == Launcher.fileName }
   }
 
   /// The process ids that a job wrote into a file, once there are so many.

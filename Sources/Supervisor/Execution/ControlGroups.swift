@@ -223,8 +223,7 @@ public final class ControlGroups: Sendable {
       throw error
     }
     let opened = hero_open_directory(directory, name.bytes)
-    // Renumber it to 16 or above: see `Group.descriptor`.
-    let descriptor = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 16)
+    let descriptor = opened < 0 ? -1 : ChildProcess.inheritableCopy(of: opened)
     let code = errno
     if opened >= 0 { close(opened) }
     guard descriptor >= 0 else {

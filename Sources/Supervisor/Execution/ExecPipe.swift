@@ -15,8 +15,7 @@ final class ExecPipe: @unchecked Sendable {
     // End 0 is the read end.
     let ends = try PipeStream.make(ourEnd: 0, on: loop)
     pipe = ends.ours
-    // A high number: see `ChildProcess.Options.inherited`.
-    descriptor = fcntl(ends.theirs, F_DUPFD_CLOEXEC, 16)
+    descriptor = ChildProcess.inheritableCopy(of: ends.theirs)
     let code = errno
     Glibc.close(ends.theirs)
     guard descriptor >= 0 else {

@@ -130,7 +130,11 @@ actor JobProcess {
       timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
     if let input, !input.isEmpty { streams.stdin?.write(input) }
-    if streams.stdin != nil { Task(executorPreference: loop) { await self.endInput() } }
+    if streams.stdin?.queuedBytes ?? 0 > 0 {
+      Task(executorPreference: loop) { await self.endInput() }
+    } else {
+      streams.stdin?.close()
+    }
     let launcherSignal = await launcher?.finish() ?? 0
     timer.cancel()
     streams.stdin?.close()

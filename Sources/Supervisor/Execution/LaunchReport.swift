@@ -12,6 +12,8 @@ enum LaunchReport: Hashable, Sendable {
   case missing
 
   private static let size = 5 * 8
+  /// `STEP_HANDOVER` of launcher.h.
+  private static let handOverStep: UInt64 = 12
 
   init(from file: MemoryFile, command: String) {
     self.init(file.read(at: LaunchOrder.reportOffset, count: Self.size), command: command)
@@ -48,7 +50,7 @@ enum LaunchReport: Hashable, Sendable {
   /// Writes `notTaken` into an order's file, where it stays until the launcher takes the job.
   /// - Throws: the error of pwrite(2).
   static func markNotTaken(in file: MemoryFile) throws(UVError) {
-    let fields: [UInt64] = [12, UInt64(EAGAIN)]
+    let fields: [UInt64] = [handOverStep, UInt64(EAGAIN)]
     guard pwrite(file.descriptor, fields, 16, off_t(LaunchOrder.reportOffset)) == 16 else {
       throw UVError(errno: errno, operation: notTaken.operation)
     }
@@ -67,7 +69,7 @@ enum LaunchReport: Hashable, Sendable {
     case 9: "make the root directory of a sandbox"
     case 10: "filter system calls"
     case 11: tooLate.operation
-    case 12: notTaken.operation
+    case handOverStep: notTaken.operation
     default: "run \(command)"
     }
   }

@@ -39,9 +39,8 @@ public final class Launcher: Sendable {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { throw refusal("\(UVError(errno: errno, operation: "make a pipe"))") }
     defer { for end in ends { close(end) } }
-    // Use high descriptor numbers, so that the child's descriptors 3, 4, … do not overwrite them during the spawn.
-    program = Self.duplicate(file)
-    livenessPipe = (Self.duplicate(ends[0]), Self.duplicate(ends[1]))
+    program = ChildProcess.inheritableCopy(of: file)
+    livenessPipe = (ChildProcess.inheritableCopy(of: ends[0]), ChildProcess.inheritableCopy(of: ends[1]))
     guard program >= 0 && livenessPipe.read >= 0 && livenessPipe.write >= 0 else {
       throw refusal("\(UVError(errno: EMFILE, operation: "open"))")
     }
@@ -59,8 +58,6 @@ public final class Launcher: Sendable {
   deinit {
     for descriptor in [program, livenessPipe.read, livenessPipe.write] where descriptor >= 0 { close(descriptor) }
   }
-
-  private static func duplicate(_ descriptor: Int32) -> Int32 { fcntl(descriptor, F_DUPFD_CLOEXEC, 16) }
 
   /// Returns the options that spawn the launcher for a job.
   /// - Parameter lastDescriptor: the `ExecPipe` or the channel, whichever the job's order announces.

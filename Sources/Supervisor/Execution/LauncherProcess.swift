@@ -65,38 +65,33 @@ final class LauncherProcess: @unchecked Sendable {
   /// Gives a reusable launcher its next job.
   /// - Throws: the system's error, for example if the launcher has just exited. The job has not started then.
   func assign(_ job: Assignment) throws(UVError) {
-    var ours: [PipeStream?] = []
+    guard let channel else { preconditionFailure("a launcher for one job was given another") }
     // The descriptors that are opened only to be sent.
-    var theirs: [Int32] = []
-    defer { for descriptor in theirs { Glibc.close(descriptor) } }
-    func open(_ path: String, _ flags: Int32) throws(UVError) {
+    var opened: [Int32] = []
+    defer { for descriptor in opened { Glibc.close(descriptor) } }
+    func open(_ path: String, _ flags: Int32) throws(UVError) -> Int32 {
       let descriptor = Glibc.open(path, flags | O_CLOEXEC)
       guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
-      theirs.append(descriptor)
+      opened.append(descriptor)
+      return descriptor
     }
+    let pipes = try ChildStreams(stdin: job.readsInput ? .pipe : .null, stdout: .pipe, stderr: .pipe, on: child.loop)
+    defer { pipes.closeTheirs() }
     do throws(UVError) {
-      if !job.readsInput {
-        try open("/dev/null", O_RDWR)
-        ours.append(nil)
-      }
-      for ourEnd in job.readsInput ? [1, 0, 0] : [0, 0] {
-        let pipe = try PipeStream.make(ourEnd: ourEnd, on: child.loop)
-        ours.append(pipe.ours)
-        theirs.append(pipe.theirs)
-      }
-      try open(job.directory, O_RDONLY | O_DIRECTORY)
-      var descriptors = theirs
-      descriptors.insert(contentsOf: [job.order.descriptor, job.group?.descriptor].compactMap(\.self), at: 3)
+      var descriptors = pipes.theirs + [job.order.descriptor]
+      if !job.readsInput { descriptors[0] = try open("/dev/null", O_RDWR) }
+      if let group = job.group { descriptors.append(group.descriptor) }
+      descriptors.append(try open(job.directory, O_RDONLY | O_DIRECTORY))
       try LaunchReport.markNotTaken(in: job.order)
-      try channel?.send(job.id.rawValue, descriptors: descriptors)
+      try channel.send(job.id.rawValue, descriptors: descriptors)
     } catch {
-      for stream in ours { stream?.close() }
+      pipes.closeOurs()
       throw error
     }
     // `ProcessGuard` resumes only stopped launchers that have a job.
     child.kill(SIGCONT)
     isIdle = false
-    streams = Streams(stdin: ours[0], stdout: ours[1], stderr: ours[2])
+    streams = Streams(stdin: pipes.ours[0], stdout: pipes.ours[1], stderr: pipes.ours[2])
   }
 
   /// Waits until the launcher has finished with its job.
