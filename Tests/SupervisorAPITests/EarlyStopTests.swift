@@ -1,5 +1,6 @@
 import Cluster
 import JSONRPC
+import TestKit
 import Testing
 
 @testable import Supervisor
@@ -17,6 +18,19 @@ import Testing
       let history = try await node.call("job.history", ["j"]).arrayValue ?? []
       #expect(history.map { $0["event"] } == ["job.created", "job.queued", "job.started", "job.failed"])
       #expect(history.last?["by"] == "operator")
+    }
+  }
+
+  @Test func `a job whose start the store refuses leaves no workspace`() async throws {
+    try await TestNode.run { node async throws in
+      _ = try await node.call("stop_runner", ["r"])
+      try await node.start(job("ended"))
+      // The queue is not told, so it still hands the job to the runner.
+      _ = try await node.store.transition(JobID(trusted: "ended"), .finish(.failed, .error("no"), nil, at: .now))
+      _ = try await node.call("start_runner", ["r"])
+      // The runner has one slot, so it is done with the first job before this one starts.
+      #expect(try await node.run(job("next", "true")) == ["success": ""])
+      #expect(await eventually { node.registry.context.workspaces.directory.names().isEmpty })
     }
   }
 }

@@ -12,7 +12,8 @@ import Testing
       let configuration = ExecutorConfiguration(
         name: ExecutorName(trusted: "e"), command: ["cat", "{payload_file}"], payload: .file)
       let workspace = Workspace(in: workspaces, for: try ProcessExecutor(configuration, searchPath: "/bin"))
-      let file = try #require(try await workspace.make(payload: "text").file)
+      _ = try await workspace.make()
+      let file = try #require(try await workspace.write(payload: "text"))
       #expect(FileManager.default.contents(atPath: file) == Data("text".utf8))
       var status = stat()
       #expect(stat(workspace.path, &status) == 0 && status.st_mode & 0o7777 == 0o700)

@@ -77,9 +77,9 @@ public actor WorkExecution {
       let workspace = Workspace(in: workspaces, for: executor, groups)
       var group: ControlGroups.Group?
       do throws(UVError) {
-        let made = try await workspace.make(payload: job.payload)
-        group = made.group
-        let outcome = try await run(job, by: lease, executor, in: workspace, made.file, group, keep)
+        group = try await workspace.make()
+        let payloadFile = try await workspace.write(payload: job.payload)
+        let outcome = try await run(job, by: lease, executor, in: workspace, payloadFile, group, keep)
         await workspace.remove(group)
         return outcome
       } catch {

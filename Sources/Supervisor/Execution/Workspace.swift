@@ -5,7 +5,8 @@ import Glibc
 /// available. They are created before the process starts, and removed with all contents after it ends.
 ///
 ///     let workspace = Workspace(in: workspaces, for: executor, groups)
-///     let (payloadFile, group) = try await workspace.make(payload: job.payload)
+///     let group = try await workspace.make()
+///     let payloadFile = try await workspace.write(payload: job.payload)
 ///     // … run the child in `workspace.path` …
 ///     await workspace.remove(group)
 struct Workspace: Sendable {
@@ -29,33 +30,32 @@ struct Workspace: Sendable {
   /// The workspace's entries in the work directory. `Workspaces.remove` expects the job's own directory last.
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
-  /// Creates the directory, the payload's file and the control group. Call `remove` afterwards, even on failure.
-  /// - Returns: the path of the payload's file, and the control group.
-  func make(payload: String) async throws(UVError) -> (file: String?, group: ControlGroups.Group?) {
+  /// Creates the directory and the control group. Call `remove` afterwards, even on failure.
+  /// - Returns: the control group, if jobs get any.
+  func make() async throws(UVError) -> ControlGroups.Group? {
     // Mark the entries as in use before they exist, so that the sweep does not remove them.
     await workspaces.hold(names)
-    let directory = workspaces.directory
-    // Write a large payload separately, so that it does not block `workspaces.changes`, which all jobs share.
-    let isLarge = passesFile && payload.utf8.count > 65_536
-    if isLarge {
-      do {
-        try await workspaces.loop.blocking {
-          try makeDirectory(in: directory)
-          try write(payload, in: directory)
-        }
-      } catch {
-        throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
-      }
-    }
-    let group = try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
-      if !isLarge {
-        try makeDirectory(in: directory)
-        if passesFile { try write(payload, in: directory) }
-      }
+    return try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
+      try makeDirectory(in: workspaces.directory)
       // Create the group last: it would leak if a later step failed.
       return try groups?.make(.random(), limits: executor.configuration.limits.group)
     }
-    return (passesFile ? "\(workspaces.path)/\(payloadName)" : nil, group)
+  }
+
+  /// After `make`: writes the payload to a file, if the executor reads it from one.
+  /// - Returns: the path of that file.
+  func write(payload: String) async throws(UVError) -> String? {
+    guard passesFile else { return nil }
+    let directory = workspaces.directory
+    if payload.utf8.count <= 65_536 {
+      try await workspaces.changes.run { () throws(UVError) in try write(payload, in: directory) }
+    } else {
+      // A large payload must not block `workspaces.changes`, which all jobs share.
+      do { try await workspaces.loop.blocking { try write(payload, in: directory) } } catch {
+        throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
+      }
+    }
+    return "\(workspaces.path)/\(payloadName)"
   }
 
   /// Removes the resources. Returns even if that fails; `Workspaces` retries later.

@@ -10,16 +10,29 @@ extension Runner {
   /// child without a stored PID is found by its environment variables.
   private static var timeUntilRecorded: Duration { .milliseconds(50) }
 
+  /// Runs a dequeued job. Its workspace is made while its start is committed, and removed while its end is, since the
+  /// processors would otherwise wait for the disk.
   func execute(_ ticket: Backlog.Ticket, by executor: ProcessExecutor) async throws(NotExecuted) {
     let id = ticket.id
-    let record = try await recordStart(ticket)
-    let begun = ContinuousClock.now
-    if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     let workspace = Workspace(in: context.workspaces, for: executor, context.groups)
+    let making = Task(executorPreference: context.loop) {
+      await Result.of { () async throws(UVError) in try await workspace.make() }
+    }
+    let record: JobRecord
+    do { record = try await recordStart(ticket) } catch {
+      // The queue must hear of the refusal at once: a stop that came while this job was still held would be lost.
+      context.tasks.start { await workspace.remove(try? await making.value.get()) }
+      throw error
+    }
+    let begun = ContinuousClock.now
+    if let reason = running[id]?.stopReason {
+      await end(record, .stopped(reason), of: nil)
+      return await workspace.remove(try? await making.value.get())
+    }
     var group: ControlGroups.Group?
     do throws(UVError) {
-      let made = try await workspace.make(payload: record.job.payload)
-      group = made.group
+      group = try await making.value.get()
+      let payloadFile = try await workspace.write(payload: record.job.payload)
       // Do not suspend between these checks and the spawn. `isQuiescent` counts a stopped job without a process as not
       // running, so such a job must never get a process.
       if isPastKillDeadline { markForRequeue(id, "the lease of its node is over") }
@@ -28,7 +41,7 @@ extension Runner {
         return await workspace.remove(group)
       }
       var order = executor.order(
-        for: record.job, payloadFile: made.file,
+        for: record.job, payloadFile: payloadFile,
         environment: environment(of: record.job, executor).map { "\($0.key)=\($0.value)" },
         wrapperEnvironment: { context.settings.environment(of: executor).map { "\($0.key)=\($0.value)" } },
         by: context.launcher, groupBoundsProcesses: context.groups?.boundsProcesses ?? false)
@@ -54,12 +67,13 @@ extension Runner {
       recording.cancel()
       await context.processes.clear(after: process, of: id)
       if case .notStarted(let error) = ending { throw error }
+      async let removal: Void = { [group] in await workspace.remove(group) }()
       await end(record, ending, of: process, timeoutSeconds: seconds)
+      await removal
     } catch {
       await workspace.remove(group)
       return try await handleSpawnFailure(record, executor, error)
     }
-    await workspace.remove(group)
     await context.gate.capacityFreed()
   }
 
