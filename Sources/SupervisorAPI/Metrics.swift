@@ -117,9 +117,15 @@ public final class Metrics: Sendable {
       Family("hero_job_run_seconds", "From the last start of jobs to their end.", jobs.running),
       Family(
         "hero_job_launch_seconds", "Time from committing a job's start until a launcher has it.", jobs.launching),
+      Family(
+        "hero_launcher_reuses_total", "counter", "Jobs that were handed to a launcher that had run another job.",
+        Double(await registry.launcherReuses)),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
       Family("hero_work_leases_total", "Leases of remote workers, by how they ended.", outcomes: jobs.leases),
       Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),
+      Family(
+        "hero_runners_with_parked_jobs", "gauge", "Runners of this node that have more blocked jobs than they watch.",
+        Double(await registry.runnersWithParkedJobs)),
       Family("hero_schedule_firings_total", "Schedule firings, by outcome.", outcomes: jobs.firings),
       Family(
         "hero_jobs_exhausted_total", "counter", "Jobs that did not complete, though they were started more than once.",

@@ -91,4 +91,17 @@ struct MetricsTests {
       #expect(!page.text.contains("made_up"))
     }
   }
+
+  @Test func `a runner with more blocked jobs than it watches is counted`() async throws {
+    try await TestNode.run { node async throws in
+      func parkingRunners(with numbers: Range<Int>) async throws -> Double? {
+        let jobs = numbers.map { job("j\($0)", executor: "echo").with("after", value: ["first"]) }
+        _ = try await node.call("jobs.submit", ["secret": .string(Key.user), "jobs": .array(jobs)])
+        return Exposition(try await node.exchange("GET", "/metrics").text).samples["hero_runners_with_parked_jobs"]
+      }
+      try await node.create(job("first"))
+      #expect(try await parkingRunners(with: 0..<2000) == 0)
+      #expect(try await parkingRunners(with: 2000..<2001) == 1)
+    }
+  }
 }

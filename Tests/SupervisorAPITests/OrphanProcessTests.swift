@@ -153,6 +153,10 @@ struct OrphanProcessTests {
         return Set(launchers).count < launchers.count
       }
       #expect(isReused)
+      let page = try await node.run(
+        job("metrics", "curl -s -H 'Authorization: Bearer \(Key.admin)' \(node.endpoint)/metrics"))
+      // The job that asks may have been the second reuse.
+      #expect(page["success"]?.stringValue?.contains(/\nhero_launcher_reuses_total [12]\n/) == true, "\(page.text)")
       await expectGone(launchers)
     }
   }

@@ -184,6 +184,27 @@ struct LauncherPoolTests {
     }
   }
 
+  @Test func `a spare launcher ends while another is kept busy`() async throws {
+    try await LaunchFixture.withPool(idleTime: .seconds(2)) { fixture in
+      var round = 0
+      // A stall of the machine lets both launchers expire; then the round is repeated.
+      let isOnlySpareEnded = try await eventually {
+        round += 1
+        // Each of the two jobs waits for the other.
+        let meet = "touch \(round)-$$; until [ $(ls \(round)-* | wc -l) = 2 ]; do sleep 0.01; done"
+        async let first = fixture.run(meet).launcher
+        async let second = fixture.run(meet).launcher
+        let pair = try await [first, second]
+        _ = try await eventually {
+          _ = try await fixture.run("true")
+          return pair.contains { ProcessTable.entry($0) == nil }
+        }
+        return pair.contains(try await fixture.run("true").launcher) && pair.contains { ProcessTable.entry($0) == nil }
+      }
+      #expect(isOnlySpareEnded)
+    }
+  }
+
   @Test func `an idle launcher ends with its pool`() async throws {
     var launcher: Int32 = 0
     try await LaunchFixture.withPool { launcher = try await $0.run("true").launcher }

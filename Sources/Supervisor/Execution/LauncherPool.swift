@@ -14,6 +14,10 @@ final class LauncherPool: @unchecked Sendable {
   private let expiry: Timer
   /// The launchers that wait for a job, the latest at the end.
   private var idle: [LauncherProcess] = []
+  /// How many of `idle`, from its start, end at the next `expiry` unless they get a job.
+  private var unusedCount = 0
+  /// How many jobs were handed to a launcher that had run another.
+  private(set) var reuses = 0
   /// Waits for the launchers that were ended.
   private var reaping: Task<Void, Never>?
 
@@ -32,7 +36,11 @@ final class LauncherPool: @unchecked Sendable {
   /// - Throws: why no launcher could be started.
   func start(_ job: LauncherProcess.Assignment, by launcher: Launcher) throws(UVError) -> LauncherProcess {
     if let process = idle.popLast() {
-      if (try? process.assign(job)) != nil { return process }
+      unusedCount = min(unusedCount, idle.count)
+      if (try? process.assign(job)) != nil {
+        reuses += 1
+        return process
+      }
       end([process])
     }
     return try LauncherProcess(reusable: launcher, for: job, on: loop)
@@ -43,22 +51,28 @@ final class LauncherPool: @unchecked Sendable {
     let isYoung = process.startTime.duration(to: .now) < lifetime
     guard process.isReusable, isYoung, idle.count < Self.capacity, !expiry.isClosed else { return end([process]) }
     idle.append(process)
-    if expiry.remaining == nil { expiry.schedule(after: idleTime) { self.endIdle() } }
+    if expiry.remaining == nil { scheduleExpiry(of: 0) }
   }
 
   /// Ends the idle launchers and waits for them, leaving nothing pending on the loop.
   func close() async {
     expiry.close()
-    endIdle()
+    end(exchange(&idle, with: []))
     await reaping?.value
   }
 
-  private func endIdle() {
-    end(idle)
-    idle = []
+  /// Ends, after half of `idleTime`, those of the first `count` idle launchers that get no job until then.
+  private func scheduleExpiry(of count: Int) {
+    unusedCount = count
+    expiry.schedule(after: idleTime / 2) { [self] in
+      end(Array(idle.prefix(unusedCount)))
+      idle.removeFirst(unusedCount)
+      if !idle.isEmpty { scheduleExpiry(of: idle.count) }
+    }
   }
 
   private func end(_ processes: [LauncherProcess]) {
+    guard !processes.isEmpty else { return }
     for process in processes { process.close() }
     reaping = Task(executorPreference: loop) { [earlier = reaping] in
       for process in processes { await process.reaped() }

@@ -6,12 +6,17 @@ import EventLoop
 extension JobQueue {
   /// Starts or wakes the task of each runner that has parked jobs.
   func examineParkedJobsIfNeeded() {
-    let runners = backlog.parkingRunners
+    let runners = inspectBacklog { $0.parkingRunners }
     guard !isClosed, !runners.isEmpty || !examiners.isEmpty else { return }
     if examiners.isEmpty {
       observeEnds { [weak self] id, isSuccess in self?.assumeIsolated { $0.noteEnded(id, isSuccess: isSuccess) } }
     }
     for runner in runners where examiners[runner] == nil {
+      if runnersLoggedAsParking.insert(runner).inserted {
+        context.logger.info(
+          "a runner has more blocked jobs than it watches; the others may notice their dependencies' ends late",
+          metadata: ["runner": "\(runner)"])
+      }
       // Clear the origin, which may be the client that submitted a job.
       examiners[runner] = ClusterSystem.$origin.withValue(nil) {
         Task(executorPreference: loop) { await self.examineParkedJobs(of: runner) }

@@ -22,6 +22,8 @@ public actor JobQueue {
   /// For each runner with parked jobs, the task that looks after them; `parkedWork` wakes those tasks.
   var examiners: [RunnerName: Task<Void, Never>] = [:]
   let parkedWork: ChangeSignal
+  /// A runner near the limit may begin and cease to park jobs often, so only the first time is logged.
+  var runnersLoggedAsParking: Set<RunnerName> = []
   /// The store from which a long backlog is paged in.
   var store: any JobStore { context.store }
   /// The page read in flight.
@@ -94,6 +96,10 @@ public actor JobQueue {
     return record.createdAt
   }
 
+  /// Reads the backlog in place. A plain call of one of its members first copies it, at about 2,000 instructions.
+  @inline(__always)
+  func inspectBacklog<Value>(_ body: (inout Backlog) -> Value) -> Value { body(&backlog) }
+
   var hasRunners: Bool { !runners.isEmpty }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   var unloadedRunners: [RunnerName] { backlog.unloadedRunners }
@@ -101,7 +107,7 @@ public actor JobQueue {
   var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
 
   /// Whether a job submitted now would start immediately on this runner.
-  func isFree(for runner: RunnerName) -> Bool { backlog.isFree(for: runner) }
+  func isFree(for runner: RunnerName) -> Bool { inspectBacklog { $0.isFree(for: runner) } }
 
   /// Adds a job at the position that the store assigned.
   func enqueue(_ ticket: Backlog.Ticket) {
@@ -232,6 +238,7 @@ public actor JobQueue {
   func remove(_ runner: RunnerName) {
     runners[runner] = nil
     leasing.remove(runner)
+    runnersLoggedAsParking.remove(runner)
     backlog.remove(runner)
     if misplaced.remove(runner) != nil, misplaced.isEmpty { for other in runners.values { setSlots(of: other) } }
     for fetch in fetches.values where fetch.runner == runner { fetch.signal.signal() }
@@ -367,7 +374,7 @@ public actor JobQueue {
 
   /// Reads more of the backlog, if little of it is left in memory.
   private func readNextPageIfNeeded() {
-    guard pageReading == nil, !isClosed, backlog.wantsMore else { return }
+    guard pageReading == nil, !isClosed, inspectBacklog({ $0.wantsMore }) else { return }
     let (queries, limit) = backlog.beginPages(at: store.time.now)
     pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit) }
   }
@@ -422,7 +429,7 @@ public actor JobQueue {
       let handler = eventHandler { $0.handle($1) }
       dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
     }
-    if backlog.due != nil { handleDueJobs() }
+    if inspectBacklog({ $0.due }) != nil { handleDueJobs() }
     var last: JobID?
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
@@ -436,7 +443,8 @@ public actor JobQueue {
         runner.handle(.dequeued(start.ticket))
       }
     }
-    rateAlarm.set(to: isClosed ? nil : backlog.opening(at: now), delay: { $0 - now }, handler { $0.pump() })
+    let opening = isClosed ? nil : inspectBacklog { $0.opening(at: now) }
+    rateAlarm.set(to: opening, delay: { $0 - now }, handler { $0.pump() })
     readNextPageIfNeeded()
     examineParkedJobsIfNeeded()
     return last

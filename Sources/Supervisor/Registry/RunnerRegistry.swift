@@ -53,10 +53,9 @@ public actor RunnerRegistry {
     local = LocalNode(context, configured: configured)
     let services = NodeServices(
       context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
-    switch context.store {
-    case let store as any SharedJobStore: ownership = LeasedOwnership(services, store)
-    case let store as any EmbeddedJobStore: ownership = GossipOwnership(services, store)
-    default: preconditionFailure("the store is neither a SharedJobStore nor an EmbeddedJobStore")
+    switch context.store.kind {
+    case .shared(let store): ownership = LeasedOwnership(services, store)
+    case .embedded(let store): ownership = GossipOwnership(services, store)
     }
     let jobs = LocalJobs(services, ownership)
     hosting = RunnerHosting(services, ownership)
@@ -64,7 +63,7 @@ public actor RunnerRegistry {
     faultReports = FaultReports(services)
     supervisor = NodeSupervisor(local, jobs, ownership, hosting, placement, faultReports, actorSystem: system)
     router = Router(services, placement, supervisor, isClustered: isClustered)
-    if let store = context.store as? any SharedJobStore {
+    if case .shared(let store) = context.store.kind {
       routing = SharedRouting(services, store, placement, router, jobs)
     } else {
       routing = EmbeddedRouting(services, router, jobs)
@@ -147,6 +146,14 @@ public actor RunnerRegistry {
 
   /// Workspaces and payload files of ended jobs that could not be removed so far.
   public var workspacesNotRemoved: Int { get async { await context.workspaces.notRemoved } }
+
+  /// How many jobs were handed to a launcher that had run another (docs/decisions/0011).
+  public var launcherReuses: Int { context.processes.pool?.reuses ?? 0 }
+
+  /// The number of this node's runners that have more blocked jobs than they watch (docs/decisions/0022).
+  public var runnersWithParkedJobs: Int {
+    local.assumeIsolated { $0.queues.values.reduce(0) { $0 + $1.assumeIsolated { $0.examiners.count } } }
+  }
 
   /// Which queues of this node may start jobs, and which are on hold.
   public nonisolated var gate: StartGate { context.gate }
