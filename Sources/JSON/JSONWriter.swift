@@ -1,3 +1,5 @@
+import ExactText
+
 // Serializes JSON directly into an output buffer.
 
 extension JSON {
@@ -6,7 +8,7 @@ extension JSON {
     switch self {
     case .null: bytes.append("null")
     case .bool(let value): bytes.append(value ? "true" : "false")
-    case .int(let value): Self.write(value, into: &bytes)
+    case .int(let value): bytes.append(decimal: value)
     case .double(let value):
       // JSON cannot represent NaN or infinity; nothing here computes them.
       assert(value.isFinite, "\(value) has no form in JSON")
@@ -107,30 +109,6 @@ extension JSON {
       bytes.append(#"\u00"#)
       bytes.append(digits.utf8Start[Int(byte >> 4)])
       bytes.append(digits.utf8Start[Int(byte & 15)])
-    }
-  }
-
-  // MARK: Integers
-
-  private static func write(_ value: Int64, into bytes: inout [UInt8]) {
-    if value >= 0 && value < 10 {
-      bytes.append(UInt8(ascii: "0") + UInt8(value))
-      return
-    }
-    // The longest `Int64` has 19 digits and a sign.
-    withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { digits in
-      var first = 20
-      var rest = value.magnitude
-      repeat {
-        first -= 1
-        digits[first] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-        rest /= 10
-      } while rest > 0
-      if value < 0 {
-        first -= 1
-        digits[first] = UInt8(ascii: "-")
-      }
-      bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: digits[first...]))
     }
   }
 }

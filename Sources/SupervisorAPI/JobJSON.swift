@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import JSONRPC
 import Supervisor
@@ -45,7 +46,7 @@ extension Params {
   /// Parses a string without NUL, which neither a process environment nor a store column can hold.
   private func stringWithoutNUL(_ name: String) throws(JSONRPCError) -> String {
     let text = try string(name)
-    guard text.allBytesSatisfy({ $0 != 0 }) else { throw invalid(name, expected: "a string without NUL") }
+    if text.hasZeroByte { throw invalid(name, expected: "a string without NUL") }
     return text
   }
 

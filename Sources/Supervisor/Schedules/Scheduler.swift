@@ -65,6 +65,7 @@ public actor Scheduler {
     let now = registry.context.store.time.now
     let second = now.milliseconds / 1000
     var next = second + Int64(Self.longestSleep / .seconds(1))
+    let isStoreShared = if case .shared = registry.context.store.kind { true } else { false }
     let former = nextDue
     nextDue = [:]
     for entry in directory.all where firingTasks[entry.schedule.name] == nil {
@@ -72,7 +73,7 @@ public actor Scheduler {
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // Whether this node may complete a firing that was announced but is not done. The node that announced it may.
       // With a shared store the runner's owner may too, because the store rejects a second job with the same id.
-      let mayFinish = entry.author == registry.node.member || isOwner && registry.context.store is any SharedJobStore
+      let mayFinish = entry.author == registry.node.member || isOwner && isStoreShared
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         fireOwed(owed, schedule)
       } else if let last = entry.last, !last.isDone, mayFinish {
