@@ -83,7 +83,7 @@ struct JobChange: Sendable {
     case .create(let new, _):
       (eventCountBeforeRecreation, transferredHistory) = (events.count, "")
       let creation = JobEvent.creation(of: new, at: node, by: step.who)
-      events = events.isEmpty ? creation : events + creation
+      if events.isEmpty { events = creation } else { events += creation }
     case .admit(let incoming):
       (eventCountBeforeRecreation, transferredHistory) = (events.count, incoming.history)
       events.append(

@@ -111,12 +111,12 @@ enum JobRow {
 
   /// - Parameter time: the `StoreClock` time, in milliseconds.
   static func insertValues(_ record: JobRecord, history: String, at time: Int64) -> [BoundValue] {
-    values(record, history: history, .integer(endTime(record, at: time)))
+    values(record, and: [.text(history), .integer(endTime(record, at: time))])
   }
 
   private static func endTime(_ record: JobRecord, at time: Int64) -> Int64 { record.status.isFinal ? time : 0 }
 
-  private static func values(_ record: JobRecord, history: String, _ next: BoundValue) -> [BoundValue] {
+  private static func values(_ record: JobRecord, and others: [BoundValue]) -> [BoundValue] {
     let job = record.job
     return [
       .text(job.id.rawValue), .text(job.runner.rawValue), .text(job.executor.rawValue), .bytes(job.callerID),
@@ -127,12 +127,11 @@ enum JobRow {
       .bytes(record.result?.text), .integer(record.process.map { Int64($0.pid) }),
       .integer(record.process.map { Int64(bitPattern: $0.startTicks) }), .text(record.process?.bootID),
       .integer(record.notBefore?.milliseconds), .text(job.options?.text), .text(record.unmetDependencies?.text),
-      .text(history), next,
-    ]
+    ] + others
   }
 
   static func incomingValues(_ job: IncomingJob) -> [BoundValue] {
-    values(job.record, history: job.history, .text(job.transfer.rawValue)) + [.text(job.giver.rawValue)]
+    values(job.record, and: [.text(job.history), .text(job.transfer.rawValue), .text(job.giver.rawValue)])
   }
 
   /// - Parameters:

@@ -95,11 +95,7 @@ extension Runner {
   /// Stores a new job, unless another one holds its unique key.
   @inline(__always)
   private func createUnlessDuplicate(_ record: JobRecord) async throws(SupervisorError) -> JobCreation {
-    // Most jobs have no key, and are spared two asynchronous calls.
-    if record.job.options?.unique == nil {
-      return try await mappingFencedError(await context.store.create(record, output: nil))
-    }
-    return try await unlessDuplicate(record.job) { () async throws(SupervisorError) in
+    try await unlessDuplicate(record.job) { () async throws(SupervisorError) in
       try await mappingFencedError(await context.store.create(record, output: nil))
     }
   }
@@ -161,7 +157,6 @@ extension Runner {
   }
 
   /// Runs a store operation, mapping `fenced` (another node owns this runner) to `runnerNotFound`.
-  @inline(__always)
   private func mappingFencedError<Value>(
     _ body: @autoclosure () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
