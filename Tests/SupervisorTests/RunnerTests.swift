@@ -114,6 +114,66 @@ struct RunnerTests {
     }
   }
 
+  // MARK: Stops during a start
+
+  /// Submits job `a`, tells it to end while the store is at `step`, and returns its final record.
+  private func stop(during step: String, _ runner: Runner, _ store: ScriptedStore) async throws -> JobRecord {
+    let id = JobID(trusted: "a")
+    await store.pause(step)
+    try await submit("a", script: "true", to: runner)
+    await store.waitForStep(step)
+    #expect(await runner.end(id, reason: "stopped"))
+    await store.pause(nil)
+    return try await store.finished(id)
+  }
+
+  @Test("a stop is not lost when the store refuses the job's start")
+  func stopDuringRefusal() async throws {
+    try await withRunner { runner, store in
+      await store.refuse("start a", .unavailable("away", retryAfterMilliseconds: 1))
+      let record = try await stop(during: "start a", runner, store)
+      #expect(record.result == .error("stopped"))
+      #expect(await store.steps == ["enqueue a", "start a", "finish a"])
+    }
+  }
+
+  @Test("a stop is not lost while a failed launch is being undone")
+  func stopDuringPutBack() async throws {
+    let machine = try ShortMachine()
+    machine.set("short", true)
+    machine.set("fails", true)
+    try await withRunner(by: try machine.launcher()) { runner, store in
+      let record = try await stop(during: "put back a", runner, store)
+      #expect(record.result == .error("stopped"))
+      #expect(await runner.queue.count == 0)
+    }
+  }
+
+  @Test("a job that is stopped while its start is committed gets no process")
+  func stopDuringStart() async throws {
+    let machine = try ShortMachine()
+    try await withRunner(by: try machine.launcher()) { runner, store in
+      let record = try await stop(during: "start a", runner, store)
+      #expect(record.result == .error("stopped"))
+      #expect(!machine.has("launched"))
+    }
+  }
+
+  @Test("a job whose start is refused while its node gives up its jobs stays queued")
+  func refusalDuringLeaseLoss() async throws {
+    try await withRunner { runner, store in
+      await store.refuse("start a", .unavailable("away", retryAfterMilliseconds: 600_000))
+      await store.pause("start a")
+      try await submit("a", to: runner)
+      await store.waitForStep("start a")
+      await runner.killAll("the lease is lost")
+      await store.pause(nil)
+      await runner.idle()
+      await runner.context.loop.yieldToIO()
+      #expect(await store.status("a") == .queued)
+    }
+  }
+
   // MARK: Shortages
 
   /// The steps by which jobs start and are put back, from the first that was put back on: at each start the jobs that were

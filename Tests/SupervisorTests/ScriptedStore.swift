@@ -19,6 +19,7 @@ actor ScriptedStore: JobStore {
   private var refusals: [String: [JobStoreError]] = [:]
   private var recordIsUnreadable = false
   private var endsAreHeldBack = false
+  private var pausedStep: String?
   private var eventLog: ScriptedLog?
   var shared = SharedState()
 
@@ -49,6 +50,11 @@ actor ScriptedStore: JobStore {
   /// Whether ends are accepted and not written, as while a transaction is under way.
   func holdBackEnds(_ areHeldBack: Bool) {
     endsAreHeldBack = areHeldBack
+    changes.resumeAll()
+  }
+  /// Makes a step such as "start a" wait before it is refused or applied; `nil` lets it go on.
+  func pause(_ step: String?) {
+    pausedStep = step
     changes.resumeAll()
   }
   func status(_ id: String) -> JobStatus? { records[JobID(trusted: id)]?.status }
@@ -85,6 +91,7 @@ actor ScriptedStore: JobStore {
       }
     steps.append("\(name) \(id)")
     changes.resumeAll()
+    await changes.wait(while: { pausedStep == "\(name) \(id)" })
     if refusals["\(name) \(id)"]?.isEmpty == false { throw refusals["\(name) \(id)"]!.removeFirst() }
     guard let record = records[id] else { throw .notFound(id) }
     var next = try step.apply(to: record)

@@ -20,7 +20,7 @@ extension Runner {
     }
     let record: JobRecord
     do { record = try await recordStart(ticket) } catch {
-      // The queue must hear of the refusal at once: a stop that came while this job was still held would be lost.
+      // The queue must hear of the refusal at once, so that it starts no more jobs.
       context.tasks.start { await workspace.remove(try? await making.value.get()) }
       throw error
     }
@@ -192,11 +192,12 @@ extension Runner {
   }
 
   /// Undoes a job's start: it returns to the backlog and the attempt does not count.
-  private func putBack(_ id: JobID) async throws(NotExecuted) -> JobRecord {
+  private func putBack(_ id: JobID) async throws(NotExecuted) {
     while true {
       guard !isSuperseded(id) else { throw .gone }
       do {
-        return try await context.store.transition(id, .putBack(at: .now))
+        _ = try await context.store.transition(id, .putBack(at: .now))
+        return
       } catch .unavailable {
         // The resource shortage may affect the store too, so retry.
         guard !requeuesOnStop, (try? await context.loop.sleep(for: .milliseconds(200))) != nil else { throw .gone }
@@ -216,11 +217,9 @@ extension Runner {
     noteProcessesExited(id)
     if let reason = running[id]?.stopReason { return await end(record, .stopped(reason), of: nil) }
     if let cause = error == LaunchReport.tooLate ? .store : StartHolds.Cause(error, of: executor) {
-      let record = try await putBack(id)
+      try await putBack(id)
       // The runner was removed while the job was outside the backlog, so the removal missed it.
       if let removalReason { return await finish(id, .failed, removalReason) }
-      // A stop request arrived during the failed start. If it came from the node's shutdown, the job stays queued.
-      if let reason = running[id]?.stopReason, !requeuesOnStop { return await end(record, .stopped(reason), of: nil) }
       throw .waits(cause, reason: "\(error)")
     }
     await finish(id, .failed, executor.describeLaunchFailure(error))

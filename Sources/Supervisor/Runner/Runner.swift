@@ -303,6 +303,7 @@ public actor Runner: QueueConsumer {
       // If this job was the trial of a queue on hold and has not reported its start yet, end the trial now.
       await context.gate.started(queue, id)
     } catch {
+      if case .waits = error { repeatStop(of: id) }
       removeFromRunning(id)
       switch error {
       case .gone: await queue.drop(id)
@@ -315,6 +316,15 @@ public actor Runner: QueueConsumer {
       await context.gate.idle(queue, id)
     }
     if running.isEmpty { changes.resumeAll() }
+  }
+
+  /// Applies a stop that arrived during a job's failed start once the job is back in the backlog, unless the stop came
+  /// from the node's shutdown. It has a task of its own because it waits for the store, which may be unavailable.
+  private func repeatStop(of id: JobID) {
+    guard let job = running[id], let reason = job.stopReason, !requeuesOnStop else { return }
+    ClusterSystem.$origin.withValue(job.stoppedBy) {
+      _ = Task(executorPreference: context.loop) { try? await self.stop(id, reason: reason) }
+    }
   }
 
   private func removeFromRunning(_ id: JobID) {
