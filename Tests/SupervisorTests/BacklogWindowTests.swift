@@ -113,6 +113,12 @@ private struct WindowModel {
   /// The keys from which jobs choose their limit, and how many jobs of a caller may run at a time.
   let keys: [ExactText?]
   let perCaller: Int?
+  /// The executors from which jobs choose, and those that each runner may use on its node.
+  let executors: [ExecutorName]
+  let allowed: [RunnerName: Set<ExecutorName>]
+  /// Whether the runners lease jobs to remote workers, too, and all workers that have asked, by number.
+  let hasWorkers: Bool
+  var workers: [Backlog.Fetcher] = []
 
   init(seed: UInt64) {
     random = SeededGenerator(seed: seed)
@@ -121,6 +127,13 @@ private struct WindowModel {
     deadlineRarity = [1, 3, 12, 1000].randomElement(using: &random)!
     keys = [[nil], [nil], ["a"], ["a", "a", "a", "b", nil]].randomElement(using: &random)!
     perCaller = [nil, nil, 1].randomElement(using: &random)!
+    executors = [[.shell], [.shell, .echo], [.shell, .shell, .shell, .shell, .echo]].randomElement(using: &random)!
+    hasWorkers = Bool.random(using: &random)
+    let first: [Set<ExecutorName>] = [[.shell], [.shell, .echo]] + (hasWorkers ? [[], []] : [])
+    allowed = [
+      runners[0]: first.randomElement(using: &random)!,
+      runners[1]: Bool.random(using: &random) ? [.echo] : hasWorkers ? [] : [.shell, .echo],
+    ]
     backlog = Backlog(window: size)
     restart()
   }
@@ -135,8 +148,11 @@ private struct WindowModel {
       if rows[place].status == .running || rows[place].isElsewhere { rows[place].status = .queued }
     }
     for runner in runners {
-      backlog.add(
-        runner, concurrency: Int.random(in: 1...2, using: &random), executors: nil, isOpen: true, isLoaded: false)
+      let concurrency = Int.random(in: 1...2, using: &random)
+      backlog.add(runner, concurrency: concurrency, executors: nil, isOpen: true, isLoaded: false)
+      backlog.adjust(
+        runner, concurrency: concurrency, executors: allowed[runner], isPaused: false,
+        workers: hasWorkers ? .both : .local)
       backlog.restart(runner)
     }
   }
@@ -156,10 +172,18 @@ private struct WindowModel {
     options.limit = keys.randomElement(using: &random)!.map { ConcurrencyLimit(key: $0, concurrency: 1) }
     let notBefore = Int.random(in: 0..<delayRarity, using: &random) == 0 ? someTime() : nil
     let ticket = Backlog.Ticket(
-      id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!, executor: .shell,
+      id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!,
+      executor: executors.randomElement(using: &random)!,
       position: place ?? lastPosition, timing: Rare(JobTiming(options, notBefore: notBefore)),
       caller: Int.random(in: 0..<4, using: &random) == 0 ? "rare" : "busy")
     rows.append(Row(ticket: ticket))
+  }
+
+  /// A remote worker asks for one job.
+  mutating func fetch(_ executors: Set<ExecutorName>?) {
+    let runner = runners.randomElement(using: &random)!
+    workers.append(Backlog.Fetcher(number: UInt64(workers.count), runner: runner, executors: executors, capacity: 1))
+    backlog.add(workers.last!)
   }
 
   /// Few different times, so that many jobs are due at once.
@@ -220,7 +244,10 @@ private struct WindowModel {
         violations.append("\(start.ticket.id) started before its time")
       }
       if let time = start.ticket.startBefore, time <= now { violations.append("\(start.ticket.id) started too late") }
+      let usable = if let number = start.fetcher { workers[Int(number)].executors } else { allowed[start.runner] }
+      if usable?.contains(start.ticket.executor) == false { violations.append("\(start.ticket.id) cannot run there") }
       for row in rows where row.status == .queued && row.isTold && rank(row.ticket) < rank(start.ticket) {
+        if usable?.contains(row.ticket.executor) == false { continue }
         if let time = row.ticket.notBefore, time > now { continue }
         if isHeldBack(row.ticket) { continue }
         violations.append("\(start.ticket.id) started before \(row.ticket.id)")
@@ -233,7 +260,7 @@ private struct WindowModel {
   }
 
   mutating func advance() {
-    switch Int.random(in: 0..<122, using: &random) {
+    switch Int.random(in: 0..<132, using: &random) {
     case 0..<30: create()
     case 30..<55:
       if let place = pick({ !$0.isTold && !$0.isSilent }) {
@@ -302,6 +329,10 @@ private struct WindowModel {
       if let place = pick(\.isElsewhere) { rows[place].status = .queued }
     case 97..<104: reload()
     case 104: checkExpiry()
+    case 105..<111: if hasWorkers { fetch([[.echo], [.echo], [.shell], nil].randomElement(using: &random)!) }
+    case 111..<115:
+      // A worker's wait times out.
+      if let worker = workers.suffix(4).randomElement(using: &random) { backlog.removeFetcher(worker.number) }
     default: read()
     }
     start()
@@ -369,6 +400,7 @@ private struct WindowModel {
     for _ in 0..<rows.count * 20 where rows.contains(where: { $0.status == .queued || $0.status == .running }) {
       now = now + .milliseconds(1)
       latest = max(latest, now)
+      if hasWorkers { fetch(nil) }
       read()
       start()
       end()
@@ -585,6 +617,66 @@ struct BacklogWindowTests {
     }
     #expect(order == [0, count] + Array(1..<count))
     #expect(most <= 4 * size && read <= 3 * count && backlog.isWhole, "\(most) in memory, \(read) read")
+  }
+
+  @Test func `jobs whose executor nobody asks for stay in the store, keep their order, and let others pass`() {
+    let (count, size) = (Int64(600), 10)
+    var waiting = plain(count) + [sampleTicket(count)]
+    var backlog = Backlog(window: size)
+    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
+    backlog.adjust(runner, concurrency: 2, executors: [.echo], isPaused: false, workers: .both)
+    backlog.restart(runner)
+    var (order, most, read) = ([Int64](), 0, 0)
+    func runAll() {
+      repeat {
+        read += readOn(&backlog, waiting)
+        while let ticket = backlog.next(at: .now)?.ticket {
+          order.append(ticket.position)
+          waiting.removeAll { $0.id == ticket.id }
+          backlog.drop(ticket.id)
+        }
+        most = max(most, backlog.count)
+      } while backlog.wantsMore
+    }
+    runAll()
+    // More such jobs arrive while the local slots are idle.
+    for ticket in plain(2 * count).suffix(Int(count) - 1) {
+      waiting.append(ticket)
+      backlog.insert(ticket)
+      runAll()
+    }
+    for number in 0..<UInt64(2 * count) {
+      backlog.add(Backlog.Fetcher(number: number, runner: runner, executors: [.shell], capacity: 1))
+      runAll()
+    }
+    #expect(order == [count] + Array(0..<count) + Array((count + 1)..<(2 * count)))
+    #expect(most <= 4 * size && read <= 4 * count && backlog.isWhole, "\(most) in memory, \(read) read")
+  }
+
+  @Test func `a burst of other jobs does not make the jobs of an unwanted executor be read again`() {
+    var waiting = plain(600)
+    var backlog = Backlog(window: 10)
+    backlog.add(runner, concurrency: 1, executors: [.echo], isOpen: true, isLoaded: true)
+    backlog.restart(runner)
+    /// Runs all jobs that can start, and returns how many were read for that.
+    func runAll() -> Int {
+      var read = 0
+      repeat {
+        read += readOn(&backlog, waiting)
+        while let ticket = backlog.next(at: .now)?.ticket {
+          waiting.removeAll { $0.id == ticket.id }
+          backlog.drop(ticket.id)
+        }
+      } while backlog.wantsMore
+      return read
+    }
+    #expect(runAll() >= 600)
+    for burst in Int64(1)...3 {
+      waiting += (0..<100).map { sampleTicket(1000 * burst + $0) }
+      for ticket in waiting.suffix(100) { backlog.insert(ticket) }
+      let read = runAll()
+      #expect(waiting == plain(600) && read <= 200, "\(read) read")
+    }
   }
 
   @Test func `a held-back job that was evicted still expires`() {

@@ -189,6 +189,18 @@ def limited_jobs(run, size):
         return *cost, node.ready_ms
 
 
+def unwanted_jobs(run, size):
+    """The only worker has another executor than all jobs but the last, so the node reads through them."""
+    with with_backlog(run, "unwanted", size) as node:
+        node.rpc("jobs.submit", {"secret": node.secret, "jobs": [{**job("last", "rare"), "runner": "parked"}]})
+        taken = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked", "executors": ["rare"]})
+        if [each["job"]["id"] for each in taken] != ["last"]:
+            raise SystemExit("no figure: the job behind those of another executor has not started")
+        cost = echo_cost(node)
+        node.rpc("work.release", {"secret": node.secret, "lease": taken[0]["lease"]})
+        return *cost, node.ready_ms
+
+
 def shared_jobs(run, size):
     """A third of the jobs are scheduled, and a third have a priority. A worker takes and finishes the others first."""
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
@@ -379,6 +391,7 @@ DIMENSIONS = (
     Dimension("released", "waiting jobs whose dependencies are met", JOBS, released_jobs),
     Dimension("chained", "jobs that each wait for the one before", JOBS, chained_jobs),
     Dimension("limited", "jobs that one limit holds back", JOBS, limited_jobs),
+    Dimension("unwanted", "jobs whose executor no worker has", JOBS, unwanted_jobs),
     Dimension("ranked", "jobs with priority and limit", (100, 10_000, 1_000_000), ranked_jobs),
     Dimension("shared", "waiting jobs in PostgreSQL", (10_000, 100_000, 1_000_000), shared_jobs),
     Dimension("retried", "failing jobs in PostgreSQL", (1000, 10_000, 100_000), retried_jobs),

@@ -37,7 +37,7 @@ struct Backlog: Sendable {
   /// For each runner with blocked jobs that are not watched.
   private var parked: [RunnerName: ParkedJobs] = [:]
   /// How many ready and how many delayed jobs may be in memory before some are evicted; `heldBack` is the number of
-  /// ready jobs at which those that a limit holds back are evicted.
+  /// ready jobs at which those that are held back are evicted.
   private var capacity = (ready: Int.max, delayed: Int.max, heldBack: Int.max)
   private var held: [JobID: Held] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
@@ -86,8 +86,10 @@ struct Backlog: Sendable {
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
   func blockingKey(of id: JobID) -> KeyedLimits.Key? { ready.blockingKey(of: id) }
 
-  /// Returns the key of the gap that contains a job, if any.
-  func gapKey(of ticket: Ticket) -> KeyedLimits.Key? { window.gaps.gap(of: ticket)?.group.key }
+  /// Returns the key whose limit has left a job in a gap, if any.
+  func gapKey(of ticket: Ticket) -> KeyedLimits.Key? {
+    if case .limit(let group)? = window.gaps.gap(of: ticket)?.group { group.key } else { nil }
+  }
 
   /// Whether a job waits, or is held by a runner of this queue.
   func knows(_ id: JobID) -> Bool { ready.position(of: id) != nil || held[id] != nil || deferred.contains(id) }
@@ -190,7 +192,7 @@ struct Backlog: Sendable {
   /// remains may double before the next eviction, which keeps the cost per job constant even if few can be evicted.
   private mutating func evictIfFull() {
     guard window.size < .max, !window.isReading else { return }
-    evictHeldBackIfFull()
+    evictHeldBackIfFull(isSearching: false)
     capacity.ready = min(capacity.ready, doubled(ready.count))
     capacity.delayed = min(capacity.delayed, doubled(deferred.delayed.count))
     guard ready.count > capacity.ready || deferred.delayed.count > capacity.delayed else { return }
@@ -204,14 +206,17 @@ struct Backlog: Sendable {
     }
   }
 
-  /// Evicts all but a page of each group of jobs that a limit holds back. The queue has to read past those to find a job
-  /// that can start.
-  private mutating func evictHeldBackIfFull() {
+  /// Evicts all but a page of each group of jobs that is held back. The queue has to read past those to find a job that
+  /// can start.
+  /// - Parameter isSearching: whether a slot or worker has found no job. Only then do executors count, since none is in
+  ///   demand while all slots are busy.
+  private mutating func evictHeldBackIfFull(isSearching: Bool) {
     capacity.heldBack = min(capacity.heldBack, doubled(ready.count))
     guard ready.count > capacity.heldBack else { return }
-    for (gap, tickets) in ready.evictHeldBack(keeping: window.size, where: isEvictable) {
-      window.evict(tickets, into: gap)
+    let evicted = ready.evictHeldBack(keeping: window.size, where: isEvictable) { [slots, fetchers] in
+      !isSearching || slots.hasDemand(for: $0, fetchers, at: $1)
     }
+    for (gap, tickets) in evicted { window.evict(tickets, into: gap) }
     capacity.heldBack = doubled(ready.count)
   }
 
@@ -417,7 +422,12 @@ struct Backlog: Sendable {
     if ready.isEmpty { ready.resetNeedsPage() }
     guard !ready.isEmpty, mayStart else { return nil }
     ready.readmitDue(at: now)
-    window.openGaps { !ready.holdsBack($0, at: now) }
+    window.openGaps { group in
+      switch group {
+      case .limit(let group): !ready.holdsBack(group, at: now)
+      case .executor(let executor): slots.hasDemand(for: executor, fetchers, at: now)
+      }
+    }
     guard let start = takeFirst(at: now) else { return nil }
     let (ticket, runner) = (start.ticket, start.runner)
     if let fetcher = start.fetcher { fetchers.assignJob(to: fetcher) }
@@ -585,7 +595,7 @@ struct Backlog: Sendable {
     }
     let (waiting, expired) = window.endReading(pages, at: now)
     insert(waiting)
-    if window.size < .max { evictHeldBackIfFull() }
+    if window.size < .max { evictHeldBackIfFull(isSearching: lackedFirst) }
     // Raise `capacity` so that the jobs just read are not evicted. They were needed to find a job that can start, and
     // would be read again at once.
     if lackedFirst || ready.count > capacity.ready { capacity.ready = doubled(ready.count) }

@@ -136,13 +136,16 @@ struct BacklogWindow: Sendable {
 
   mutating func endParking(_ runner: RunnerName) { parking.remove(runner) }
 
-  /// Lowers the horizons below jobs that leave memory. No read may be in flight.
+  /// Lowers the horizons below jobs that leave memory, or widens their executor's gap. No read may be in flight.
   mutating func evict(_ tickets: [Ticket]) {
     precondition(!isReading, "jobs were evicted during a page read, which would move the horizons past them")
     for ticket in tickets {
       var extent = extents[ticket.runner] ?? Extent()
       if let time = ticket.timing.value?.notBefore {
         extent.time = min(extent.time ?? time, time)
+      } else if let gap = gaps.executorGap(of: ticket) {
+        // A horizon before the gap would make other jobs wait until all of the gap has been read again.
+        gaps.add(ticket, to: gap)
       } else {
         extent.positions[ticket.priority] = min(extent.positions[ticket.priority] ?? .max, ticket.position - 1)
       }
@@ -163,8 +166,8 @@ struct BacklogWindow: Sendable {
   }
 
   /// Sets which gaps count as horizons. Call it before a job is chosen.
-  /// - Parameter mayStart: whether a group's limit lets a job start now.
-  mutating func openGaps(where mayStart: (KeyedLimits.Group) -> Bool) {
+  /// - Parameter mayStart: whether a job of a group could start now.
+  mutating func openGaps(where mayStart: (BacklogGaps.Group) -> Bool) {
     if !gaps.isEmpty || !gapHorizons.isEmpty { gapHorizons = gaps.horizons(where: mayStart) }
   }
 

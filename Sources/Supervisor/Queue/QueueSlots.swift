@@ -38,6 +38,15 @@ struct QueueSlots: Sendable {
     }
   }
 
+  /// Whether a free local slot or a waiting remote worker could start a job with this executor.
+  func hasDemand(for executor: ExecutorName, _ fetchers: WaitingFetchers, at now: ContinuousClock.Instant) -> Bool {
+    availableLocally.contains { all[$0]!.mayUse(executor) && all[$0]!.opening(at: now) == nil }
+      || fetchers.runners.contains { runner in
+        availableRemotely.contains(runner) && all[runner]!.mayLease(executor) && all[runner]!.opening(at: now) == nil
+          && fetchers.heads(of: runner).contains { $0.executors?.contains(executor) ?? true }
+      }
+  }
+
   private mutating func account(_ runner: RunnerName, from before: Share, to after: Share) {
     func update(_ runners: inout Set<RunnerName>, was: Bool, is isMember: Bool) {
       guard was != isMember else { return }

@@ -96,18 +96,26 @@ struct ReadyJobs: Sendable {
     return evicted
   }
 
-  /// Removes the evictable jobs beyond the first `count` of each group that its limit holds back.
+  /// Removes the evictable jobs beyond the first `count` of each group that is held back.
+  /// - Parameter isInDemand: whether a job with an executor could start at a time.
   /// - Returns: their tickets, by the gap that they leave.
-  mutating func evictHeldBack(keeping count: Int, where isEvictable: (Ticket) -> Bool) -> [BacklogGaps.Gap: [Ticket]] {
-    guard let lastAttempt, limits.hasAside else { return [:] }
+  mutating func evictHeldBack(
+    keeping count: Int, where isEvictable: (Ticket) -> Bool,
+    isInDemand: (ExecutorName, ContinuousClock.Instant) -> Bool
+  ) -> [BacklogGaps.Gap: [Ticket]] {
+    guard let lastAttempt else { return [:] }
+    let unwanted = Set(lanes.keys.map(\.executor)).filter { !isInDemand($0, lastAttempt) }
+    guard limits.hasAside || !unwanted.isEmpty else { return [:] }
     // Rebuild the lanes and what is set aside, because an evicted ticket may be the one whose turn would readmit others.
     var seen = Set<JobID>()
     let all = (limits.takeAllAside() + lanes.values.flatMap(\.all))
       .filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted { $0.position < $1.position }
-    var members: [KeyedLimits.Group: [Ticket]] = [:]
+    var members: [BacklogGaps.Group: [Ticket]] = [:]
     for ticket in all where isEvictable(ticket) {
       if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
-        members[group, default: []].append(ticket)
+        members[.limit(group), default: []].append(ticket)
+      } else if unwanted.contains(ticket.executor) {
+        members[.executor(ticket.executor), default: []].append(ticket)
       }
     }
     var evicted: [BacklogGaps.Gap: [Ticket]] = [:]
