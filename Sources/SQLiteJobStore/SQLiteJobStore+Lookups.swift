@@ -12,6 +12,22 @@ extension SQLiteJobStore {
     return record
   }
 
+  public func summaries(_ ids: [JobID]) async -> [JobSummary?] {
+    guard !ids.isEmpty else { return [] }
+    // All are requested before any is awaited, so that those which are not in memory are read together.
+    return await withCheckedContinuation { continuation in
+      var summaries = [JobSummary?](repeating: nil, count: ids.count)
+      var pending = ids.count
+      for (index, id) in ids.enumerated() {
+        records.whenLoaded(id) { loaded in
+          if case .success(let record?) = loaded { summaries[index] = JobSummary(record) }
+          pending -= 1
+          if pending == 0 { continuation.resume(returning: summaries) }
+        }
+      }
+    }
+  }
+
   /// The record on disk, `nil` when there is none.
   func load(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
     try await withCheckedContinuation { (continuation: CheckedContinuation<RecordReads.Answer, Never>) in

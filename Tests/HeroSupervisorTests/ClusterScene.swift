@@ -231,6 +231,10 @@ actor ClusterScene {
     return try await client.call(method, params, timeout: timeout)
   }
 
+  func batch(_ name: String, _ calls: [(method: String, params: JSON)]) async throws -> [Result<JSON, ClientError>] {
+    try await clients[name]!.batch(calls, timeout: .seconds(30))
+  }
+
   /// The nodes that the answer of a whole cluster is missing.
   func unreachable(_ name: String, _ method: String, _ params: JSON = .array([])) async throws -> [String] {
     try await clients[name]!.answer(to: method, params, timeout: .seconds(30)).unreachable

@@ -41,6 +41,38 @@ struct ClusterTests {
     }
   }
 
+  @Test("answers concurrent status requests at a non-owner with fewer calls to the owner, each with its own job")
+  func statusBatches() async throws {
+    try await ClusterScene.run { scene async throws in
+      try await scene.start(["n1", "n2"])
+      try await scene.register("r", at: "n1")
+      let ids = (0..<40).map { "job-\($0)" }
+      for id in ids { try await scene.create(id, on: "r", "true", at: "n2") }
+      _ = try await scene.admin("job.delete", ["job_id": .string(ids[7])], at: "n1")
+      func peerCalls() async throws -> Int {
+        let metrics = try await scene.metrics("n2")
+        return try #require(metrics.firstMatch(of: /\nhero_cluster_call_seconds_count ([0-9]+)/).flatMap { Int($0.1) })
+      }
+      let before = try await peerCalls()
+      let found = try await scene.batch("n2", ids.map { ("job.status", [.string($0)]) }).map { outcome in
+        if case .failure(.rpc(let code, _, _)) = outcome { return "\(code)" }
+        return try outcome.get()["job_id"]?.stringValue ?? ""
+      }
+      #expect(found == ids.map { $0 == ids[7] ? "\(ErrorCode.notFound)" : $0 })
+      #expect(try await peerCalls() - before < ids.count / 2)
+
+      await scene.kill("n1")
+      try await scene.sees("n2", ["n1": "failed", "n2": "alive"])
+      for outcome in try await scene.batch("n2", ids.prefix(3).map { ("job.status", [.string($0)]) }) {
+        guard case .failure(.rpc(ErrorCode.unreachable, _, let data)) = outcome else {
+          Issue.record("the node of the job is not reported as unreachable: \(outcome)")
+          continue
+        }
+        #expect(data?["nodes"] == ["n1"])
+      }
+    }
+  }
+
   @Test("pages through the jobs of all nodes, newest first, each once")
   func pages() async throws {
     try await ClusterScene.run { scene async throws in

@@ -16,4 +16,21 @@ import Testing
       #expect(!exists)
     }
   }
+
+  @Test func `summaries come in the order of their ids, whether the jobs are cached, on disk or missing`() async throws
+  {
+    try await TestNode.run { node async throws in
+      let supervisor = node.registry.supervisor
+      // An imported job is not in the store's cache.
+      let imported = JobRecord(job: sampleJob("on disk"), createdAt: .now)
+      _ = await node.store.importJobs([ExportedJob(record: imported, output: nil)])
+      _ = try await supervisor.run(sampleJob("cached"))
+      let ids = ["on disk", "missing", "cached", "on disk"].map { JobID(trusted: $0) }
+      let summaries = try await supervisor.summaries(ids)
+      #expect(summaries.map { $0?.id } == [ids[0], nil, ids[2], ids[3]])
+      #expect(summaries.map { $0?.status } == [.created, nil, .completed, .created])
+      let none = try await supervisor.summaries([])
+      #expect(none.isEmpty)
+    }
+  }
 }

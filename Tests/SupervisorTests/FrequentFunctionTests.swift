@@ -28,10 +28,11 @@ import Testing
       id: JobID(trusted: "j"), callerID: "", contextID: "", payload: "", runner: RunnerName(trusted: "r"),
       executor: .shell, timeoutSeconds: 0, environment: [:])
     _ = try? await node.summary(job.id)
+    _ = try? await node.summaries([job.id])
     _ = try? await node.run(job)
     _ = try? await node.has(job.id)
     let areFound = named.withLock { $0 }.map { NodeSupervisor.frequentFunctions[RemoteCallTarget($0)] != nil }
-    #expect(areFound == [true, true, false])
+    #expect(areFound == [true, true, true, false])
     await loop.stop()
   }
 }

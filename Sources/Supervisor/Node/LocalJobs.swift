@@ -97,6 +97,12 @@ actor LocalJobs: NodeActor {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
+  /// Looks up several jobs for a peer. With a shared store it returns nothing, since peers read that store themselves.
+  func summaries(_ ids: [JobID]) async -> [JobSummary?] {
+    guard case .embedded(let store) = context.store.kind else { return [] }
+    return await store.summaries(ids)
+  }
+
   /// Whether the job is in this node's store, or on its way to or from it.
   func has(_ id: JobID) async throws(SupervisorError) -> Bool {
     do {

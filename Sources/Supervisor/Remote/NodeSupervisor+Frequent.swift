@@ -5,6 +5,7 @@ extension NodeSupervisor {
   /// Direct dispatch for the distributed functions that forwarded client requests use most.
   public static let frequentFunctions = FrequentFunctions([
     "Supervisor.NodeSupervisor.summary(_:)": function { try await $0.summary($1) },
+    "Supervisor.NodeSupervisor.summaries(_:)": function { try await $0.summaries($1) },
     "Supervisor.NodeSupervisor.run(_:)": function { try await $0.run($1) },
   ])
 

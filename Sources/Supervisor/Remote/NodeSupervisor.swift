@@ -203,6 +203,9 @@ public distributed actor NodeSupervisor {
 
   distributed func summary(_ id: JobID) async throws -> JobSummary { try await jobs.summary(id) }
 
+  /// Returns a summary for each of `ids`, in order; `nil` where `summary` would throw.
+  distributed func summaries(_ ids: [JobID]) async -> [JobSummary?] { await jobs.summaries(ids) }
+
   /// Whether the job is in this node's store, or on its way to or from it.
   distributed func has(_ id: JobID) async throws -> Bool { try await jobs.has(id) }
 

@@ -9,6 +9,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   nonisolated let services: NodeServices
   private let router: Router
   private let jobs: LocalJobs
+  private let batches: SummaryBatches
   /// Where jobs of other nodes were found.
   private var locations = LocationCache()
 
@@ -16,6 +17,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     self.services = services
     self.router = router
     self.jobs = jobs
+    batches = SummaryBatches(services.context, services.peers)
   }
 
   nonisolated var storeHasAllJobs: Bool { !router.isClustered }
@@ -56,9 +58,17 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
     guard router.isClustered else { return try await jobs.summary(id) }
-    // Fast path: the job is in this node's store. Any error is ignored here, because `askHolder` tries again and
-    // handles it.
-    if locations[id] == nil, let summary = try? await jobs.summary(id) { return summary }
+    // Fast paths: the job is where it was last found, or in this node's store. `askHolder` handles all other cases.
+    if let holder = locations[id] {
+      do throws(SupervisorError) {
+        if let summary = try await batches.summary(id, at: holder) { return summary }
+      } catch .nodeNotReached(let gone, let reason) {
+        let holder = try await find(id, whileUnreachable: gone, reason)
+        if holder != node { locations[id] = holder }
+      }
+    } else if let summary = try? await jobs.summary(id) {
+      return summary
+    }
     return try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) { try await $0.summary(id) }
   }
 
@@ -129,14 +139,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         }
         if holder != node { locations[id] = holder }
       } catch .nodeNotReached(let gone, let reason) {
-        // The unreachable node may have transferred the job before it went away, so search the others. If the search
-        // fails, report the unreachable node as the one that has the job.
-        locations[id] = nil
-        do throws(SupervisorError) { holder = try await find(id, besides: gone) } catch {
-          // A forgotten node is not expected to return, so do not report it as unreachable.
-          guard view.ownership.members[gone.member] != nil else { throw error }
-          throw .ownerUnreachable([gone], reason)
-        }
+        holder = try await find(id, whileUnreachable: gone, reason)
       } catch .moving(_, let next) {
         guard waits || ContinuousClock.now < deadline, await view.change(within: .milliseconds(50)) else {
           throw .moving(id, to: next)
@@ -145,6 +148,19 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         // The node that holds the job has just lost the job's runner, or does not host it yet.
         guard await view.change(within: .milliseconds(50)) else { throw .runnerNotFound(name) }
       }
+    }
+  }
+
+  /// Locates a job whose node cannot be reached, since that node may have transferred the job before it went away.
+  /// - Throws: `ownerUnreachable` for that node if the search fails.
+  private func find(
+    _ id: JobID, whileUnreachable gone: NodeName, _ reason: String
+  ) async throws(SupervisorError) -> NodeName {
+    locations[id] = nil
+    do throws(SupervisorError) { return try await find(id, besides: gone) } catch {
+      // A forgotten node is not expected to return, so do not report it as unreachable.
+      guard view.ownership.members[gone.member] != nil else { throw error }
+      throw .ownerUnreachable([gone], reason)
     }
   }
 

@@ -29,6 +29,9 @@ public protocol EmbeddedJobStore: JobStore {
   /// Deletes the records of moves that the receiver has acknowledged.
   func forgetMoved(_ transfers: [TransferID]) async throws(JobStoreError)
 
+  /// Returns each job's summary, as committed; `nil` for a job that is missing or cannot be read.
+  func summaries(_ ids: [JobID]) async -> [JobSummary?]
+
   /// Returns each job's history as `JobEvent` lines; `nil` for a job that is missing or has no history.
   func histories(_ ids: [JobID]) async throws(JobStoreError) -> [String?]
 
