@@ -11,4 +11,15 @@ struct ReadyJobsTests {
     let order = (0..<4).compactMap { _ in ready.takeFirst(upTo: .max, in: window, at: .now) { _ in true }?.position }
     #expect(order == [2, 1, 3])
   }
+
+  @Test func `removed jobs leave no tickets behind although no job starts`() {
+    var ready = ReadyJobs(aging: 0, perCaller: nil)
+    for position in Int64(0)..<1000 {
+      ready.insert(sampleTicket(position))
+      _ = ready.remove(sampleTicket(position).id)
+    }
+    for position in Int64(1000)..<1100 { ready.insert(sampleTicket(position)) }
+    // Stale tickets count as jobs ahead.
+    #expect(ready.count(before: sampleTicket(1000).id, in: BacklogWindow(size: .max)) == 0)
+  }
 }

@@ -8,6 +8,8 @@ struct ReadyJobs: Sendable {
   private var lanes: [Lane: TicketLane] = [:]
   /// The position of each ready job. A ticket in `lanes` that does not match an entry here is stale.
   private var waiting: [JobID: Int64] = [:]
+  /// How many tickets have become stale since the lanes were last rebuilt.
+  private var staleCount = 0
   private var limits: KeyedLimits
   /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
@@ -77,7 +79,31 @@ struct ReadyJobs: Sendable {
   }
 
   /// Removes a job and returns whether it was present.
-  mutating func remove(_ id: JobID) -> Bool { waiting.removeValue(forKey: id) != nil }
+  mutating func remove(_ id: JobID) -> Bool {
+    guard waiting.removeValue(forKey: id) != nil else { return false }
+    // Starts discard stale tickets too, but jobs may be stopped or expire for days while none starts.
+    staleCount += 1
+    if staleCount > waiting.count { restore(takeAll()) }
+    return true
+  }
+
+  /// Empties the lanes and what is set aside, and returns the tickets that are not stale. `restore` must follow.
+  ///
+  /// No ticket may be dropped without rebuilding both, because it may be the one whose turn would readmit others.
+  private mutating func takeAll() -> [Ticket] {
+    var seen = Set<JobID>()
+    let all = limits.takeAllAside() + exchange(&lanes, with: [:]).values.flatMap(\.all)
+    staleCount = 0
+    return all.filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted {
+      $0.position < $1.position
+    }
+  }
+
+  /// Puts tickets into their lanes, or aside if a limit held them back at the last attempt.
+  private mutating func restore(_ tickets: [Ticket]) {
+    guard let lastAttempt else { return merge(tickets) }
+    merge(tickets.filter { !limits.holdsBack($0, at: lastAttempt) })
+  }
 
   /// Removes the evictable jobs beyond the first ones of each lane, and returns them.
   /// - Parameter count: how many jobs to keep, shared among the lanes.
@@ -106,10 +132,7 @@ struct ReadyJobs: Sendable {
     guard let lastAttempt else { return [:] }
     let unwanted = Set(lanes.keys.map(\.executor)).filter { !isInDemand($0, lastAttempt) }
     guard limits.hasAside || !unwanted.isEmpty else { return [:] }
-    // Rebuild the lanes and what is set aside, because an evicted ticket may be the one whose turn would readmit others.
-    var seen = Set<JobID>()
-    let all = (limits.takeAllAside() + lanes.values.flatMap(\.all))
-      .filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted { $0.position < $1.position }
+    let all = takeAll()
     var members: [BacklogGaps.Group: [Ticket]] = [:]
     for ticket in all where isEvictable(ticket) {
       if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
@@ -125,8 +148,7 @@ struct ReadyJobs: Sendable {
       for (gap, tickets) in sequences where tickets.count > share { evicted[gap] = Array(tickets[share...]) }
     }
     for ticket in evicted.values.joined() { waiting[ticket.id] = nil }
-    lanes = [:]
-    merge(all.filter { waiting[$0.id] != nil && !limits.holdsBack($0, at: lastAttempt) })
+    restore(all.filter { waiting[$0.id] != nil })
     return evicted
   }
 
