@@ -197,5 +197,7 @@ struct KeyedLimits: Sendable {
   private mutating func evictExpired(at now: ContinuousClock.Instant) {
     guard recentStarts.count >= Self.evictionThreshold, recentStarts.count == recentStarts.capacity else { return }
     recentStarts = recentStarts.filter { $0.value.end! > now }
+    // Without room to grow, the next start would scan again.
+    recentStarts.reserveCapacity(2 * recentStarts.count)
   }
 }
