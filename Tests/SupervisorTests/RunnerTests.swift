@@ -159,6 +159,41 @@ struct RunnerTests {
     }
   }
 
+  @Test("a job that a client has stopped fails, even if its node gives up its jobs", arguments: [false, true])
+  func stopBesideLeaseLoss(isStoppedFirst: Bool) async throws {
+    try await withRunner { runner, store in
+      let id = JobID(trusted: "a")
+      await store.pause("start a")
+      try await submit("a", script: "true", to: runner)
+      await store.waitForStep("start a")
+      if isStoppedFirst { await runner.end(id, reason: "stopped") }
+      await runner.killAll("the lease is lost")
+      if !isStoppedFirst { await runner.end(id, reason: "stopped") }
+      await store.pause(nil)
+      await runner.idle()
+      #expect(try await store.record(id).result == .error("stopped"))
+    }
+  }
+
+  @Test(
+    "a stop does not wait for the job's end if another node has taken the job over during its start",
+    arguments: [JobStoreError.fenced(JobID(trusted: "a")), .wrongState(JobID(trusted: "a"), .running)])
+  func stopDuringTakeover(refusal: JobStoreError) async throws {
+    try await withRunner { runner, store in
+      let (id, loop) = (JobID(trusted: "a"), runner.context.loop)
+      await store.refuse("start a", refusal)
+      await store.refuse("finish a", .fenced(id))
+      await store.pause("start a")
+      try await submit("a", to: runner)
+      await store.waitForStep("start a")
+      let stop = Task(executorPreference: loop) { try await runner.stop(id) }
+      await loop.yieldToIO()
+      #expect(await runner.running[id]?.mustFail == true)
+      await store.pause(nil)
+      await #expect(throws: SupervisorError.store(.fenced(id))) { try await stop.value }
+    }
+  }
+
   @Test("a job whose start is refused while its node gives up its jobs stays queued")
   func refusalDuringLeaseLoss() async throws {
     try await withRunner { runner, store in

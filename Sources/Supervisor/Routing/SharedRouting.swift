@@ -111,7 +111,8 @@ actor SharedRouting: NodeActor, JobRouting {
     of id: JobID, within limit: Duration?, waits: Bool,
     _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    let deadline = ContinuousClock.now + Router.takeoverTime
+    // Counted from the first error, since a call may wait long before it finds that the job has moved.
+    var deadline: ContinuousClock.Instant?
     while true {
       let place = try await mappingStoreErrors(await shared.place(id))
       let owner = view.claim(of: place.runner).map(\.ownerName)
@@ -124,8 +125,9 @@ actor SharedRouting: NodeActor, JobRouting {
       } catch {
         switch error {
         case .nodeNotReached where !waits: throw error
-        case .nodeNotReached, .stopping, .joining, .moving, .runnerNotFound:
-          guard router.isClustered, owner != nil || target != node, ContinuousClock.now < deadline,
+        case .nodeNotReached, .stopping, .joining, .moving, .runnerNotFound, .store(.fenced):
+          deadline = deadline ?? .now + Router.takeoverTime
+          guard router.isClustered, owner != nil || target != node, ContinuousClock.now < deadline!,
             await view.change(within: .milliseconds(100))
           else { throw error }
         default: throw error

@@ -124,19 +124,27 @@ extension Runner {
   }
 
   /// Ends an unfinished job as `failed` with the error `stopped`; returns when that is on disk.
+  /// - Throws: `fenced` if another node has taken the job over; `SharedRouting` repeats the call there.
   public func stop(_ id: JobID, reason: String = "stopped") async throws(SupervisorError) {
-    // From here on no runner of the queue can start it.
-    await queue.withdraw(id)
-    if let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) {
-      _ = try await mappingStoreErrors(await context.store.finished(id))
-    } else {
-      // No local runner is executing the job, so fail it in the store. If the disk refuses writes, the store keeps this
-      // step in memory, and the call waits until it is written.
-      let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    var wasHeld = false
+    while true {
+      // From here on no runner of the queue can start it.
+      await queue.withdraw(id)
+      guard let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) else { break }
+      if try await holder.attemptEndsJob(id) { return }
+      wasHeld = true
+    }
+    // No local runner is executing the job, so fail it in the store. If the disk refuses writes, the store keeps this
+    // step in memory, and the call waits until it is written.
+    let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    do throws(SupervisorError) {
       let record = try await mappingStoreErrors(await context.store.transition(id, step))
       context.logEnd(of: record, reason: reason)
       await queue.withdrawBlocked(record)
       await context.dependencies.noteEnded(record)
+    } catch .store(.wrongState(_, let status)) where wasHeld && status.isFinal {
+      // It has ended during this call, but that may not be on disk yet.
+      _ = try await mappingStoreErrors(await context.store.finished(id))
     }
   }
 

@@ -136,7 +136,7 @@ extension Runner {
     let output = await process?.output
     let stderr = await process?.errorEnd ?? ""
     let explanation = stderr.isEmpty ? "" : ": \(stderr)"
-    let requeuesOnStop = requeuesOnStop || running[id]?.requeuesOnStop == true
+    let requeuesOnStop = isRequeuedOnStop(id)
     if let failure = JobFailure(ending, timeoutSeconds: timeoutSeconds) {
       if await scheduleRetry(record, after: failure, explanation: explanation, process) { return }
       return await finish(
@@ -156,7 +156,7 @@ extension Runner {
       && record.attempt < settings.retryPolicy(of: record.job).maxAttempts ?? 1:
       try? await process?.keepOutput(outputWriter(record))
       _ = try? await context.store.transition(id, .requeue(at: .now), accepted: slotReleaseCallback(id))
-    case .stopped(let reason): await finish(id, .failed, reason, output)
+    case .stopped(let reason): await finish(id, .failed, running[id]?.stopReason ?? reason, output)
     default: await finish(id, .completed, .success(await process?.text ?? ""), output, exitStatus: 0)
     }
   }
@@ -175,7 +175,7 @@ extension Runner {
     // From here on, a stop request fails the job in the store. One that came earlier, such as during the grace period
     // after a timeout, waits for this runner to do so.
     endingCallback(id)()
-    if let job = running[id], let reason = job.stopReason, !requeuesOnStop, !job.requeuesOnStop {
+    if let reason = running[id]?.stopReason, !isRequeuedOnStop(id) {
       await finish(id, .failed, reason, await process?.output)
       return true
     }

@@ -28,6 +28,10 @@ public actor Runner: QueueConsumer {
     var stopReason: String?
     /// The name of the API key that asked to stop it (`ClusterSystem.origin`), for the job's history.
     var stoppedBy: String?
+    /// Whether a client has stopped it, so that it fails even if the node is giving up its jobs.
+    var mustFail = false
+    /// For the calls that stop it: whether this attempt has ended the job in the store.
+    var outcome: Promise<Bool>?
     /// Its end is about to be written: too late to stop it.
     var isEnding = false
     /// Whether all of its processes have exited.
@@ -146,7 +150,7 @@ public actor Runner: QueueConsumer {
   /// The processes of a job that is running here.
   func process(of id: JobID) -> JobProcess? { running[id]?.process }
 
-  /// Tells a running job to end.
+  /// Tells a running job to end and to fail.
   /// - Returns: `false` if the job is not running here, has already ended, or its remote worker's lease is over.
   @discardableResult
   func end(_ id: JobID, reason: String) async -> Bool {
@@ -159,12 +163,29 @@ public actor Runner: QueueConsumer {
       if requeuesOnStop { await lease.detach() } else { await lease.stop(reason) }
       return true
     }
-    if job.stopReason == nil {
+    if !job.mustFail {
+      running[id]!.mustFail = true
       running[id]!.stopReason = reason
       running[id]!.stoppedBy = ClusterSystem.origin
     }
     await job.process?.stop(reason)
     return true
+  }
+
+  /// Waits until the current attempt of a job is over.
+  /// - Returns: whether it has ended the job in the store. It has not if the job never started, was queued again or was
+  ///   left to another node.
+  func attemptEndsJob(_ id: JobID) async throws(SupervisorError) -> Bool {
+    guard let job = running[id] else { return false }
+    let outcome = job.outcome ?? Promise(on: context.loop)
+    running[id]!.outcome = outcome
+    guard let hasEnded = await outcome.valueUnlessCancelled() else { throw .store(.cancelled) }
+    return hasEnded
+  }
+
+  /// Whether a job that is stopped is to be queued again, as far as `onNodeLoss` allows.
+  func isRequeuedOnStop(_ id: JobID) -> Bool {
+    (requeuesOnStop || running[id]?.requeuesOnStop == true) && running[id]?.mustFail != true
   }
 
   // MARK: State
@@ -199,21 +220,23 @@ public actor Runner: QueueConsumer {
 
   /// Stops all running jobs at shutdown, so that they are requeued as `onNodeLoss` says. Leased jobs continue.
   private func stopAllForShutdown() async {
-    requeuesOnStop = true
-    for id in Array(running.keys) { await end(id, reason: "the node was stopped") }
+    await giveUpAll("the node was stopped") { await $0.stop($1) }
   }
 
   /// Kills all local jobs at once, because the node has lost its lease on a shared store. They are queued again as
   /// `onNodeLoss` says. Jobs leased to remote workers continue.
-  func killAll(_ reason: String) async {
+  func killAll(_ reason: String) async { await giveUpAll(reason) { await $0.kill($1) } }
+
+  /// Detaches all leases, and ends the processes of all other jobs with `signal`.
+  private func giveUpAll(_ reason: String, signal: (JobProcess, String) async -> Void) async {
     requeuesOnStop = true
     for (id, job) in running {
       if let lease = job.lease {
         await lease.detach()
         continue
       }
-      if job.stopReason == nil { running[id]!.stopReason = reason }
-      await job.process?.kill(reason)
+      if job.stopReason == nil { running[id]?.stopReason = reason }
+      if let process = job.process { await signal(process, reason) }
     }
   }
 
@@ -269,7 +292,7 @@ public actor Runner: QueueConsumer {
   /// Marks a job that has no process yet as stopped, so that `end` queues it again in the store instead of failing it.
   func markForRequeue(_ id: JobID, _ reason: String) {
     running[id]?.requeuesOnStop = true
-    running[id]?.stopReason = reason
+    if running[id]?.stopReason == nil { running[id]?.stopReason = reason }
   }
 
   /// Enqueues a job's next attempt as soon as this runner is done with the current one.
@@ -318,10 +341,10 @@ public actor Runner: QueueConsumer {
     if running.isEmpty { changes.resumeAll() }
   }
 
-  /// Applies a stop that arrived during a job's failed start once the job is back in the backlog, unless the stop came
-  /// from the node's shutdown. It has a task of its own because it waits for the store, which may be unavailable.
+  /// Applies a stop that arrived during a job's failed start once the job is back in the backlog; its caller may not be
+  /// waiting for that. It has a task of its own because it waits for the store, which may be unavailable.
   private func repeatStop(of id: JobID) {
-    guard let job = running[id], let reason = job.stopReason, !requeuesOnStop else { return }
+    guard let job = running[id], job.mustFail, let reason = job.stopReason else { return }
     ClusterSystem.$origin.withValue(job.stoppedBy) {
       _ = Task(executorPreference: context.loop) { try? await self.stop(id, reason: reason) }
     }
@@ -331,7 +354,7 @@ public actor Runner: QueueConsumer {
     // Wake output readers so that they see the final state, which is on disk by now.
     running[id]?.process?.outputSignal.signal()
     running[id]?.lease?.assumeIsolated { $0.dropped() }
-    running[id] = nil
+    running.removeValue(forKey: id)?.outcome?.resolve(false)
     context.held.assumeIsolated { $0.remove(id, self) }
     observer?()
   }
@@ -421,6 +444,7 @@ public actor Runner: QueueConsumer {
 
   /// Counts and logs a job's end after it is committed.
   func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
+    running[record.job.id]?.outcome?.resolve(true)
     ended.add(record.status)
     context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
     context.dependencies.assumeIsolated { $0.noteEnded(record) }
