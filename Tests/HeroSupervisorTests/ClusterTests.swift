@@ -210,6 +210,19 @@ struct ClusterTests {
     }
   }
 
+  @Test("ends a job that a removed runner's former owner still runs", arguments: [false, true])
+  func removalAfterMove(isShared: Bool) async throws {
+    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
+      try await scene.start(["n1", "n2"])
+      try await scene.register("r", at: "n1")
+      try await scene.start(job: "long", on: "r", "echo begins >>$RUNS; sleep 600", at: "n1")
+      try await scene.eventually("it runs") { scene.countRuns()["begins"] == 1 }
+      _ = try await scene.admin("runner.move", ["name": "r", "node": "n2"], at: "n1")
+      _ = try await scene.call("n2", "remove_runner", ["r"])
+      #expect(try await scene.call("n2", "job.result", ["long"]) == ["error": "its runner r was removed"])
+    }
+  }
+
   @Test("gives the runners and queued jobs of a node that stops to its peers before it goes")
   func gracefulStop() async throws {
     try await ClusterScene.run { scene async throws in

@@ -23,6 +23,22 @@ import Testing
     }
   }
 
+  @Test func `the removal of a runner fails a job that is queued again meanwhile`() async throws {
+    try await withContext { context, store in
+      let (local, a, b) = (LocalNode(context, configured: []), sampleJob("a"), sampleJob("b"))
+      await local.add(RunnerSettings(name: a.runner, queue: QueueName(trusted: "q")), isStopped: true, epoch: 1)
+      _ = try await store.create(JobRecord(job: a, status: .running, attempt: 1, createdAt: .now), output: nil)
+      _ = try await store.create(JobRecord(job: b, status: .queued, createdAt: .now), output: nil)
+      await store.pause("finish b")
+      let removal = Task(executorPreference: context.loop) { try await local.forget(a.runner) }
+      await store.waitForStep("finish b")
+      _ = try await store.transition(a.id, .requeue(at: .now))
+      await store.pause(nil)
+      try await removal.value
+      #expect(await [store.status("a"), store.status("b")] == [.failed, .failed])
+    }
+  }
+
   @Test func `a runner that is acquired after the shutdown starts no job and resumes no lease`() async throws {
     try await withContext { context, _ in
       let (local, job) = (LocalNode(context, configured: []), sampleJob())

@@ -114,6 +114,12 @@ actor ScriptedStore: JobStore {
     return try await record(id)
   }
 
+  /// Knows only the filter for a runner's jobs in one status.
+  func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
+    let jobs = records.values.filter { $0.job.runner == query.runner && $0.status == query.status }
+    return JobPage(jobs: jobs, positions: jobs.map(\.job.id.rawValue), isLast: true)
+  }
+
   // What these tests do not ask for.
   func holder(of key: UniqueKey, runner: RunnerName, besides id: JobID) async throws(JobStoreError) -> JobID? { nil }
 
@@ -124,9 +130,6 @@ actor ScriptedStore: JobStore {
   func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput { throw .notFound(id) }
   func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError) {}
   func delete(_ id: JobID) async throws(JobStoreError) { throw .notFound(id) }
-  func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
-    JobPage(jobs: [], positions: [], isLast: true)
-  }
   func export(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage { throw .invalidCursor("none") }

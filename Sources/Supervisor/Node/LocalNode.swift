@@ -205,7 +205,8 @@ actor LocalNode {
     let reason = "its runner \(name) was removed"
     await runner.remove(reason)
     await dropIfUnused(runner.queue)
-    for status in [JobStatus.created, .queued, .running] { try await stopJobs(of: runner, status, reason) }
+    // A running job may be queued again, for a retry, before the running ones are listed.
+    for status in [JobStatus.created, .queued, .running, .queued] { try await stopJobs(of: runner, status, reason) }
     try await runner.stopRunner(force: true, reason: reason)
     context.logger.info("runner removed", metadata: ["runner": "\(name)"])
   }

@@ -102,6 +102,10 @@ actor RunnerHosting: NodeActor {
   func end(_ name: RunnerName) async {
     guard view.claim(of: name)?.owner != node.member else { return }
     try? await local.forget(name)
+    // Jobs that ran when the runner moved away are still here.
+    for id in await context.held.jobs(of: name) where view.claim(of: name)?.owner != node.member {
+      await context.held.holder(of: id)?.end(id, reason: "its runner \(name) was removed")
+    }
     try? await ownership.abandon(name)
   }
 
