@@ -619,6 +619,24 @@ struct BacklogWindowTests {
     #expect(most <= 4 * size && read <= 3 * count && backlog.isWhole, "\(most) in memory, \(read) read")
   }
 
+  /// Starts and ends all jobs that can start, reading pages as the backlog asks for them.
+  /// - Returns: the positions of those jobs, the most jobs that were in memory, and how many were read.
+  private func runAll(
+    _ backlog: inout Backlog, _ waiting: inout [Backlog.Ticket]
+  ) -> (order: [Int64], most: Int, read: Int) {
+    var (order, most, read) = ([Int64](), 0, 0)
+    repeat {
+      read += readOn(&backlog, waiting)
+      while let ticket = backlog.next(at: .now)?.ticket {
+        order.append(ticket.position)
+        waiting.removeAll { $0.id == ticket.id }
+        backlog.drop(ticket.id)
+      }
+      most = max(most, backlog.count)
+    } while backlog.wantsMore
+    return (order, most, read)
+  }
+
   @Test func `jobs whose executor nobody asks for stay in the store, keep their order, and let others pass`() {
     let (count, size) = (Int64(600), 10)
     var waiting = plain(count) + [sampleTicket(count)]
@@ -626,29 +644,18 @@ struct BacklogWindowTests {
     backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
     backlog.adjust(runner, concurrency: 2, executors: [.echo], isPaused: false, workers: .both)
     backlog.restart(runner)
-    var (order, most, read) = ([Int64](), 0, 0)
-    func runAll() {
-      repeat {
-        read += readOn(&backlog, waiting)
-        while let ticket = backlog.next(at: .now)?.ticket {
-          order.append(ticket.position)
-          waiting.removeAll { $0.id == ticket.id }
-          backlog.drop(ticket.id)
-        }
-        most = max(most, backlog.count)
-      } while backlog.wantsMore
-    }
-    runAll()
+    var runs = [runAll(&backlog, &waiting)]
     // More such jobs arrive while the local slots are idle.
     for ticket in plain(2 * count).suffix(Int(count) - 1) {
       waiting.append(ticket)
       backlog.insert(ticket)
-      runAll()
+      runs.append(runAll(&backlog, &waiting))
     }
     for number in 0..<UInt64(2 * count) {
       backlog.add(Backlog.Fetcher(number: number, runner: runner, executors: [.shell], capacity: 1))
-      runAll()
+      runs.append(runAll(&backlog, &waiting))
     }
+    let (order, most, read) = (runs.flatMap(\.order), runs.map(\.most).max()!, runs.map(\.read).reduce(0, +))
     #expect(order == [count] + Array(0..<count) + Array((count + 1)..<(2 * count)))
     #expect(most <= 4 * size && read <= 4 * count && backlog.isWhole, "\(most) in memory, \(read) read")
   }
@@ -658,23 +665,11 @@ struct BacklogWindowTests {
     var backlog = Backlog(window: 10)
     backlog.add(runner, concurrency: 1, executors: [.echo], isOpen: true, isLoaded: true)
     backlog.restart(runner)
-    /// Runs all jobs that can start, and returns how many were read for that.
-    func runAll() -> Int {
-      var read = 0
-      repeat {
-        read += readOn(&backlog, waiting)
-        while let ticket = backlog.next(at: .now)?.ticket {
-          waiting.removeAll { $0.id == ticket.id }
-          backlog.drop(ticket.id)
-        }
-      } while backlog.wantsMore
-      return read
-    }
-    #expect(runAll() >= 600)
+    #expect(runAll(&backlog, &waiting).read >= 600)
     for burst in Int64(1)...3 {
       waiting += (0..<100).map { sampleTicket(1000 * burst + $0) }
       for ticket in waiting.suffix(100) { backlog.insert(ticket) }
-      let read = runAll()
+      let read = runAll(&backlog, &waiting).read
       #expect(waiting == plain(600) && read <= 200, "\(read) read")
     }
   }
