@@ -102,7 +102,8 @@ actor RunnerHosting: NodeActor {
   func end(_ name: RunnerName) async {
     guard view.claim(of: name)?.owner != node.member else { return }
     try? await local.forget(name)
-    // Jobs that ran when the runner moved away are still here.
+    // Jobs that were running when the runner moved away are still here. The claim is checked again because the name
+    // may have been registered here while `forget` waited.
     for id in await context.held.jobs(of: name) where view.claim(of: name)?.owner != node.member {
       await context.held.holder(of: id)?.end(id, reason: "its runner \(name) was removed")
     }

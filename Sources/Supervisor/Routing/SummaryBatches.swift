@@ -28,8 +28,8 @@ actor SummaryBatches {
   }
 
   /// Looks up a job at a peer, together with others.
-  /// - Returns: `nil` if the caller has to make a call of its own: there is no other work that could join a batch, or the
-  ///   batch found nothing or was not carried out.
+  /// - Returns: `nil` if the caller has to make a call of its own: no other lookup could join this one, the batch did not
+  ///   find the job or was not carried out, or the task was cancelled.
   /// - Throws: as `Peers.ask`, if the peer cannot be reached, does not answer or is overloaded.
   func summary(_ id: JobID, at peer: NodeName) async throws(SupervisorError) -> JobSummary? {
     let place = unsent.lastIndex { $0.peer == peer && $0.ids.count < Self.capacity } ?? unsent.count

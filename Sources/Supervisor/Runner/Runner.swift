@@ -341,8 +341,8 @@ public actor Runner: QueueConsumer {
     if running.isEmpty { changes.resumeAll() }
   }
 
-  /// Applies a stop that arrived during a job's failed start once the job is back in the backlog; its caller may not be
-  /// waiting for that. It has a task of its own because it waits for the store, which may be unavailable.
+  /// Stops a job again after a failed start has put it back. `stop` does that itself, but a forced `stopRunner` or a
+  /// cancelled call does not. It has a task of its own because it waits for the store, which may be unavailable.
   private func repeatStop(of id: JobID) {
     guard let job = running[id], job.mustFail, let reason = job.stopReason else { return }
     ClusterSystem.$origin.withValue(job.stoppedBy) {
