@@ -39,6 +39,32 @@ import Testing
     }
   }
 
+  @Test func `no other runner of the queue restarts a job of a runner that is being removed`() async throws {
+    try await withContext { context, store in
+      let (local, a, queue) = (LocalNode(context, configured: []), sampleJob("a"), QueueName(trusted: "q"))
+      let runner = await local.add(RunnerSettings(name: a.runner, queue: queue), isStopped: true, epoch: 1)
+      var settings = RunnerSettings(name: RunnerName(trusted: "other"), queue: queue)
+      settings.workers = .remote
+      let other = await local.add(settings, isStopped: false, epoch: 1)
+      try await runner.submit(a)
+      try await runner.create(sampleJob("b"))
+      let request = WorkRequest(runner: other.name, worker: WorkerName(trusted: "w"))
+      let leased = try await other.fetch(request)
+      let lease = try #require(leased.first).lease
+      await store.pause("finish b")
+      let removal = Task(executorPreference: context.loop) { try await local.forget(a.runner) }
+      await store.waitForStep("finish b")
+      _ = await other.running[a.id]?.lease?.close(lease, by: .released)
+      #expect(await store.status("a") == .queued)
+      // A job that could start again could be queued whenever the running jobs are listed, and vice versa.
+      #expect(await other.queue.count == 0)
+      await other.queue.close()
+      await store.pause(nil)
+      try await removal.value
+      #expect(await store.status("a") == .failed)
+    }
+  }
+
   @Test func `a runner that is acquired after the shutdown starts no job and resumes no lease`() async throws {
     try await withContext { context, _ in
       let (local, job) = (LocalNode(context, configured: []), sampleJob())

@@ -201,14 +201,21 @@ actor LocalNode {
     try await mappingStoreErrors(await context.store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
-    await runner.queue.remove(name)
-    let reason = "its runner \(name) was removed"
+    await runner.queue.beginRemoval(of: name)
+    let outcome = await Result.of { () async throws(SupervisorError) in try await endJobs(ofRemoved: runner) }
+    await runner.queue.endRemoval(of: name)
+    try outcome.get()
+    context.logger.info("runner removed", metadata: ["runner": "\(name)"])
+  }
+
+  private func endJobs(ofRemoved runner: Runner) async throws(SupervisorError) {
+    let reason = "its runner \(runner.name) was removed"
     await runner.remove(reason)
     await dropIfUnused(runner.queue)
-    // A running job may be queued again, for a retry, before the running ones are listed.
+    // A running job may be queued again, for a retry, before the running ones are listed. It then stays queued, since
+    // the queue does not take it back, so the last pass finds it.
     for status in [JobStatus.created, .queued, .running, .queued] { try await stopJobs(of: runner, status, reason) }
     try await runner.stopRunner(force: true, reason: reason)
-    context.logger.info("runner removed", metadata: ["runner": "\(name)"])
   }
 
   /// Ends all jobs of a runner that are in this state, wherever they wait or run.

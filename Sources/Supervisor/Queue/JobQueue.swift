@@ -52,6 +52,8 @@ public actor JobQueue {
   /// Runners whose required node labels this node does not satisfy. Any one of them keeps the whole queue from starting
   /// jobs, since its runners execute each other's jobs.
   private(set) var misplaced: Set<RunnerName> = []
+  /// Runners whose jobs a removal is ending; see `beginRemoval`.
+  private var removing: Set<RunnerName> = []
 
   private struct Fetch {
     let runner: RunnerName
@@ -125,13 +127,16 @@ public actor JobQueue {
   }
 
   /// Enqueues a job's next attempt once `runner` drops the current one, unless this node no longer hosts a runner
-  /// of that name.
+  /// of that name, or the job's own runner is being removed.
   func enqueueAgain(_ ticket: Backlog.Ticket, of runner: any QueueConsumer) {
-    if runners[runner.name] != nil { backlog.insertAgain(ticket) }
+    if runners[runner.name] != nil, !removing.contains(ticket.runner) { backlog.insertAgain(ticket) }
   }
 
-  /// Returns a job that could not start to its original position.
-  func putBack(_ ticket: Backlog.Ticket) { backlog.putBack(ticket) }
+  /// Returns a job that could not start to its original position, unless its runner is being removed.
+  func putBack(_ ticket: Backlog.Ticket) {
+    backlog.putBack(ticket)
+    if removing.contains(ticket.runner) { withdraw(ticket.id) }
+  }
 
   /// Ends a job's delay.
   /// - Parameter ticket: the job as the store has it now, without the delay.
@@ -206,6 +211,7 @@ public actor JobQueue {
   func add(_ runner: any QueueConsumer, isOpen: Bool, isLoaded: Bool = true) {
     let settings = runner.settings
     runners[runner.name] = runner
+    removing.remove(runner.name)
     generation = max(generation, runner.epoch)
     backlog.add(
       runner.name, concurrency: settings.concurrency, executors: runner.allowedExecutors, isOpen: isOpen,
@@ -244,6 +250,15 @@ public actor JobQueue {
     for fetch in fetches.values where fetch.runner == runner { fetch.signal.signal() }
     pump()
   }
+
+  /// Removes a runner for good. Until `endRemoval`, none of its jobs returns to the backlog after a start, so the other
+  /// runners start each of them at most once more.
+  func beginRemoval(of runner: RunnerName) {
+    removing.insert(runner)
+    remove(runner)
+  }
+
+  func endRemoval(of runner: RunnerName) { removing.remove(runner) }
 
   /// Sets whether a runner takes jobs.
   func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
