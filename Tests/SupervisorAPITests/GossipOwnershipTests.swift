@@ -17,4 +17,15 @@ import Testing
       }
     }
   }
+
+  @Test func `the removal of a released runner fails its created jobs too`() async throws {
+    try await TestNode.run { node async throws in
+      await node.registry.placement.stop()
+      let (ownership, job) = (node.registry.ownership, sampleJob())
+      try await node.registry.create(job)
+      await ownership.release(job.runner, to: NodeName(trusted: "n2"), epoch: 2)
+      try await ownership.abandon(job.runner)
+      #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
+    }
+  }
 }

@@ -170,6 +170,20 @@ extension JobStore {
   public func transition(_ id: JobID, _ step: JobTransition) async throws(JobStoreError) -> JobRecord {
     try await transition(id, step, accepted: nil)
   }
+
+  /// Lists all jobs of a runner that have this status. It may miss those whose status changes during the call.
+  func jobIDs(of runner: RunnerName, status: JobStatus) async throws(JobStoreError) -> [JobID] {
+    var selection = JobQuery(limit: 1000, parts: [])
+    selection.runner = runner
+    selection.status = status
+    var ids: [JobID] = []
+    while true {
+      let page = try await query(selection)
+      ids += page.jobs.map(\.job.id)
+      guard let next = page.next else { return ids }
+      selection.cursor = next
+    }
+  }
 }
 
 /// What `JobStore.create` did.

@@ -115,8 +115,9 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await giver.cancel(name) != nil else { return }
-    let ids = try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
-    await context.fail(ids, "its runner \(name) was removed")
+    let created = try await mappingStoreErrors(await store.jobIDs(of: name, status: .created))
+    let queued = try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
+    await context.fail(created + queued, "its runner \(name) was removed")
     try await mappingStoreErrors(await store.forgetReleased(name))
   }
 
