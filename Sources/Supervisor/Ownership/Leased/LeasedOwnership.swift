@@ -142,7 +142,15 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     }
   }
 
-  func abandon(_ name: RunnerName) { released[name] = nil }
+  /// Fails the jobs that were queued again, as for a retry, after the runner's last owner had ended its jobs. Every
+  /// node looks for them, because `released` forgets a runner as soon as its last job has left.
+  func abandon(_ name: RunnerName) async throws(SupervisorError) {
+    released[name] = nil
+    let queued = try await mappingStoreErrors(await shared.jobIDs(of: name, status: .queued))
+    // The name may have been registered again. The store fences these writes only if that was at another node.
+    guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
+    await context.fail(queued, "its runner \(name) was removed")
+  }
 
   func waitForTransfers(of names: [RunnerName]) {}
 
