@@ -32,6 +32,39 @@ import Testing
     await registry.hosting.yield(tombstone)
   }
 
+  /// Leases job `j` of runner `r` to a worker of runner `name`, and then releases their queue to a peer.
+  private func leaseAndRelease(by name: String, at registry: RunnerRegistry) async throws -> (LeasedWork, WorkLease) {
+    let (job, holderName) = (sampleJob(), RunnerName(trusted: name))
+    let names: Set<RunnerName> = [job.runner, holderName]
+    for name in names {
+      var settings = RunnerSettings(name: name, queue: QueueName(trusted: "q"))
+      settings.workers = .remote
+      await registry.local.add(settings, isStopped: false, epoch: 1)
+    }
+    try await registry.local.runner(job.runner).submit(job)
+    let holder = try await registry.local.runner(holderName)
+    let leased = try await holder.fetch(WorkRequest(runner: holderName, worker: WorkerName(trusted: "w")))
+    let work = await holder.running[job.id]?.lease
+    for name in names { await registry.ownership.release(name, to: NodeName(trusted: "m"), epoch: 2) }
+    return (try #require(work), try #require(leased.first).lease)
+  }
+
+  @Test func `a removal fails a job whose former owner is just queueing it again`() async throws {
+    try await withRegistry { registry, store in
+      let loop = registry.context.loop
+      let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
+      await store.pause("put back j")
+      let closing = Task(executorPreference: loop) { await work.close(lease, by: .released) }
+      await store.waitForStep("put back j")
+      let removal = Task(executorPreference: loop) { await learnRemoval(at: registry) }
+      await loop.yieldToIO()
+      await store.pause(nil)
+      #expect(await closing.value)
+      await removal.value
+      #expect(try await store.record(lease.job).result == .error("its runner r was removed"))
+    }
+  }
+
   @Test func `a job that was queued again behind a removal fails, but only if its runner is removed`() async throws {
     try await withRegistry { registry, store in
       let job = sampleJob()

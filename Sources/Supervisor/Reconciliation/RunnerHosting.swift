@@ -104,9 +104,13 @@ actor RunnerHosting: NodeActor {
     try? await local.forget(name)
     // Jobs that were running when the runner moved away are still here. The claim is checked again because the name
     // may have been registered here while `forget` waited.
+    var ending: [(id: JobID, holder: Runner)] = []
     for id in await context.held.jobs(of: name) where view.claim(of: name)?.owner != node.member {
-      await context.held.holder(of: id)?.end(id, reason: "its runner \(name) was removed")
+      guard let holder = await context.held.holder(of: id) else { continue }
+      if await !holder.end(id, reason: "its runner \(name) was removed") { ending.append((id, holder)) }
     }
+    // An attempt that was too far on to be stopped may queue its job again. `abandon` sees that only once it is stored.
+    for (id, holder) in ending { _ = try? await holder.attemptEndsJob(id) }
     try? await ownership.abandon(name)
   }
 
