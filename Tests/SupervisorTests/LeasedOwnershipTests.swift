@@ -65,6 +65,15 @@ import Testing
     }
   }
 
+  @Test func `a removal stops a job that another runner of the queue executes at the former owner`() async throws {
+    try await withRegistry { registry, store in
+      let (work, lease) = try await leaseAndRelease(by: "other", at: registry)
+      await learnRemoval(at: registry)
+      #expect(await work.close(lease, by: .released))
+      #expect(try await store.record(lease.job).result == .error("its runner r was removed"))
+    }
+  }
+
   @Test func `a job that was queued again behind a removal fails, but only if its runner is removed`() async throws {
     try await withRegistry { registry, store in
       let job = sampleJob()

@@ -102,10 +102,12 @@ actor RunnerHosting: NodeActor {
   func end(_ name: RunnerName) async {
     guard view.claim(of: name)?.owner != node.member else { return }
     try? await local.forget(name)
-    // Jobs that were running when the runner moved away are still here. The claim is checked again because the name
-    // may have been registered here while `forget` waited.
+    // Jobs that were running when the runner moved away are still here. Only the store knows which of them other
+    // runners of the queue execute.
+    let running = (try? await context.store.jobIDs(of: name, status: .running)) ?? []
     var ending: [(id: JobID, holder: Runner)] = []
-    for id in await context.held.jobs(of: name) where view.claim(of: name)?.owner != node.member {
+    // The claim is checked again because the name may have been registered here meanwhile.
+    for id in await context.held.jobs(of: name).union(running) where view.claim(of: name)?.owner != node.member {
       guard let holder = await context.held.holder(of: id) else { continue }
       if await !holder.end(id, reason: "its runner \(name) was removed") { ending.append((id, holder)) }
     }
