@@ -107,6 +107,8 @@ struct Commit: Sendable {
   let time: Int64
   var changes: [JobChange] = []
   var rows: [RowChange] = []
+  /// The final records of the jobs that are retried. If a job ends in this same transaction, `changes` hides that end.
+  var retriedEnds: [JobID: JobRecord] = [:]
   /// Whether the transaction appends to the node's event log.
   var hasEvents: Bool { changes.contains { !$0.events.isEmpty } }
 
@@ -125,6 +127,7 @@ struct Commit: Sendable {
         let onDisk = jobs.onDisk(step.id)!
         changes.append(JobChange(id: step.id, exists: onDisk != nil, record: onDisk, job: onDisk?.job))
       }
+      if case .transition(.retry) = step.kind { retriedEnds[step.id] = changes[index].record }
       do throws(JobStoreError) {
         changes[index].record = try step.apply(to: changes[index].record)
       } catch {

@@ -314,6 +314,7 @@ public actor SQLiteJobStore: JobStore {
         ends.resolve(id, .success(record))
       }
     }
+    for (id, record) in commit.retriedEnds { ends.resolve(id, .success(record)) }
     for step in steps.inFlight {
       let onDisk = records.end(step)
       switch (step.kind, onDisk) {
@@ -322,6 +323,8 @@ public actor SQLiteJobStore: JobStore {
         let isPresent = existing.contains(step.id)
         step.continuation.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
         records.unlock(step.id)
+      case (.transition(.finish), let record?) where !record.status.isFinal:
+        step.continuation.resume(returning: .success(commit.retriedEnds[step.id] ?? record))
       case (_, let record?): step.continuation.resume(returning: .success(record))
       case (_, nil): step.continuation.resume(returning: .success(.deleted(step.id)))
       }

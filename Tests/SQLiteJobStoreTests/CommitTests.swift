@@ -1,5 +1,6 @@
 import JobStoreConformance
 import Supervisor
+import TestKit
 import Testing
 
 @testable import SQLiteJobStore
@@ -39,6 +40,28 @@ struct CommitTests {
       }.value
       #expect(await store.statistics.commits == commits + 1)
       #expect(try await store.output(id, attempt: 1).stdout == [1, 2, 3])
+    }
+  }
+
+  @Test func `a retry in the same transaction does not hide a job's end`() async throws {
+    try await StoreFixture.with { fixture in
+      let (store, id, loop) = (try await fixture.open(), JobID(trusted: "job"), fixture.loop)
+      try await store.make(.sample("job"), .running)
+      let waiter = Task { try await store.finished(id) }
+      #expect(await eventually { await store.waits == 1 })
+      let steps: [JobTransition] = [.finish(.failed, .error("no"), nil, at: .at(4)), .retry(at: .at(5))]
+      let commits = await store.statistics.commits
+      let statuses = try await Task(executorPreference: loop) { () async throws -> [JobStatus] in
+        let tasks = steps.map { step in Task(executorPreference: loop) { try await store.transition(id, step) } }
+        var statuses: [JobStatus] = []
+        for task in tasks { statuses.append(try await task.value.status) }
+        return statuses
+      }.value
+      #expect(await store.statistics.commits == commits + 1)
+      #expect(statuses == [.failed, .queued])
+      // Closing the store fails a waiter that the commit has not resumed.
+      await fixture.close(store)
+      #expect(try await waiter.value.result == .error("no"))
     }
   }
 }
