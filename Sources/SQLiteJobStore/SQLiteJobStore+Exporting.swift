@@ -38,24 +38,12 @@ extension SQLiteJobStore {
   ) async throws(JobStoreError) -> ExportPage {
     let part = position.part
     let sortColumns = try position.columns()
-    let order = sortColumns.joined(separator: ", ")
-    // The unary `+` keeps SQLite on the index that provides the sort order.
-    // Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
-    var filter =
-      switch part {
-      case .created: "status = 0"
-      case .queuedOrRunning: "status IN (1, 2)"
-      case .ended: "+status >= 3"
-      }
-    if !position.place.isEmpty {
-      filter += " AND (\(order)) > (\(sortColumns.map { _ in "?" }.joined(separator: ", ")))"
-    }
-    let sql = "SELECT \(JobRow.columns), \(order) FROM jobs WHERE \(filter) ORDER BY \(order) LIMIT \(limit + 1)"
+    let (sql, arguments) = try Self.statement(position, limit: limit)
     return try await connections.reading { database in
       var jobs: [ExportedJob] = []
       var last = position.place
       var bytes = 0
-      let isLast = try database.statement(sql).scan(position.place.map(BoundValue.integer)) { row in
+      let isLast = try database.statement(sql).scan(arguments) { row in
         if jobs.count == limit || bytes > maximumBytes { return false }
         let record = try JobRow.record(row)
         let output = try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
@@ -66,5 +54,22 @@ extension SQLiteJobStore {
       }
       return ExportPage(jobs, of: part, isLastOfPart: isLast, lastPlace: last)
     }
+  }
+
+  /// Returns the SQL and arguments that read the jobs after a position, and one more to detect a further page.
+  static func statement(_ position: ExportPosition, limit: Int) throws(JobStoreError) -> (sql: String, [BoundValue]) {
+    let order = try position.columns().joined(separator: ", ")
+    // `jobs_by_status` has the order of creation only within one status, so finished jobs are merged from three lists.
+    // Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
+    let filters =
+      switch position.part {
+      case .created: ["status = 0"]
+      case .queuedOrRunning: ["status IN (1, 2)"]
+      case .ended: ["status = 3", "status = 4", "status = 5"]
+      }
+    let after = position.place.isEmpty ? "" : " AND (\(order)) > (?1, ?2)"
+    let lists = filters.map { "SELECT \(JobRow.columns), \(order) FROM jobs WHERE \($0)\(after)" }
+    let sql = "\(lists.joined(separator: " UNION ALL ")) ORDER BY \(order) LIMIT \(limit + 1)"
+    return (sql, position.place.map(BoundValue.integer))
   }
 }

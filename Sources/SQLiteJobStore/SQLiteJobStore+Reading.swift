@@ -89,9 +89,8 @@ extension SQLiteJobStore {
     let indexSuppressor = query.runners == nil ? "" : "+"
     add("\(indexSuppressor)caller_id = \(JobRow.text)", query.callerID.map(BoundValue.bytes))
     add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(BoundValue.bytes))
-    let coversAllRunners = runners == nil && query.runners == nil
-    // Each status gets a subquery. An empty list stands for one subquery without a status condition.
-    let statuses = query.status.map { [$0] } ?? (conditions.isEmpty && coversAllRunners ? [] : JobStatus.allCases)
+    // Each status gets a subquery.
+    let statuses = query.status.map { [$0] } ?? JobStatus.allCases
     add("attempt >= ?", query.minimumAttempts.map { .integer(Int64($0)) })
     add("created_at >= ?", query.createdFrom.map { .integer($0.milliseconds) })
     add("created_at < ?", query.createdBefore.map { .integer($0.milliseconds) })
@@ -110,10 +109,9 @@ extension SQLiteJobStore {
     var parts: [String] = []
     var values: [BoundValue] = []
     for runner in runners.map({ $0.map(Optional.some) }) ?? [nil] {
-      for status in statuses.isEmpty ? [nil] : statuses.map(Optional.some) {
-        let own = [runner.map { _ in "runner = ?" }, status.map { "status = \($0.number)" }].compactMap(\.self)
-        let filter = (conditions + own).joined(separator: " AND ")
-        parts.append("SELECT \(columns) FROM jobs" + (filter.isEmpty ? "" : " WHERE \(filter)"))
+      for status in statuses {
+        let own = (runner == nil ? [] : ["runner = ?"]) + ["status = \(status.number)"]
+        parts.append("SELECT \(columns) FROM jobs WHERE \((conditions + own).joined(separator: " AND "))")
         values += arguments
         if let runner { values.append(.text(runner.rawValue)) }
       }

@@ -229,6 +229,8 @@ enum Schema {
     CREATE INDEX jobs_blocked ON jobs (runner, queue_order) WHERE status = 1 AND \(isBlocked);
     CREATE INDEX jobs_by_dependency ON jobs (runner, \(firstUnmet), queue_order) WHERE status = 1 AND \(isBlocked);
     """,
+    // Listings without a filter merge the statuses of `jobs_by_status`, which spares each new job an index.
+    "DROP INDEX IF EXISTS jobs_by_time",
   ]
 
   /// Brings a file to the current version, or refuses it. All migrations share one transaction.

@@ -64,10 +64,22 @@ struct ExactTextTests {
             try $0.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! }
           }
           let reads = plan.filter { $0.contains("SCAN") || $0.contains("SEARCH") }
-          #expect(!reads.isEmpty && reads.allSatisfy { $0.contains("SEARCH jobs USING INDEX jobs_by_\(index)") })
+          let expected = "SEARCH jobs USING INDEX jobs_by_\(index == "time" ? "status" : index)"
+          #expect(!reads.isEmpty && reads.allSatisfy { $0.contains(expected) && $0.contains("created_at<?") })
           #expect(!plan.contains { $0.contains("TEMP B-TREE") })
         }
       }
+    }
+  }
+
+  @Test("a page of an export reads no other jobs, and sorts none", arguments: ExportPart.allCases)
+  func indexOfExport(part: ExportPart) async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      let (sql, arguments) = try SQLiteJobStore.statement(ExportPosition(part, place: [1, 1]), limit: 10)
+      let plan = try store.pool.read { try $0.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! } }
+      #expect(plan.contains { $0.contains("SEARCH") }, "\(plan)")
+      #expect(!plan.contains { $0.contains("SCAN") || $0.contains("TEMP B-TREE") }, "\(plan)")
     }
   }
 

@@ -13,9 +13,9 @@ def sqlite(store, filters):
     print("  plans of SQLite", flush=True)
     with store.open() as database:
         for words, filter in filters.items():
-            parts, values = lists(filter, "?", "status", is_merged=bool(NAMES & set(filter)))
+            parts, values = lists(filter, "?", "status")
             values = [milliseconds(value) if re.match(r"\d+-\d+-\d+T", value) else value for value in values]
-            selects = [f"SELECT * FROM jobs{' WHERE ' * bool(part)}{part}" for part in parts]
+            selects = [f"SELECT * FROM jobs WHERE {part}" for part in parts]
             plan = database.execute(
                 f"EXPLAIN QUERY PLAN {' UNION ALL '.join(selects)} ORDER BY created_at DESC, seq DESC LIMIT 11",
                 values * len(parts),
@@ -29,7 +29,7 @@ def postgres(store, filters):
     with store.open() as connection:
         for words, filter in filters.items():
             status = "status" if NAMES & set(filter) else "(status + 0)"
-            parts, values = lists(filter, "%s", status, is_merged=True)
+            parts, values = lists(filter, "%s", status)
             values = [value.encode() if re.match("caller-|context-", value) else value for value in values]
             if "runner" not in filter:
                 parts = [re.sub("(caller_id|context_id)", r"substr(\1, 1, 256)", part) for part in parts]
@@ -45,7 +45,7 @@ def postgres(store, filters):
             show(words, lines, "Scan|Sort$|Append|Removed")
 
 
-def lists(filter, mark, status, is_merged):
+def lists(filter, mark, status):
     """The condition of each list that is merged, and the values of one."""
     conditions, values = [], []
     for key, value in filter.items():
@@ -53,8 +53,8 @@ def lists(filter, mark, status, is_merged):
             column, comparison = COMPARISONS.get(key, (key, "="))
             conditions.append(f"{column} {comparison} {mark}")
             values.append(value)
-    numbers = [NUMBERS[filter["status"]]] if "status" in filter else NUMBERS.values() if is_merged else [None]
-    return [" AND ".join(conditions + [f"{status} = {n}"] * (n is not None)) for n in numbers], values
+    numbers = [NUMBERS[filter["status"]]] if "status" in filter else NUMBERS.values()
+    return [" AND ".join(conditions + [f"{status} = {n}"]) for n in numbers], values
 
 
 def show(words, lines, kept):
