@@ -50,12 +50,6 @@ package struct HeroSupervisor: AsyncParsableCommand {
   /// Parses the arguments that follow the program's name.
   /// - Throws: `CommandFailure` for an unknown command, or the parser's error, which may be a request for help.
   package static func command(from arguments: [String]) async throws -> any ParsableCommand {
-    // The root's parser first builds the tree of all commands, which a node that starts does not need.
-    if arguments.first == NodeCommand.configuration.commandName,
-      let node = try? NodeCommand.parse(Array(arguments.dropFirst()))
-    {
-      return node
-    }
     if let unknown = UnknownCommand(arguments, of: self) { throw unknown.failure }
     return try await asyncParseAsRoot(arguments)
   }

@@ -4,8 +4,8 @@ import Logging
 import Node
 
 /// `hero-supervisor node`: runs a node until it is told to stop.
-struct NodeCommand: ParsableCommand {
-  static let configuration = CommandConfiguration(
+package struct NodeCommand: ParsableCommand {
+  package static let configuration = CommandConfiguration(
     commandName: "node",
     abstract: "Run a node in the foreground.",
     discussion: """
@@ -22,7 +22,18 @@ struct NodeCommand: ParsableCommand {
 
   @OptionGroup var options: NodeOptions
 
-  func run() throws {
+  package init() {}
+
+  /// Reads the usual command line of a node, `node --flag value …`. The parser's reflection would be a seventh of a start.
+  /// - Returns: `nil` for any other command line.
+  package init?(usual arguments: [String]) {
+    guard arguments.first == Self.configuration.commandName,
+      let options = NodeOptions.read(pairs: arguments.dropFirst())
+    else { return nil }
+    self.options = options
+  }
+
+  package func run() throws {
     let loaded = try options.load()
     let log = loaded.configuration.log
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }

@@ -17,7 +17,9 @@ enum EntryPoint {
     }
     do {
       try ProgramArguments.check()
-      var command = try await HeroSupervisor.command(from: Array(CommandLine.arguments.dropFirst()))
+      let arguments = Array(CommandLine.arguments.dropFirst())
+      if let node = NodeCommand(usual: arguments) { return try node.run() }
+      var command = try await HeroSupervisor.command(from: arguments)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {
