@@ -14,6 +14,8 @@ final class DatabasePool: Sendable {
   private let path: String
   private let writer: Mutex<Database>
   private let idleReaders = Mutex<[Database]>([])
+  /// The statement that must run before the next write, if any.
+  private let preamble = Mutex<String?>(nil)
 
   /// - Parameter isReadOnly: whether every write fails.
   init(path: String, isReadOnly: Bool = false) throws {
@@ -23,8 +25,14 @@ final class DatabasePool: Sendable {
 
   /// Runs `body` with exclusive use of the writer, outside a transaction.
   func write<Value: Sendable>(_ body: (Database) throws -> Value) rethrows -> Value {
-    try writer.withLock { try body($0) }
+    try writer.withLock { database in
+      preamble.withLock { if let sql = $0, (try? database.run(sql)) != nil { $0 = nil } }
+      return try body(database)
+    }
   }
+
+  /// Runs a statement at the beginning of the next `write`, and of each later one until it has succeeded.
+  func precedeNextWrite(with sql: String) { preamble.withLock { $0 = sql } }
 
   /// Runs `body` on a reader, which sees one snapshot of the committed state throughout.
   func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
@@ -39,6 +47,6 @@ final class DatabasePool: Sendable {
   func close() {
     // The last connection to close removes the WAL, but only if it can write.
     idleReaders.withLock { $0 = [] }
-    write { $0.close() }
+    writer.withLock { $0.close() }
   }
 }

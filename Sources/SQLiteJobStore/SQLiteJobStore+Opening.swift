@@ -71,7 +71,10 @@ extension SQLiteJobStore {
         try database.execute("PRAGMA synchronous = FULL")
         try Schema.migrate(database)
         try checkIntegrity(database)
-        try database.run("INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
+        // SQLite silently opens a file read-only if it must. Any write then fails, also one that changes nothing.
+        try database.execute("DELETE FROM meta WHERE FALSE")
+        // Until the first write there is nothing that a crash could damage, so the start need not wait for the mark.
+        pool.precedeNextWrite(with: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
         let instance = try database.text("SELECT value FROM meta WHERE key = 'instance'")
         let clock = try database.text("SELECT value FROM meta WHERE key = 'clock'")
         let lastEnd = try database.int("SELECT max(ended) FROM jobs WHERE status >= 3")

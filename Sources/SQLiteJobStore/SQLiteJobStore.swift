@@ -95,6 +95,8 @@ public actor SQLiteJobStore: JobStore {
   func start() {
     records.onMiss(handler { $0.scheduleLoad() })
     guard lock != nil else { return }
+    // Open the readers, which each parse the schema, while the node is busy with the rest of its start.
+    for _ in 0..<Readers.count { connections.read({ _ in }, { _ in }) }
     requestSweep()
     retentionTask = Task(executorPreference: loop) { [self] in
       while (try? await loop.sleep(for: options.retention.interval)) != nil { await requestSweep() }

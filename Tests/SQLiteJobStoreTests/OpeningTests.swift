@@ -41,6 +41,18 @@ struct OpeningTests {
     }
   }
 
+  @Test("a file that can only be read is refused")
+  func readOnlyFile() async throws {
+    try await StoreFixture.with { fixture in
+      await fixture.close(try await fixture.open())
+      // Unlike a file mode, an unknown write version binds root too (https://sqlite.org/fileformat2.html, 1.3.3).
+      var file = try Data(contentsOf: URL(fileURLWithPath: fixture.path))
+      file[18] = 3
+      try file.write(to: URL(fileURLWithPath: fixture.path))
+      #expect(await fixture.refusal() == .cannotOpen("the data directory cannot be written"))
+    }
+  }
+
   @Test("a path that cannot be is refused with the system's reason")
   func impossiblePath() async throws {
     try await StoreFixture.with { fixture in
@@ -192,6 +204,17 @@ struct OpeningTests {
       let instance = store.instance
       await fixture.close(store)
       #expect(try await fixture.open().instance == instance)
+    }
+  }
+
+  @Test("a statement that is to precede a write runs before it, is repeated if it fails, and succeeds only once")
+  func preamble() async throws {
+    try await StoreFixture.with { fixture in
+      let pool = try DatabasePool(path: fixture.path)
+      defer { pool.close() }
+      pool.precedeNextWrite(with: "INSERT INTO marks VALUES (1)")
+      try pool.write { try $0.execute("CREATE TABLE marks (mark)") }
+      for _ in 0..<2 { #expect(try pool.write { try $0.int("SELECT count(*) FROM marks") } == 1) }
     }
   }
 

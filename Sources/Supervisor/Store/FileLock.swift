@@ -23,8 +23,9 @@ public struct FileLock: Sendable {
       throw .inUse(by: String(decoding: text[..<count], as: UTF8.self))
     }
     let holder = Array("pid \(getpid())".utf8)
-    ftruncate(descriptor, 0)
+    // Overwrite first: emptying the file would make the file system free its block and allocate another.
     write(descriptor, holder, holder.count)
+    ftruncate(descriptor, off_t(holder.count))
   }
 
   /// Releases the lock.
