@@ -71,7 +71,9 @@ struct ExecutorReading {
     _ command: [String], _ payload: PayloadPassing, _ path: String, _ findings: ConfigurationFindings,
     _ source: SettingSource
   ) {
-    let used = ["{payload_file}", "{payload}"].filter { placeholder in command.contains { $0.contains(placeholder) } }
+    // Swift's search is slow at its first use, and most commands have no placeholder.
+    let words = command.filter { $0.utf8.contains(UInt8(ascii: "{")) }
+    let used = ["{payload_file}", "{payload}"].filter { placeholder in words.contains { $0.contains(placeholder) } }
     let wanted: String? =
       switch payload {
       case .stdin: nil

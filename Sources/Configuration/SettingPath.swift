@@ -24,7 +24,7 @@ struct SettingPath: Hashable, Sendable, CustomStringConvertible {
     for component in components {
       switch component {
       case .index(let index): text += "[\(index)]"
-      case .key(let key) where key.isEmpty || !key.allSatisfy(Self.needsNoQuotes):
+      case .key(let key) where key.isEmpty || !Self.needsNoQuotes(key):
         text += "[\(quoted(key))]"
       case .key(let key): text += text.isEmpty ? key : ".\(key)"
       }
@@ -32,11 +32,10 @@ struct SettingPath: Hashable, Sendable, CustomStringConvertible {
     return text
   }
 
-  private static func needsNoQuotes(_ character: Character) -> Bool {
-    // ASCII first: searching Unicode's tables for the names of all settings takes a millisecond of each start.
-    switch character.asciiValue.map(Unicode.Scalar.init) {
-    case ("a"..."z")?, "_"?, "-"?: true
-    default: character.isLetter || character.isNumber
-    }
+  private static func needsNoQuotes(_ key: String) -> Bool {
+    // Bytes first: decoding the names of all settings and searching Unicode's tables would slow down each start.
+    let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
+    return key.utf8.allSatisfy { letters.contains($0) || $0 == UInt8(ascii: "_") }
+      || key.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "-" }
   }
 }

@@ -196,12 +196,13 @@ package actor Node {
     let trail = audit?.trail(hasOnlyLocalKey: !configuration.auth.hasKeys)
     let methods = SupervisorAPI(
       registry: registry, authenticator: auth, records: records, maximumResponseBytes: api.maxResponseBytes,
-      audit: trail, logger: logger, confirmClock: { await store.confirmClock() })
-    let metrics = Metrics(registry: registry, methods: methods.methods.keys) { [weak self] in
+      audit: trail, logger: logger, confirmClock: { await store.confirmClock() }
+    ).methods
+    let metrics = Metrics(registry: registry, methods: Array(methods.keys)) { [weak self] in
       await auth.families + (self?.families(store, registry) ?? [])
     }
     let dispatcher = Dispatcher(
-      methods: methods.methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
+      methods: methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
     // HTTP and WebSocket share one thread of the pool for parsing, so that others stay free for the store.
     let parsing = SerialWork(on: loop)

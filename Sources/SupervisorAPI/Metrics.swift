@@ -72,7 +72,7 @@ public final class Metrics: Sendable {
   /// Creates the metrics of a node. Each scrape calls `others` for the metrics of other components.
   /// - Parameter methods: the names under which calls are counted.
   public init(
-    registry: RunnerRegistry, methods: some Sequence<String>, others: @escaping @Sendable () async -> [Family]
+    registry: RunnerRegistry, methods: [String], others: @escaping @Sendable () async -> [Family]
   ) {
     self.registry = registry
     calls = Dictionary(uniqueKeysWithValues: methods.map { ($0, Calls()) })

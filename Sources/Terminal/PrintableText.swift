@@ -70,5 +70,5 @@ package func quoted(_ string: String) -> String {
 /// Returns the strerror(3) text with a lowercase first letter, for use after a colon.
 package func errorText(_ code: Int32) -> String {
   let text = String(cString: strerror(code))
-  return text.prefix(1).lowercased() + text.dropFirst()
+  return text.prefix(1).lowercased() + String(text.dropFirst())
 }

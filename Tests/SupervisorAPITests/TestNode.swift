@@ -145,7 +145,7 @@ struct TestNode {
       registry: registry, authenticator: authenticator, records: records,
       maximumResponseBytes: options.maxResponseBytes,
       audit: options.audit)
-    let metrics = Metrics(registry: registry, methods: api.methods.keys) { authenticator.families }
+    let metrics = Metrics(registry: registry, methods: Array(api.methods.keys)) { authenticator.families }
     let dispatcher = Dispatcher(
       methods: api.methods.merging(options.methods) { $1 }, maximumBatch: options.maxBatch,
       maximumResponseBytes: options.maxResponseBytes,

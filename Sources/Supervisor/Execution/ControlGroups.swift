@@ -97,22 +97,23 @@ public final class ControlGroups: Sendable {
   /// The group that this process is in, as a directory.
   private static func ownGroupPath() throws(ControlGroupsUnavailable) -> String {
     // The line for cgroup v2 is "0::PATH" (cgroups(7)).
-    guard let group = KernelFiles.lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::/") })?.dropFirst(3) else {
+    guard let entry = KernelFiles.lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::/") }) else {
       throw ControlGroupsUnavailable(reason: "this system has no cgroup v2")
     }
-    for line in KernelFiles.lines("/proc/self/mountinfo") {
+    let group = String(entry.dropFirst(3))
+    for line in KernelFiles.lines("/proc/self/mountinfo") where strstr(line, " cgroup2 ") != nil {
       // proc(5): id, parent, device, root, mount point, options, …, "-", type, …
-      let fields = line.split(separator: " ")
+      let fields = line.fields(separatedBy: " ")
       guard let dash = fields.firstIndex(of: "-"), dash + 1 < fields.count, fields[dash + 1] == "cgroup2",
         fields.count > 4
       else { continue }
       let (root, mount) = (fields[3], fields[4])
       guard root == "/" || group == root || group.hasPrefix("\(root)/") else { continue }
-      let below = root == "/" ? group : group.dropFirst(root.count)
-      var path = below == "/" || below.isEmpty ? String(mount) : "\(mount)\(below)"
+      let below = root == "/" ? group : String(group.dropFirst(root.count))
+      var path = below == "/" || below.isEmpty ? mount : "\(mount)\(below)"
       // `vacate` moves a node and its children into `hero-node`. A process that starts there uses the group above it.
       if path.hasSuffix("/hero-node") { path.removeLast("/hero-node".count) }
-      guard !path.contains("/../"), access("\(path)/cgroup.procs", F_OK) == 0 else { continue }
+      guard !path.fields(separatedBy: "/").contains(".."), access("\(path)/cgroup.procs", F_OK) == 0 else { continue }
       return path
     }
     throw ControlGroupsUnavailable(

@@ -53,15 +53,21 @@ public actor RunnerRegistry {
     local = LocalNode(context, configured: configured)
     let services = NodeServices(
       context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
+    var (transfers, leases): (GossipOwnership?, PeerLeases?)
     switch context.store.kind {
-    case .shared(let store): ownership = LeasedOwnership(services, store)
-    case .embedded(let store): ownership = GossipOwnership(services, store)
+    case .shared(let store):
+      let leased = LeasedOwnership(services, store)
+      (ownership, leases) = (leased, leased.leases)
+    case .embedded(let store):
+      let gossiped = GossipOwnership(services, store)
+      (ownership, transfers) = (gossiped, gossiped)
     }
     let jobs = LocalJobs(services, ownership)
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
     faultReports = FaultReports(services)
-    supervisor = NodeSupervisor(local, jobs, ownership, hosting, placement, faultReports, actorSystem: system)
+    supervisor = NodeSupervisor(
+      local, jobs, hosting, placement, faultReports, transfers: transfers, leases: leases, actorSystem: system)
     router = Router(services, placement, supervisor, isClustered: isClustered)
     if case .shared(let store) = context.store.kind {
       routing = SharedRouting(services, store, placement, router, jobs)

@@ -22,16 +22,16 @@ public distributed actor NodeSupervisor {
   private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
 
   init(
-    _ local: LocalNode, _ jobs: LocalJobs, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting,
-    _ placement: PlacementLoop, _ faultReports: FaultReports, actorSystem: ClusterSystem
+    _ local: LocalNode, _ jobs: LocalJobs, _ hosting: RunnerHosting, _ placement: PlacementLoop,
+    _ faultReports: FaultReports, transfers: GossipOwnership?, leases: PeerLeases?, actorSystem: ClusterSystem
   ) {
     self.local = local
     self.jobs = jobs
     self.hosting = hosting
     self.placement = placement
     self.faultReports = faultReports
-    transfers = ownership as? GossipOwnership
-    leases = (ownership as? LeasedOwnership)?.leases
+    self.transfers = transfers
+    self.leases = leases
     self.actorSystem = actorSystem
   }
 
