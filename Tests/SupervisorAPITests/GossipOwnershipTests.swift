@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 @testable import Supervisor
@@ -27,5 +28,55 @@ import Testing
       try await ownership.abandon(job.runner)
       #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
     }
+  }
+
+  @Test func `a transfer offers a job that another runner of the queue executed and queued again`() async throws {
+    try await withSharedQueue { node, own, other in
+      let (job, peer) = (sampleJob(), NodeName(trusted: "n2"))
+      let ownership = try #require(node.registry.ownership as? GossipOwnership)
+      let work = try await lease(job, of: own, from: other)
+      for name in [own.name, other.name] { await ownership.release(name, to: peer, epoch: 2) }
+      await ownership.waitForTransfers(of: [own.name, other.name])
+      #expect(await ownership.newOwner(of: own.name) == peer)
+      _ = await other.running[job.id]?.lease?.close(work, by: .released)
+      let request = ReleaseRequest(runner: own.name, epoch: 2, receiver: peer, acceptsUnmet: true)
+      let release = try await ownership.giver.release(request)
+      #expect(release.offers.map(\.record.job.id) == [job.id])
+    }
+  }
+
+  @Test func `a transfer ends once a runner that stays has finished the last job`() async throws {
+    try await withSharedQueue { node, own, other in
+      let (ownership, job, peer) = (node.registry.ownership, sampleJob(), NodeName(trusted: "n2"))
+      let work = try await lease(job, of: own, from: other)
+      await ownership.release(own.name, to: peer, epoch: 2)
+      await ownership.waitForTransfers(of: [own.name])
+      #expect(await ownership.newOwner(of: own.name) == peer)
+      _ = await other.running[job.id]?.lease?.close(work, by: .finished(WorkOutcome(.success("done"))))
+      let hasEnded = await eventually { await ownership.newOwner(of: own.name) == nil }
+      #expect(hasEnded)
+    }
+  }
+
+  /// Runs a scenario with the runners `r` and `other` of one queue, which leave all jobs to remote workers.
+  private func withSharedQueue(_ scenario: (TestNode, Runner, Runner) async throws -> Void) async throws {
+    var options = TestNode.Options()
+    options.runners = [runner("r", queue: "q"), runner("other", queue: "q")]
+    for index in options.runners.indices { options.runners[index].workers = .remote }
+    try await TestNode.run(options) { node async throws in
+      await node.registry.placement.stop()
+      let own = try await node.registry.local.runner(RunnerName(trusted: "r"))
+      let other = try await node.registry.local.runner(RunnerName(trusted: "other"))
+      try await scenario(node, own, other)
+    }
+  }
+
+  /// Submits a job to `own`, and lets a worker lease it from `holder`.
+  private func lease(_ job: Job, of own: Runner, from holder: Runner) async throws -> WorkLease {
+    try await own.submit(job)
+    var request = WorkRequest(runner: holder.name, worker: WorkerName(trusted: "w"))
+    request.waitMilliseconds = 60_000
+    let leased = try await holder.fetch(request)
+    return try #require(leased.first).lease
   }
 }

@@ -8,7 +8,7 @@ import Testing
       let (job, queue) = (sampleJob(), JobQueue(name: QueueName(trusted: "q"), context: context))
       let settings = RunnerSettings(name: job.runner, queue: queue.name)
       let runners = (0..<2).map { _ in Runner(settings, queue: queue, context: context, isStopped: false) }
-      for runner in runners { await context.held.add(job.id, runner) }
+      for runner in runners { await context.held.add(job.id, of: job.runner, runner) }
       await context.held.remove(job.id, runners[0])
       #expect(await context.held.jobs(of: job.runner) == [job.id])
       await context.held.remove(job.id, runners[1])

@@ -4,37 +4,52 @@ import EventLoop
 ///
 /// It includes runners that were released or replaced, whose jobs must still be found to be stopped, read and awaited.
 /// A job that the store lists as running here but that no runner holds is abandoned and will never finish by itself.
+///
+/// The runners of a queue execute each other's jobs, so a job's holder need not be its own runner, the one that the job
+/// names. Such a job is *lent* by its own runner.
 actor HeldJobs {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private var holders: [JobID: Runner] = [:]
-  /// The keys of `holders` by the name of their runner.
+  private var holders: [JobID: (runner: Runner, lender: RunnerName?)] = [:]
+  /// The keys of `holders` by the name of the runner that holds them.
   private var byRunner: [RunnerName: Set<JobID>] = [:]
+  private var lentJobObserver: (@Sendable (RunnerName) -> Void)?
 
   init(loop: EventLoop) { self.loop = loop }
 
-  func add(_ id: JobID, _ runner: Runner) {
-    if let former = holders[id] { remove(id, former) }
-    holders[id] = runner
+  /// Notes that `runner` holds a job whose own runner is `own`.
+  func add(_ id: JobID, of own: RunnerName, _ runner: Runner) {
+    if let former = holders[id] { remove(id, former.runner) }
+    holders[id] = (runner, own == runner.name ? nil : own)
     byRunner[runner.name, default: []].insert(id)
   }
 
   /// Forgets that a runner holds a job, unless it was requeued and another runner holds it by now.
   func remove(_ id: JobID, _ runner: Runner) {
-    guard holders[id] === runner else { return }
+    guard let hold = holders[id], hold.runner === runner else { return }
     holders[id] = nil
     byRunner.remove(id, at: runner.name)
+    if let lender = hold.lender { lentJobObserver?(lender) }
   }
+
+  /// Sets the observer of lent jobs, replacing any earlier one.
+  /// - Parameter observer: called on the loop with a lent job's own runner when its holder is done with it.
+  func observeLentJobs(_ observer: @escaping @Sendable (RunnerName) -> Void) { lentJobObserver = observer }
 
   func contains(_ id: JobID) -> Bool { holders[id] != nil }
 
-  func holder(of id: JobID) -> Runner? { holders[id] }
+  func holder(of id: JobID) -> Runner? { holders[id]?.runner }
 
   /// Returns the jobs held by runners of this name, including replaced instances.
   func jobs(of name: RunnerName) -> Set<JobID> { byRunner[name] ?? [] }
 
+  /// Returns the jobs of this runner that runners of other names hold, each with its holder.
+  func jobs(lentBy name: RunnerName) -> [JobID: Runner] {
+    holders.compactMapValues { $0.lender == name ? $0.runner : nil }
+  }
+
   /// Every runner that holds something.
   var runners: [Runner] {
-    Array(Dictionary(holders.values.map { (ObjectIdentifier($0), $0) }, uniquingKeysWith: { $1 }).values)
+    Array(Dictionary(holders.values.map { (ObjectIdentifier($0.runner), $0.runner) }, uniquingKeysWith: { $1 }).values)
   }
 }

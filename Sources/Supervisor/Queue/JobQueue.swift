@@ -451,7 +451,7 @@ public actor JobQueue {
       last = start.ticket.id
       guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
       if let fetcher = start.fetcher {
-        runner.handle(.fetched(start.ticket.id))
+        runner.handle(.fetched(start.ticket))
         fetches[fetcher]!.tickets.append(start.ticket)
         fetches[fetcher]!.signal.signal()
       } else {

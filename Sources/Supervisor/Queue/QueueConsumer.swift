@@ -17,5 +17,5 @@ enum QueueEvent: Sendable {
   /// The consumer is to execute the job.
   case dequeued(Backlog.Ticket)
   /// A pending `JobQueue.fetch` is about to return the job for a remote worker.
-  case fetched(JobID)
+  case fetched(Backlog.Ticket)
 }

@@ -269,17 +269,18 @@ public actor Runner: QueueConsumer {
 
   nonisolated func handle(_ event: QueueEvent) {
     switch event {
-    case .fetched(let id): assumeIsolated { $0.take(id) }
+    case .fetched(let ticket): assumeIsolated { $0.take(ticket.id, of: ticket.runner) }
     case .dequeued(let ticket):
-      assumeIsolated { $0.take(ticket.id) }
+      assumeIsolated { $0.take(ticket.id, of: ticket.runner) }
       Task(executorPreference: context.loop) { await self.execute(ticket) }
     }
   }
 
   /// Holds a job that has left the backlog, so that a stop request finds it.
-  func take(_ id: JobID) {
+  /// - Parameter own: the runner that the job names, which may be another one of the queue.
+  func take(_ id: JobID, of own: RunnerName) {
     running[id] = RunningJob()
-    context.held.assumeIsolated { $0.add(id, self) }
+    context.held.assumeIsolated { $0.add(id, of: own, self) }
   }
 
   func attach(_ lease: LeasedWork, to id: JobID) { running[id]?.lease = lease }

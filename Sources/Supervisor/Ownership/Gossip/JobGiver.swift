@@ -106,6 +106,8 @@ actor JobGiver: NodeActor {
         // The runner may have been removed and registered in another queue while its jobs still run.
         $0.changed(name)
       })
+    // The runner that executes one of its jobs may stay on this node, and then has no observer.
+    await context.held.observeLentJobs(eventHandler { $0.changed($1) })
   }
 
   /// Redirects a transfer after the runner has changed owner again.
@@ -198,11 +200,14 @@ actor JobGiver: NodeActor {
         progress[name]?.isIdle = !hasBacklog
         signals.progress.resumeAll()
         if !hasBacklog, await context.held.jobs(of: name).isEmpty {
+          let hasLentJobs = await !context.held.jobs(lentBy: name).isEmpty
           // A client's call that looked the runner up before its release may have stored a job since the read above. If
           // anything has changed, read again.
           guard signals.changes.count == seenChangeCount else { continue }
-          if await staged.incoming.contains(name) || outgoing.isUnderWay(name) {
-            // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background.
+          if await staged.incoming.contains(name) || outgoing.isUnderWay(name) || hasLentJobs {
+            // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background, and for the
+            // jobs that other runners execute, which may be queued again. Those take no slot of this runner, so the new
+            // owner need not know of them.
             await signals.changes.wait(after: seenChangeCount)
             continue
           }
