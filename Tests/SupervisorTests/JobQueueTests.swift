@@ -56,9 +56,23 @@ private final class Consumer: QueueConsumer {
       await queue.remove(former.name)
       let consumer = Consumer()
       await queue.add(consumer, isOpen: true)
-      await queue.enqueueAgain(ticket(1), of: former)
+      await queue.enqueueNextAttempt(ticket(1))
       await queue.drop(ticket(1).id)
       #expect(former.started == [1] && consumer.started == [1])
+    }
+  }
+
+  @Test func `a retry is queued also if another runner executed the attempt and has left`() async throws {
+    try await withQueue { queue, own in
+      let other = Consumer("other")
+      await queue.setOpen(own.name, false)
+      await queue.add(other, isOpen: true)
+      await queue.enqueue(ticket(1))
+      await queue.remove(other.name)
+      await queue.setOpen(own.name, true)
+      await queue.enqueueNextAttempt(ticket(1))
+      await queue.drop(ticket(1).id)
+      #expect(other.started == [1] && own.started == [1])
     }
   }
 

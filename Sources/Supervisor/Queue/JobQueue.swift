@@ -126,10 +126,10 @@ public actor JobQueue {
     pump()
   }
 
-  /// Enqueues a job's next attempt once `runner` drops the current one, unless this node no longer hosts a runner
-  /// of that name, or the job's own runner is being removed.
-  func enqueueAgain(_ ticket: Backlog.Ticket, of runner: any QueueConsumer) {
-    if runners[runner.name] != nil, !removing.contains(ticket.runner) { backlog.insertAgain(ticket) }
+  /// Enqueues a job's next attempt once its holder drops the current one, unless the job's own runner has left the
+  /// queue: its transfer or its removal then takes care of the job. The holder itself may have left.
+  func enqueueNextAttempt(_ ticket: Backlog.Ticket) {
+    if runners[ticket.runner] != nil { backlog.insertAgain(ticket) }
   }
 
   /// Returns a job that could not start to its original position, unless its runner is being removed.

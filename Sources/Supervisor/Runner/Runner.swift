@@ -321,7 +321,7 @@ public actor Runner: QueueConsumer {
     let id = ticket.id
     do throws(NotExecuted) {
       try await body()
-      if let next = running[id]?.next { await queue.enqueueAgain(next, of: self) }
+      if let next = running[id]?.next { await queue.enqueueNextAttempt(next) }
       removeFromRunning(id)
       await queue.drop(id)
       // If this job was the trial of a queue on hold and has not reported its start yet, end the trial now.
