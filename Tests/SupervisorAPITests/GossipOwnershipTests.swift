@@ -58,6 +58,22 @@ import Testing
     }
   }
 
+  @Test func `a runner that has returned finds a job that another released runner queues again`() async throws {
+    try await withSharedQueue { node, own, other in
+      let (ownership, job, peer) = (node.registry.ownership, sampleJob(), NodeName(trusted: "n2"))
+      // While the earlier instance is busy, the returned runner has no other reason to read its backlog again.
+      _ = try await lease(sampleJob("busy"), of: own, from: own)
+      let work = try await lease(job, of: own, from: other)
+      for name in [own.name, other.name] { await ownership.release(name, to: peer, epoch: 2) }
+      _ = try await ownership.acquire([RegisteredRunner(name: own.name, queue: own.queue.name, epoch: 3)], from: nil)
+      let queue = try await node.registry.local.runner(own.name).queue
+      let isLoaded = await eventually { await queue.unloadedRunners.isEmpty }
+      _ = await other.running[job.id]?.lease?.close(work, by: .released)
+      let isFound = await eventually { await queue.knows(job.id) }
+      #expect(isLoaded && isFound)
+    }
+  }
+
   /// Runs a scenario with the runners `r` and `other` of one queue, which leave all jobs to remote workers.
   private func withSharedQueue(_ scenario: (TestNode, Runner, Runner) async throws -> Void) async throws {
     var options = TestNode.Options()

@@ -306,6 +306,13 @@ actor JobReceiver: NodeActor {
         for id in jobs { await runner.queue.vacate(id, of: runner.name) }
       }
     }
+    // Another runner that has left may still execute a job of this one, and would requeue it in a closed queue.
+    for (id, holder) in await context.held.jobs(lentBy: runner.name) where holder.queue !== runner.queue {
+      tasks.start {
+        guard (try? await holder.attemptEndsJob(id)) == false else { return }
+        await runner.queue.read(runner.name)
+      }
+    }
   }
 }
 
