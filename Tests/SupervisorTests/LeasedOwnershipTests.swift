@@ -77,6 +77,9 @@ import Testing
   @Test func `a job that was queued again behind a removal fails, but only if its runner is removed`() async throws {
     try await withRegistry { registry, store in
       let job = sampleJob()
+      await registry.local.add(
+        RunnerSettings(name: job.runner, queue: QueueName(trusted: "q")), isStopped: false, epoch: 1)
+      await registry.ownership.release(job.runner, to: NodeName(trusted: "m"), epoch: 2)
       _ = try await store.create(JobRecord(job: job, status: .queued, createdAt: .now), output: nil)
       try await registry.ownership.abandon(job.runner)
       #expect(await store.status("j") == .queued)

@@ -13,6 +13,8 @@ actor HeldJobs {
   private var holders: [JobID: (runner: Runner, lender: RunnerName?)] = [:]
   /// The keys of `holders` by the name of the runner that holds them.
   private var byRunner: [RunnerName: Set<JobID>] = [:]
+  /// The lent jobs by the name of their own runner.
+  private var byLender: [RunnerName: Set<JobID>] = [:]
   private var lentJobObserver: (@Sendable (RunnerName) -> Void)?
 
   init(loop: EventLoop) { self.loop = loop }
@@ -22,6 +24,7 @@ actor HeldJobs {
     if let former = holders[id] { remove(id, former.runner) }
     holders[id] = (runner, own == runner.name ? nil : own)
     byRunner[runner.name, default: []].insert(id)
+    if own != runner.name { byLender[own, default: []].insert(id) }
   }
 
   /// Forgets that a runner holds a job, unless it was requeued and another runner holds it by now.
@@ -29,7 +32,9 @@ actor HeldJobs {
     guard let hold = holders[id], hold.runner === runner else { return }
     holders[id] = nil
     byRunner.remove(id, at: runner.name)
-    if let lender = hold.lender { lentJobObserver?(lender) }
+    guard let lender = hold.lender else { return }
+    byLender.remove(id, at: lender)
+    lentJobObserver?(lender)
   }
 
   /// Sets the observer of lent jobs, replacing any earlier one.
@@ -43,10 +48,8 @@ actor HeldJobs {
   /// Returns the jobs held by runners of this name, including replaced instances.
   func jobs(of name: RunnerName) -> Set<JobID> { byRunner[name] ?? [] }
 
-  /// Returns the jobs of this runner that runners of other names hold, each with its holder.
-  func jobs(lentBy name: RunnerName) -> [JobID: Runner] {
-    holders.compactMapValues { $0.lender == name ? $0.runner : nil }
-  }
+  /// Returns the jobs of this runner that runners of other names hold.
+  func jobs(lentBy name: RunnerName) -> Set<JobID> { byLender[name] ?? [] }
 
   /// Every runner that holds something.
   var runners: [Runner] {

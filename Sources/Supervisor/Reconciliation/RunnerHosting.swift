@@ -102,18 +102,20 @@ actor RunnerHosting: NodeActor {
   func end(_ name: RunnerName) async {
     guard view.claim(of: name)?.owner != node.member else { return }
     try? await local.forget(name)
-    // Jobs that were running when the runner moved away are still here. Only the store knows which of them other
-    // runners of the queue execute.
-    let running = (try? await context.store.jobIDs(of: name, status: .running)) ?? []
+    // Jobs that were running when the runner moved away are still here, some on other runners of the queue.
+    let running = await context.held.jobs(of: name).union(context.held.jobs(lentBy: name))
     var ending: [(id: JobID, holder: Runner)] = []
     // The claim is checked again because the name may have been registered here meanwhile.
-    for id in await context.held.jobs(of: name).union(running) where view.claim(of: name)?.owner != node.member {
+    for id in running where view.claim(of: name)?.owner != node.member {
       guard let holder = await context.held.holder(of: id) else { continue }
       if await !holder.end(id, reason: "its runner \(name) was removed") { ending.append((id, holder)) }
     }
     // An attempt that was too far on to be stopped may queue its job again. `abandon` sees that only once it is stored.
     for (id, holder) in ending { _ = try? await holder.attemptEndsJob(id) }
-    try? await ownership.abandon(name)
+    do { try await ownership.abandon(name) } catch {
+      context.logger.warning(
+        "cannot fail the waiting jobs of a removed runner", metadata: ["runner": "\(name)", "reason": "\(error)"])
+    }
   }
 
   // MARK: Calls of operators

@@ -307,7 +307,8 @@ actor JobReceiver: NodeActor {
       }
     }
     // Another runner that has left may still execute a job of this one, and would requeue it in a closed queue.
-    for (id, holder) in await context.held.jobs(lentBy: runner.name) where holder.queue !== runner.queue {
+    for id in await context.held.jobs(lentBy: runner.name) {
+      guard let holder = await context.held.holder(of: id), holder.queue !== runner.queue else { continue }
       tasks.start {
         guard (try? await holder.attemptEndsJob(id)) == false else { return }
         await runner.queue.read(runner.name)

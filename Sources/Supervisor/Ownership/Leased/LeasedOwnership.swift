@@ -12,6 +12,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   let leases: PeerLeases
   /// Released runners, until their running jobs have finished here.
   private var released: [RunnerName: (runner: Runner, owner: NodeName, epoch: UInt64)] = [:]
+  /// The runners that this node has released and not taken back, also those that are idle by now.
+  private var formerlyHosted: Set<RunnerName> = []
   private let tasks: BackgroundTasks
 
   init(_ services: NodeServices, _ shared: any SharedJobStore) {
@@ -125,6 +127,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       // without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
       released[entry.name] = nil
+      formerlyHosted.remove(entry.name)
       newlyHosted.append(entry.name)
       let settings = local.settings(for: entry.name, queue: entry.queue)
       await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isLoaded: false)
@@ -142,10 +145,10 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     }
   }
 
-  /// Fails the jobs that were queued again, as for a retry, after the runner's last owner had ended its jobs. Every
-  /// node looks for them, because `released` forgets a runner as soon as its last job has left.
+  /// Fails the jobs that this node queued again, as for a retry, after the runner's last owner had ended its jobs.
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     released[name] = nil
+    guard view.isRemoved(name), formerlyHosted.remove(name) != nil else { return }
     let queued = try await mappingStoreErrors(await shared.jobIDs(of: name, status: .queued))
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
@@ -157,6 +160,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// Remembers a released runner until its running jobs have finished.
   private func track(_ runner: Runner, owner: NodeName, epoch: UInt64) {
     released[runner.name] = (runner, owner, epoch)
+    formerlyHosted.insert(runner.name)
     tasks.start { await self.forgetWhenIdle(runner) }
   }
 
