@@ -36,40 +36,47 @@ extension SQLiteJobStore {
   public func export(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage {
-    let part = position.part
-    let sortColumns = try position.columns()
-    let (sql, arguments) = try Self.statement(position, limit: limit)
+    let (sql, arguments) = try Self.places(after: position, limit: limit + 1)
     return try await connections.reading { database in
+      // Select the places first, so that SQLite never sorts payloads.
+      let places = try database.fetch(sql, arguments) { (key: $0.int(0)!, seq: $0.int(1)!) }
+      let select = try database.statement("SELECT \(JobRow.columns) FROM jobs WHERE seq = ?")
       var jobs: [ExportedJob] = []
       var last = position.place
       var bytes = 0
-      let isLast = try database.statement(sql).scan(arguments) { row in
-        if jobs.count == limit || bytes > maximumBytes { return false }
-        let record = try JobRow.record(row)
-        let output = try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
-        last = sortColumns.indices.map { row.int(JobColumns.count + $0)! }
-        jobs.append(ExportedJob(record: record, output: output))
-        bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
-        return true
+      for place in places.prefix(limit) where bytes <= maximumBytes {
+        try select.run([.integer(place.seq)]) { row in
+          let record = try JobRow.record(row)
+          let output =
+            try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
+          jobs.append(ExportedJob(record: record, output: output))
+          bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
+        }
+        last = [place.key, place.seq]
       }
-      return ExportPage(jobs, of: part, isLastOfPart: isLast, lastPlace: last)
+      return ExportPage(jobs, of: position.part, isLastOfPart: jobs.count == places.count, lastPlace: last)
     }
   }
 
-  /// Returns the SQL and arguments that read the jobs after a position, and one more to detect a further page.
-  static func statement(_ position: ExportPosition, limit: Int) throws(JobStoreError) -> (sql: String, [BoundValue]) {
-    let order = try position.columns().joined(separator: ", ")
-    // `jobs_by_status` has the order of creation only within one status, so finished jobs are merged from three lists.
+  /// Returns the SQL and arguments that select the places of the next jobs of a part, in order.
+  static func places(after position: ExportPosition, limit: Int) throws(JobStoreError) -> (sql: String, [BoundValue]) {
+    let columns = try position.columns().joined(separator: ", ")
+    let after = position.place.isEmpty ? "" : "AND (\(columns)) > (?1, ?2)"
     // Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
-    let filters =
+    func list(_ status: Int) -> String { "SELECT \(columns) FROM jobs WHERE status = \(status) \(after)" }
+    // The indexes have the order of creation within one status, and that of the queues within one runner.
+    let lists =
       switch position.part {
-      case .created: ["status = 0"]
-      case .queuedOrRunning: ["status IN (1, 2)"]
-      case .ended: ["status = 3", "status = 4", "status = 5"]
+      case .created: list(0)
+      case .queuedOrRunning:
+        """
+        WITH RECURSIVE \(backlogs)
+        SELECT \(columns) FROM backlogs CROSS JOIN jobs ON seq IN (
+          SELECT seq \(waiting) AND runner = name \(after) ORDER BY \(columns) LIMIT \(limit))
+        UNION ALL \(list(2))
+        """
+      case .ended: [3, 4, 5].map(list).joined(separator: " UNION ALL ")
       }
-    let after = position.place.isEmpty ? "" : " AND (\(order)) > (?1, ?2)"
-    let lists = filters.map { "SELECT \(JobRow.columns), \(order) FROM jobs WHERE \($0)\(after)" }
-    let sql = "\(lists.joined(separator: " UNION ALL ")) ORDER BY \(order) LIMIT \(limit + 1)"
-    return (sql, position.place.map(BoundValue.integer))
+    return ("\(lists) ORDER BY 1, 2 LIMIT \(limit)", position.place.map(BoundValue.integer))
   }
 }

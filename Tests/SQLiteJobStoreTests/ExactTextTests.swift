@@ -72,14 +72,15 @@ struct ExactTextTests {
     }
   }
 
-  @Test("a page of an export reads no other jobs, and sorts none", arguments: ExportPart.allCases)
+  @Test("a page of an export searches an index from its position", arguments: ExportPart.allCases)
   func indexOfExport(part: ExportPart) async throws {
     try await StoreFixture.with { fixture in
       let store = try await fixture.open()
-      let (sql, arguments) = try SQLiteJobStore.statement(ExportPosition(part, place: [1, 1]), limit: 10)
+      let (sql, arguments) = try SQLiteJobStore.places(after: ExportPosition(part, place: [1, 1]), limit: 10)
       let plan = try store.pool.read { try $0.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! } }
-      #expect(plan.contains { $0.contains("SEARCH") }, "\(plan)")
-      #expect(!plan.contains { $0.contains("SCAN") || $0.contains("TEMP B-TREE") }, "\(plan)")
+      let search = part == .queuedOrRunning ? "(runner=? AND queue_order>?)" : "(status=? AND created_at>?)"
+      #expect(plan.count { $0.contains(search) } == (part == .ended ? 3 : 1), "\(plan)")
+      #expect(!plan.contains { $0.contains("SCAN jobs") }, "\(plan)")
     }
   }
 
