@@ -92,8 +92,15 @@ final class RecordTable {
 
   /// Makes a committed record visible, and returns the one that it replaces.
   func markCommitted(_ id: JobID, _ record: JobRecord?) -> JobRecord? {
-    if let record { cache.insert(record) } else { cache.remove(id) }
-    return unwritten.markCommitted(id, record)
+    let before = unwritten.markCommitted(id, record)
+    guard let record else {
+      cache.remove(id)
+      return before
+    }
+    // A job that ends in the commit that creates it is rarely read again, since `job.run` answers with its result.
+    // Caching a stream of them would only evict the jobs that are under way.
+    if before != nil || !record.status.isFinal { cache.insert(record) }
+    return before
   }
 
   /// Marks a step as committed, and returns the record on disk.

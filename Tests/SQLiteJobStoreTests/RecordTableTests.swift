@@ -23,4 +23,21 @@ struct RecordTableTests {
       #expect(table.beginBatch() == [locked])
     }
   }
+
+  @Test func `a job that is created with its end is cached only once it is read`() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      let (waiting, ended) = (JobRecord.queued(.sample("waiting")), JobID(trusted: "ended"))
+      _ = try await store.create(waiting)
+      _ = try await store.create(JobRecord(job: .sample("ended"), status: .completed, createdAt: .at(1)))
+      #expect(await store.isCached(waiting.id))
+      #expect(await !store.isCached(ended))
+      #expect(try await store.record(ended).status == .completed)
+      #expect(await store.isCached(ended))
+    }
+  }
+}
+
+extension SQLiteJobStore {
+  fileprivate func isCached(_ id: JobID) -> Bool { records.cached(id) != nil }
 }
