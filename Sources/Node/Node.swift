@@ -99,7 +99,7 @@ package actor Node {
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
-      try await serve(registry, store, records, auth, system)
+      try await serve(registry, store, records, processes, auth, system)
     } catch {
       startError = error
     }
@@ -114,12 +114,17 @@ package actor Node {
 
   /// Serves clients and peers until the node has to stop. Shuts `registry` down, also when it throws.
   private func serve(
-    _ registry: RunnerRegistry, _ store: NodeStore, _ records: NodeRecords, _ auth: Authenticator,
-    _ system: ClusterSystem?
+    _ registry: RunnerRegistry, _ store: NodeStore, _ records: NodeRecords, _ processes: ProcessGuard,
+    _ auth: Authenticator, _ system: ClusterSystem?
   ) async throws {
     do {
       // Start webhooks before the API listens and the node joins: a new webhook misses the jobs that ended earlier.
       try await startWebhooks(store, registry)
+      // The guard must precede the first job. It comes no earlier, because loading it keeps a processor busy.
+      do throws(UVError) { try await processes.start() } catch {
+        throw CommandFailure.failed("cannot start the guard process: \(error)")
+      }
+      if system == nil { await registry.open() }
       let (server, address) = try await listen(registry, store, records.keeper, auth)
       try watchSignals()
       if let cluster, let system {
@@ -147,14 +152,11 @@ package actor Node {
 
   // MARK: Start
 
-  /// Starts the guard, builds the runner registry and recovers this node's jobs.
+  /// Builds the runner registry and recovers this node's jobs.
   private func startRegistry(
     _ store: NodeStore, _ records: NodeRecords, _ processes: ProcessGuard, _ executors: Executors,
     _ system: ClusterSystem?
   ) async throws -> RunnerRegistry {
-    do throws(UVError) { try await processes.start() } catch {
-      throw CommandFailure.failed("cannot start the guard process: \(error)")
-    }
     let parts = try await ExecutionParts(
       configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory, on: loop,
       logger: logger)

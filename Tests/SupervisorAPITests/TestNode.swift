@@ -92,6 +92,7 @@ struct TestNode {
         }
       })
     try await registry.recover()
+    if options.peers == nil { await registry.open() }
     let keys = KeyDirectory()
     let records = try RecordKeeper(
       path: options.records ?? "\(directory.path)/records", author: MemberName("n1"), rules: SupervisorAPI.recordRules,

@@ -33,7 +33,7 @@ public actor RunnerRegistry {
   /// Creates a registry that does not serve yet; call `recover` next.
   /// - Parameters:
   ///   - preferences: the configured placement preferences.
-  ///   - system: the cluster's actor system, or `nil` for a standalone node. If set, call `join` after `recover`.
+  ///   - system: the cluster's actor system, or `nil` for a standalone node.
   public init(
     context: RunnerContext, configured: [RunnerSettings] = [], preferences: [QueueName: NodeName] = [:],
     system: ClusterSystem? = nil
@@ -78,7 +78,8 @@ public actor RunnerRegistry {
 
   // MARK: Lifecycle
 
-  /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens.
+  /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens. No job starts
+  /// until `open` or, in a cluster, `join`.
   public func recover() async throws(SupervisorError) {
     await context.dependencies.use { [weak self] (id, waits) async throws(SupervisorError) in
       guard let self else { throw .stopping }
@@ -93,8 +94,10 @@ public actor RunnerRegistry {
       throw error
     }
     for claim in await hosting.claims() { view.learn(claim) }
-    if !router.isClustered { await placement.open(at: nil) }
   }
+
+  /// Lets the runners of a standalone node take jobs. Call it before the API listens.
+  public func open() async { await placement.open(at: nil) }
 
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   public func join(_ cluster: ClusterNode) async {

@@ -12,9 +12,10 @@ struct CrashRecovery {
   /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await runningJobs()
-    await local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
+    async let killing: Void = local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
     let backlogs = try await mappingStoreErrors(await store.runnersWithBacklog())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
+    await killing
     let names = Set(running.map(\.job.runner)).union(backlogs)
     var jobsWithoutRunner: [JobID] = []
     for name in names where await local.runners[name] == nil && released[name] == nil {
