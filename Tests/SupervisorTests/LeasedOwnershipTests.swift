@@ -87,4 +87,19 @@ import Testing
       #expect(try await store.record(job.id).result == .error("its runner r was removed"))
     }
   }
+
+  @Test func `a cleanup that cannot read the store is repeated until it has succeeded`() async throws {
+    try await withRegistry { registry, store in
+      let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
+      #expect(await work.close(lease, by: .released))
+      await store.setUnreadable(true)
+      await learnRemoval(at: registry)
+      await store.setUnreadable(false)
+      #expect(await store.status("j") == .queued)
+      #expect(await registry.ownership.failovers() == [.end(RunnerName(trusted: "r"))])
+      await registry.hosting.end(RunnerName(trusted: "r"))
+      #expect(await store.status("j") == .failed)
+      #expect(await registry.ownership.failovers().isEmpty)
+    }
+  }
 }

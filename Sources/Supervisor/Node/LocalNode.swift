@@ -201,9 +201,9 @@ actor LocalNode {
     try await mappingStoreErrors(await context.store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
-    await runner.queue.beginRemoval(of: name)
+    await runner.queue.removeForGood(name)
     let outcome = await Result.of { () async throws(SupervisorError) in try await endJobs(ofRemoved: runner) }
-    await runner.queue.endRemoval(of: name)
+    await runner.queue.forgetRemoval(of: name)
     try outcome.get()
     context.logger.info("runner removed", metadata: ["runner": "\(name)"])
   }

@@ -52,7 +52,7 @@ public actor JobQueue {
   /// Runners whose required node labels this node does not satisfy. Any one of them keeps the whole queue from starting
   /// jobs, since its runners execute each other's jobs.
   private(set) var misplaced: Set<RunnerName> = []
-  /// Runners whose jobs a removal is ending; see `beginRemoval`.
+  /// Runners whose jobs a removal is ending; see `removeForGood`.
   private var removing: Set<RunnerName> = []
 
   private struct Fetch {
@@ -251,14 +251,14 @@ public actor JobQueue {
     pump()
   }
 
-  /// Removes a runner for good. Until `endRemoval`, none of its jobs returns to the backlog after a start, so the other
+  /// Removes a runner for good. Until `forgetRemoval`, none of its jobs returns to the backlog after a start, so the other
   /// runners start each of them at most once more.
-  func beginRemoval(of runner: RunnerName) {
+  func removeForGood(_ runner: RunnerName) {
     removing.insert(runner)
     remove(runner)
   }
 
-  func endRemoval(of runner: RunnerName) { removing.remove(runner) }
+  func forgetRemoval(of runner: RunnerName) { removing.remove(runner) }
 
   /// Sets whether a runner takes jobs.
   func setOpen(_ runner: RunnerName, _ isOpen: Bool) {

@@ -105,7 +105,9 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       await backlogs.catchUp()
       // Reclaiming this process's own runners after a lost lease does not count as adoption.
       let own = Set(all.filter(\.isMine).map(\.runner.name))
-      return due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))]
+      // Repeat the cleanups that failed while the database was unavailable.
+      let cleanups = formerlyHosted.filter(view.isRemoved).map(PlacementAction.end)
+      return cleanups + (due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))])
     } catch {
       context.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
       return []
@@ -148,11 +150,12 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// Fails the jobs that this node queued again, as for a retry, after the runner's last owner had ended its jobs.
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     released[name] = nil
-    guard view.isRemoved(name), formerlyHosted.remove(name) != nil else { return }
+    guard view.isRemoved(name), formerlyHosted.contains(name) else { return }
     let queued = try await mappingStoreErrors(await shared.jobIDs(of: name, status: .queued))
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
     await context.fail(queued, "its runner \(name) was removed")
+    formerlyHosted.remove(name)
   }
 
   func waitForTransfers(of names: [RunnerName]) {}
