@@ -78,7 +78,11 @@ import Testing
   private func withSharedQueue(_ scenario: (TestNode, Runner, Runner) async throws -> Void) async throws {
     var options = TestNode.Options()
     options.runners = [runner("r", queue: "q"), runner("other", queue: "q")]
-    for index in options.runners.indices { options.runners[index].workers = .remote }
+    for index in options.runners.indices {
+      options.runners[index].workers = .remote
+      // Longer than a test waits, since the expiry of a lease would also bring about what these tests wait for.
+      options.runners[index].leaseSeconds = 600
+    }
     try await TestNode.run(options) { node async throws in
       await node.registry.placement.stop()
       let own = try await node.registry.local.runner(RunnerName(trusted: "r"))
