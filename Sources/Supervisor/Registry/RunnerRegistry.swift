@@ -53,6 +53,7 @@ public actor RunnerRegistry {
     local = LocalNode(context, configured: configured)
     let services = NodeServices(
       context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
+    // Kept here, since a dynamic cast of `ownership` would make each start scan all protocol conformances.
     var (transfers, leases): (GossipOwnership?, PeerLeases?)
     switch context.store.kind {
     case .shared(let store):
