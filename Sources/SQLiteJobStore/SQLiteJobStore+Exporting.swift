@@ -62,20 +62,18 @@ extension SQLiteJobStore {
   static func places(after position: ExportPosition, limit: Int) throws(JobStoreError) -> (sql: String, [BoundValue]) {
     let columns = try position.columns().joined(separator: ", ")
     let after = position.place.isEmpty ? "" : "AND (\(columns)) > (?1, ?2)"
-    // Status numbers: 0 created, 1 queued, 2 running, 3 completed, 4 failed, 5 timeout.
-    func list(_ status: Int) -> String { "SELECT \(columns) FROM jobs WHERE status = \(status) \(after)" }
+    func list(_ status: JobStatus) -> String { "SELECT \(columns) FROM jobs WHERE status = \(status.number) \(after)" }
     // The indexes have the order of creation within one status, and that of the queues within one runner.
     let lists =
       switch position.part {
-      case .created: list(0)
+      case .created, .ended: position.part.statuses.map(list).joined(separator: " UNION ALL ")
       case .queuedOrRunning:
         """
         WITH RECURSIVE \(backlogs)
         SELECT \(columns) FROM backlogs CROSS JOIN jobs ON seq IN (
           SELECT seq \(waiting) AND runner = name \(after) ORDER BY \(columns) LIMIT \(limit))
-        UNION ALL \(list(2))
+        UNION ALL \(list(.running))
         """
-      case .ended: [3, 4, 5].map(list).joined(separator: " UNION ALL ")
       }
     return ("\(lists) ORDER BY 1, 2 LIMIT \(limit)", position.place.map(BoundValue.integer))
   }
