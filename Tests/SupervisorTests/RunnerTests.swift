@@ -90,7 +90,7 @@ struct RunnerTests {
       }
       // Another node has recovered it, and the runner came back with it.
       let later = Runner(runner.settings, queue: runner.queue, context: runner.context, isStopped: false, epoch: 3)
-      await later.take(id, of: later.name)
+      await later.take(Backlog.Ticket(started: try await store.record(id)))
       await runner.killAll("the lease is lost")
       await runner.idle()
       let steps = await store.steps

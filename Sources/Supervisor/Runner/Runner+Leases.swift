@@ -66,7 +66,7 @@ extension Runner {
   func resume(_ ticket: Backlog.Ticket, _ record: JobRecord) async {
     // A stopping node has detached its leases for the next owner, and must not take them back.
     guard let lease = record.lease, running[ticket.id] == nil, context.lifecycle.phase != .stopping else { return }
-    take(ticket.id, of: ticket.runner)
+    take(ticket)
     await queue.resume(ticket, on: name)
     watchLease(ticket, record, lease)
     context.logger.info(

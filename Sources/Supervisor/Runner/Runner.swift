@@ -269,18 +269,17 @@ public actor Runner: QueueConsumer {
 
   nonisolated func handle(_ event: QueueEvent) {
     switch event {
-    case .fetched(let ticket): assumeIsolated { $0.take(ticket.id, of: ticket.runner) }
+    case .fetched(let ticket): assumeIsolated { $0.take(ticket) }
     case .dequeued(let ticket):
-      assumeIsolated { $0.take(ticket.id, of: ticket.runner) }
+      assumeIsolated { $0.take(ticket) }
       Task(executorPreference: context.loop) { await self.execute(ticket) }
     }
   }
 
   /// Holds a job that has left the backlog, so that a stop request finds it.
-  /// - Parameter own: the runner that the job names, which may be another one of the queue.
-  func take(_ id: JobID, of own: RunnerName) {
-    running[id] = RunningJob()
-    context.held.assumeIsolated { $0.add(id, of: own, self) }
+  func take(_ ticket: Backlog.Ticket) {
+    running[ticket.id] = RunningJob()
+    context.held.assumeIsolated { $0.add(ticket.id, of: ticket.runner, self) }
   }
 
   func attach(_ lease: LeasedWork, to id: JobID) { running[id]?.lease = lease }
