@@ -171,16 +171,21 @@ extension JobStore {
     try await transition(id, step, accepted: nil)
   }
 
-  /// Lists all jobs of a runner that have this status. It may miss those whose status changes during the call.
-  func jobIDs(of runner: RunnerName, status: JobStatus) async throws(JobStoreError) -> [JobID] {
+  /// Lists all jobs that have this status. It may miss those whose status changes during the call.
+  /// - Parameters:
+  ///   - runner: `nil` for the jobs of all runners.
+  ///   - keep: returns what is kept of a record, which has no payload.
+  func all<Value>(
+    _ status: JobStatus, of runner: RunnerName? = nil, _ keep: (JobRecord) -> Value
+  ) async throws(JobStoreError) -> [Value] {
     var selection = JobQuery(limit: 1000, parts: [])
     selection.runner = runner
     selection.status = status
-    var ids: [JobID] = []
+    var values: [Value] = []
     while true {
       let page = try await query(selection)
-      ids += page.jobs.map(\.job.id)
-      guard let next = page.next else { return ids }
+      values += page.jobs.map(keep)
+      guard let next = page.next else { return values }
       selection.cursor = next
     }
   }

@@ -11,7 +11,7 @@ struct CrashRecovery {
   /// - Parameter hostsConfigured: whether to host all configured runners; in a cluster, placement decides later.
   /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
-    let running = try await runningJobs()
+    let running = try await mappingStoreErrors(await store.all(.running) { $0 })
     async let killing: Void = local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
     let backlogs = try await mappingStoreErrors(await store.runnersWithBacklog())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
@@ -71,19 +71,6 @@ struct CrashRecovery {
         let own = runners.compactMap { runner in pages[runner.name].map { (runner.name, $0) } }
         await runners[0].queue.take(Dictionary(uniqueKeysWithValues: own))
       }
-    }
-  }
-
-  /// Returns the jobs that were running when this node stopped, without payloads.
-  private func runningJobs() async throws(SupervisorError) -> [JobRecord] {
-    var query = JobQuery(limit: 1000, parts: [])
-    query.status = .running
-    var jobs: [JobRecord] = []
-    while true {
-      let page = try await mappingStoreErrors(await store.query(query))
-      jobs += page.jobs
-      guard let next = page.next else { return jobs }
-      query.cursor = next
     }
   }
 

@@ -115,7 +115,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await giver.cancel(name) != nil else { return }
-    let created = try await mappingStoreErrors(await store.jobIDs(of: name, status: .created))
+    let created = try await mappingStoreErrors(await store.all(.created, of: name, \.job.id))
     let queued = try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
     await context.fail(created + queued, "its runner \(name) was removed")
     try await mappingStoreErrors(await store.forgetReleased(name))

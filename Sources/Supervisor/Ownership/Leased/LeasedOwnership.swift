@@ -151,7 +151,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     released[name] = nil
     guard view.isRemoved(name), formerlyHosted.contains(name) else { return }
-    let queued = try await mappingStoreErrors(await shared.jobIDs(of: name, status: .queued))
+    let queued = try await mappingStoreErrors(await shared.all(.queued, of: name, \.job.id))
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
     await context.fail(queued, "its runner \(name) was removed")
