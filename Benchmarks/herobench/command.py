@@ -35,10 +35,11 @@ class Command:
         add("--binary", required=True, help=argparse.SUPPRESS)
 
     def parse(self):
-        """Returns the options, with `builds` added; the earlier build comes last."""
+        """Returns the options, with `builds` and `is_binary_given` added; the earlier build comes last."""
         options = self.parser.parse_args()
         options.parts = [part for name in options.parts for part in self._matching(name)]
         options.rounds = options.rounds or (3 if options.quick else 5)
+        options.is_binary_given = bool(os.environ.get("BINARY_IS_GIVEN"))
         options.builds = [Build("node", options.binary)]
         if options.against:
             if not os.access(options.against, os.X_OK):

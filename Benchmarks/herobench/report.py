@@ -55,7 +55,12 @@ def plot(name, points, x_title, y_title):
 
 
 def record(command, caption):
-    """Replaces the block of the document that is marked with `command`, or appends one."""
+    """Replaces the block of the document that is marked with `command`, or appends one.
+
+    A part that measured nothing keeps its old block.
+    """
+    if not _tables:
+        return
     start, end = f"<!-- recorded: {command} -->\n", "<!-- end -->\n"
     lines = [f"### `{command}`", caption, ""]
     for headings, rows in _tables.items():
