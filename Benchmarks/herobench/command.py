@@ -2,6 +2,7 @@
 import argparse
 import contextlib
 import os
+import subprocess
 import time
 import typing
 
@@ -60,6 +61,7 @@ class Command:
     def run(self, options, measure):
         """Calls `measure(name, stack)` for each selected part, and unwinds the stack after each."""
         print(f"{os.cpu_count()} processors; figures are: median (lowest to highest); us: of processor time a call")
+        source = source_of(options)
         for name in options.parts:
             load, started = os.getloadavg()[0], time.monotonic()
             print(f"\n{name} (load of this machine before it: {load:.1f})", flush=True)
@@ -69,4 +71,11 @@ class Command:
             print(f"  ({time.monotonic() - started:.0f} s)", flush=True)
             if options.record:
                 caption = f"{time.strftime('%-d %B %Y, %H:%M')}; {os.cpu_count()} processors, load {load:.1f} before."
-                report.record(f"Benchmarks/{self._name} {name}", caption)
+                report.record(f"Benchmarks/{self._name} {name}", f"{caption} {source}")
+
+
+def source_of(options):
+    """The sentence of a caption that says what was measured. The commit of a given binary is not known."""
+    found = subprocess.run(["git", "rev-parse", "--short", "HEAD"], capture_output=True, text=True)
+    commit = found.stdout.strip() or "unknown"
+    return f"Checkout at {commit}, node given by `BINARY`." if options.is_binary_given else f"Commit {commit}."
