@@ -3,7 +3,9 @@ import argparse
 import contextlib
 import os
 import subprocess
+import sys
 import time
+import traceback
 import typing
 
 from . import processes, report
@@ -59,19 +61,40 @@ class Command:
         return found or self.parser.error(f"no part is named {name}")
 
     def run(self, options, measure):
-        """Calls `measure(name, stack)` for each selected part, and unwinds the stack after each."""
+        """Calls `measure(name, stack)` for each selected part, and unwinds the stack after each.
+
+        A part that fails is not recorded. The later parts still run, and the command fails at its end.
+        """
         print(f"{os.cpu_count()} processors; figures are: median (lowest to highest); us: of processor time a call")
-        source = source_of(options)
+        source, failed = source_of(options), []
         for name in options.parts:
             load, started = os.getloadavg()[0], time.monotonic()
             print(f"\n{name} (load of this machine before it: {load:.1f})", flush=True)
             report.begin()
-            with contextlib.ExitStack() as stack:
-                measure(name, stack)
+            if not succeeds(measure, name):
+                failed.append(name)
+                continue
             print(f"  ({time.monotonic() - started:.0f} s)", flush=True)
             if options.record:
                 caption = f"{time.strftime('%-d %B %Y, %H:%M')}; {os.cpu_count()} processors, load {load:.1f} before."
                 report.record(f"Benchmarks/{self._name} {name}", f"{caption} {source}")
+        if failed:
+            raise SystemExit(f"Benchmarks/{self._name}: these parts failed: {', '.join(failed)}")
+
+
+def succeeds(measure, name):
+    """Runs one part, and prints why if it fails."""
+    try:
+        with contextlib.ExitStack() as stack:
+            measure(name, stack)
+        return True
+    except SystemExit as error:
+        if not isinstance(error.code, str):
+            raise  # A signal exits with a number, and must end the whole command.
+        print(error.code, file=sys.stderr)
+    except Exception:
+        traceback.print_exc()
+    return False
 
 
 def source_of(options):
