@@ -5,7 +5,7 @@ PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libs
 PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
-.PHONY: help run cluster check test test-long build release simulator deps lint format bench bench-cluster bench-store python install clean
+.PHONY: help run cluster check test test-long build release simulator deps lint format bench bench-cluster bench-store bench-all python install clean
 
 help:  ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -55,14 +55,21 @@ format:  ## rewrite the sources in the repository's format
 	@scripts/deps black
 	$(BLACK) $(PYTHON_SOURCES)
 
-bench: deps  ## processor time a call, and ratios against the ceilings of this machine (AGAINST=BINARY: beside an earlier build)
+bench: deps  ## processor time a call, and ratios against the ceilings of this machine (about 7 minutes; AGAINST=BINARY: beside an earlier build)
 	@Benchmarks/run $(if $(AGAINST),--against $(AGAINST))
 
-bench-cluster: deps  ## clusters beside clusters of serf: forwarding, idle, many runners, detection (about 20 minutes; also AGAINST=)
+bench-cluster: deps  ## clusters beside clusters of serf: forwarding, idle, many runners, detection (about 11 minutes; also AGAINST=)
 	@Benchmarks/cluster $(if $(AGAINST),--against $(AGAINST))
 
-bench-store: deps  ## the stores beside pgbench, Celery, procrastinate and beanstalkd, and with a million jobs (about 15 minutes; also AGAINST=)
+bench-store: deps  ## the stores beside pgbench, Celery, procrastinate and beanstalkd, and with a million jobs (about 25 minutes; also AGAINST=)
 	@Benchmarks/store $(if $(AGAINST),--against $(AGAINST))
+
+bench-all: deps  ## every benchmark, recorded in docs/benchmarks.md (about 45 minutes; BINARY=path: measure that build and compile no Swift)
+	@failed=; \
+	Benchmarks/run --record calls lag profile || failed="$$failed run"; \
+	Benchmarks/cluster --record || failed="$$failed cluster"; \
+	Benchmarks/store --record || failed="$$failed store"; \
+	[ -z "$$failed" ] || { echo "benchmarks that failed:$$failed" >&2; exit 1; }
 
 python:  ## build the wheel of the Python client (clients/python/README.md) into .build/python
 	@scripts/deps python3 python3-setuptools python3-wheel
