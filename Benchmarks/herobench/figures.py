@@ -6,6 +6,8 @@ from . import report
 
 # "No figure is worse" means: the median of the rounds is at most this much above the earlier build's processor time.
 TOLERANCE = 1.05
+# A cost for each item that grows by more than this factor for ten times as many is marked as worse than n log n.
+GROWTH = 1.5
 # The fields of `Load` that are shown, with heading and unit.
 COLUMNS = (
     ("cpu", "CPU", "us"),

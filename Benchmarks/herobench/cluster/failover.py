@@ -1,13 +1,14 @@
 """What the loss of a node costs: the adoption of all its runners as there are more of them, and a client's way to the next
 node when one hangs."""
 import contextlib
+import math
 import os
 import signal
 import subprocess
 import time
 
 from .. import report
-from ..figures import number, row
+from ..figures import GROWTH, number, row
 from ..load import job
 from ..node import until
 from ..processor_time import Stopwatch
@@ -15,17 +16,26 @@ from ..processor_time import Stopwatch
 from .hero import SECRET, Cluster
 from .many_runners import BATCH, registration
 
+SIZES = (1, 10, 100, 1000, 3000, 6000, 10_000)
+
 
 def measure(options, hosts, stack, home, figures):
-    pair, points = hosts.make(2), []
-    for count in (100, 300) if options.quick else (1000, 3000, 6000, 10_000):
+    pair, costs = hosts.make(2), {}
+    for count in SIZES[:3] if options.quick else SIZES:
         with contextlib.ExitStack() as nodes:
-            points.append((count, adopt(Cluster(options.binary, f"{home}-{count}", pair, nodes), count)))
-    report.plot("failover", points, "runners to adopt", "us a runner")
+            times, ms = adopt(Cluster(options.binary, f"{home}-{count}", pair, nodes), count)
+        costs[count] = ms
+        # Sizes that are less than ten times apart differ too little to tell growth from noise.
+        verdict = "grows" if ms > costs.get(count / 10, math.inf) * 10 * GROWTH else ""
+        cells = {"CPU, ms": number(ms), "us a runner": number(ms * 1000 / count), "": verdict}
+        report.show({"runners": f"{count:,}", **times, **cells})
+    # The plot shows the total, because the fixed cost of a failover dominates the cost for each of a few runners.
+    report.plot("failover", costs.items(), "runners to adopt", "ms of processor time")
     hang(Cluster(options.binary, home, pair, stack))
 
 
 def adopt(cluster, count):
+    """Kills the owner of `count` runners. Returns the cells with the delays, and the heir's processor time in ms."""
     owner, heir = cluster.nodes
     names = [f"r{n:05}" for n in range(count)]
     for start in range(0, count, BATCH):
@@ -38,13 +48,13 @@ def adopt(cluster, count):
     wanted = {"secret": SECRET, "job": {**job("first", "echo"), "runner": names[-1]}}
     until(120, "no job runs", lambda: "result" in heir.answer("job.run", wanted))
     first = time.monotonic() - started
-    until(120, "runners have no owner", lambda: heir.rpc("cluster.status")["runners"]["unavailable"] == 0, 0.2)
+    # Polling costs the heir processor time, so it is frequent only where the adoption is short.
+    pause = max(0.01, count / 50_000)
+    until(120, "runners have no owner", lambda: heir.rpc("cluster.status")["runners"]["unavailable"] == 0, pause)
     everything = time.monotonic() - started
     stopwatch.stop()
-    us = stopwatch.per_call(count, is_coarse=True)
     times = {"a job of the last one, s": number(first), "all adopted, s": number(everything)}
-    report.show({"runners": count, **times, "us a runner": number(us)})
-    return us
+    return times, stopwatch.per_call(1, is_coarse=True) / 1000
 
 
 def hang(cluster):

@@ -11,14 +11,12 @@ import websockets
 from .. import processes, report
 from ..cluster.hero import SECRET, Cluster
 from ..cluster.hosts import Host
-from ..figures import number
+from ..figures import GROWTH, number
 from ..load import Target, job, job_run, load_in_turn
 from ..node import Node, call, until
 from ..processor_time import Stopwatch
 from . import filling, nodes, workers
 
-# A cost for each item that grows by more than this factor for ten times as many is marked as worse than n log n.
-GROWTH = 1.5
 MIB = 1 << 20
 # The largest sizes are just beyond the default limits.
 LIMITS = {
