@@ -1,8 +1,10 @@
 """How long the event loop is held up by big JSON bodies, TLS handshakes and wrong keys.
 
-The node samples hero_loop_lag_seconds once a second, so in a run under 1,000 s its p99.9 is the worst sample. A probe
-therefore also requests /health every millisecond. Its latency is an upper bound of the lag. A second probe
-asks the C ceiling in the same seconds, and so shows what the machine itself adds under that load.
+The evidence is a probe that requests /health every millisecond: its latency is an upper bound of the lag. A second
+probe asks the C ceiling in the same seconds, and so shows what the machine itself adds under that load.
+
+The node samples hero_loop_lag_seconds only once a second (Sources/EventLoop/LoopLag.swift). That is too seldom for a
+percentile, so the table gives the bucket of the worst sample.
 """
 import collections
 import concurrent.futures
@@ -52,10 +54,15 @@ def observe(node, load, seconds):
         generator.kill()
         generator.join()
     samples = buckets[math.inf]
-    bound = min(bound for bound, count in buckets.items() if count >= 0.999 * samples)
-    cells = {"requests": requests.value, "lag samples": samples, "lag p99.9, ms": f"<= {bound * 1000:g}"}
-    ceiling = number(percentile(sorted(control.result()), 99.9) * 1000)
-    return cells | latency_cells("probe", latencies, 99.9) | {"C ceiling p99.9, ms": ceiling}
+    worst = min(bound for bound, count in buckets.items() if count == samples)
+    return {
+        "requests": requests.value,
+        "probe samples": len(latencies),
+        **latency_cells("probe", latencies, 99.9),
+        "C ceiling p99.9, ms": number(percentile(sorted(control.result()), 99.9) * 1000),
+        "node's own samples": samples,
+        "worst of those, ms": f"<= {worst * 1000:g}",
+    }
 
 
 def lag_buckets(node):
