@@ -102,4 +102,18 @@ import Testing
       #expect(await registry.ownership.failovers().isEmpty)
     }
   }
+
+  @Test func `a cleanup that cannot write to the store is repeated until it has succeeded`() async throws {
+    try await withRegistry { registry, store in
+      let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
+      #expect(await work.close(lease, by: .released))
+      await store.refuse("finish j", .unavailable("the database refused it"))
+      await learnRemoval(at: registry)
+      #expect(await store.status("j") == .queued)
+      #expect(await registry.ownership.failovers() == [.end(RunnerName(trusted: "r"))])
+      await registry.hosting.end(RunnerName(trusted: "r"))
+      #expect(await store.status("j") == .failed)
+      #expect(await registry.ownership.failovers().isEmpty)
+    }
+  }
 }

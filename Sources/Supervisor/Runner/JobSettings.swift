@@ -122,15 +122,22 @@ public final class RunnerContext: Sendable {
   var node: NodeName { settings.node }
 
   /// Fails a job that no runner executes. A job that has already ended stays as it is.
-  func fail(_ id: JobID, _ reason: String) async {
+  /// - Returns: the store's error if it has refused the step.
+  @discardableResult
+  func fail(_ id: JobID, _ reason: String) async -> JobStoreError? {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
-    guard let record = try? await store.transition(id, step) else { return }
+    let record: JobRecord
+    do { record = try await store.transition(id, step) } catch { return error }
     logEnd(of: record, reason: reason)
     await dependencies.noteEnded(record)
+    return nil
   }
 
   /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.
-  func fail(_ ids: [JobID], _ reason: String) async {
-    _ = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
+  /// - Returns: the errors of the steps that the store has refused.
+  @discardableResult
+  func fail(_ ids: [JobID], _ reason: String) async -> [JobStoreError] {
+    let errors: [JobStoreError?] = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
+    return errors.compactMap { $0 }
   }
 }
