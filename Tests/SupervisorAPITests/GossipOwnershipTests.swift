@@ -1,3 +1,4 @@
+import Gossip
 import TestKit
 import Testing
 
@@ -26,6 +27,23 @@ import Testing
       try await node.registry.create(job)
       await ownership.release(job.runner, to: NodeName(trusted: "n2"), epoch: 2)
       try await ownership.abandon(job.runner)
+      #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
+    }
+  }
+
+  @Test func `the removal of a released runner takes only its own jobs out of the former queue`() async throws {
+    try await withSharedQueue { node, own, other in
+      let (job, kept, peer) = (sampleJob(), sampleJob("kept", runner: "other"), NodeName(trusted: "n2"))
+      try await own.submit(job)
+      try await other.submit(kept)
+      await node.registry.ownership.release(own.name, to: peer, epoch: 2)
+      #expect(await other.queue.knows(job.id))
+      var tombstone = RunnerClaim(RegisteredRunner(name: own.name, queue: own.queue.name, epoch: 3), owner: peer)
+      tombstone.state = .removed
+      node.registry.view.learn(tombstone)
+      await node.registry.hosting.yield(tombstone)
+      #expect(await other.queue.knows(job.id) == false)
+      #expect(await other.queue.knows(kept.id))
       #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
     }
   }

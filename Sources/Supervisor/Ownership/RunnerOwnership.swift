@@ -36,6 +36,8 @@ protocol RunnerOwnership: Sendable {
     -> [RegisteredRunner]
   /// Releases a runner to the node that owns it as of `epoch`. Its running jobs finish here.
   func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async
+  /// Keeps the other runners of a released runner's queue from starting the jobs that `abandon` is about to fail.
+  func withdrawJobs(of name: RunnerName) async
   /// Cleans up after a released runner that its new owner has removed.
   func abandon(_ name: RunnerName) async throws(SupervisorError)
   /// Waits until the new owner of these released runners has their backlog.

@@ -102,6 +102,8 @@ actor RunnerHosting: NodeActor {
   func end(_ name: RunnerName) async {
     guard view.claim(of: name)?.owner != node.member else { return }
     try? await local.forget(name)
+    // Withdraw before listing the running jobs, or one that another runner starts in between would not be stopped.
+    await ownership.withdrawJobs(of: name)
     // Jobs that were running when the runner moved away are still here, some on other runners of the queue.
     let running = await context.held.jobs(of: name).union(context.held.jobs(lentBy: name))
     var ending: [(id: JobID, holder: Runner)] = []

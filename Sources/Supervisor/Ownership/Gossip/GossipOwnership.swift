@@ -113,6 +113,8 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     await giver.begin(ReleasedRunner(entry: entry, runner: runner, isRecorded: false))
   }
 
+  func withdrawJobs(of name: RunnerName) async { await giver.withdrawJobs(of: name) }
+
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     guard await giver.cancel(name) != nil else { return }
     let created = try await mappingStoreErrors(await store.all(.created, of: name, \.job.id))

@@ -139,6 +139,13 @@ actor JobGiver: NodeActor {
     return former
   }
 
+  /// Takes a released runner's waiting jobs out of its former queue. They stay in the store.
+  func withdrawJobs(of name: RunnerName) async {
+    guard let runner = released[name]?.runner, let ids = try? await store.waiting(of: name, limit: .max) else { return }
+    // The runner may have returned to this node meanwhile, and loaded these jobs again.
+    for id in ids where released[name]?.runner === runner { await runner.queue.withdraw(id) }
+  }
+
   /// Waits until no job of these runners waits here any more.
   func waitForBacklogs(of names: [RunnerName]) async {
     for name in names {

@@ -147,6 +147,9 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     }
   }
 
+  /// Does nothing, because the node that removes a runner ends its waiting jobs in the store that all nodes share.
+  func withdrawJobs(of name: RunnerName) {}
+
   /// Fails the jobs that this node queued again, as for a retry, after the runner's last owner had ended its jobs.
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
     released[name] = nil
