@@ -51,13 +51,14 @@ let package = Package(
   targets: [
     .systemLibrary(name: "CLibUV", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
     .systemLibrary(name: "CJansson", pkgConfig: "jansson", providers: [.apt(["libjansson-dev"])]),
-    .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
     .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
     .systemLibrary(name: "CSeccomp", pkgConfig: "libseccomp", providers: [.apt(["libseccomp-dev"])]),
     // Debian's package has no file for pkg-config.
     .systemLibrary(name: "CWslay", providers: [.apt(["libwslay-dev"])]),
     // Loaded at run time, so without pkg-config, which would link it.
     .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
+    // Debian's libssl-dev, loaded at run time (docs/decisions/0026).
+    .target(name: "COpenSSL", exclude: ["functions.inc"]),
     .target(name: "CLLHTTP"),
     // Debian's libsimdjson-dev. Its file for pkg-config has flags that SwiftPM does not take.
     .target(

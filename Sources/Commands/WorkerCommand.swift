@@ -6,6 +6,7 @@ import Glibc
 import Logging
 import Node
 import Supervisor
+import TLS
 import Terminal
 
 /// `hero-supervisor worker`: executes jobs of a runner on this machine, without a node.
@@ -66,6 +67,7 @@ struct WorkerCommand: AsyncParsableCommand {
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "worker")
     for warning in loaded.warnings { logger.warning("\(warning)") }
+    OpenSSL.load()
     let node = try NodeConnection.open(client)
     let configuration = loaded.configuration
     try await Task(executorPreference: node.loop) {

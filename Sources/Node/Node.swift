@@ -7,6 +7,7 @@ import JSONRPC
 import Logging
 import Supervisor
 import SupervisorAPI
+import TLS
 import Terminal
 import Webhooks
 
@@ -83,6 +84,11 @@ package actor Node {
   }
 
   private func runUntilStopped() async throws {
+    // Load OpenSSL while the store opens. The checksum of the records is its first use, and waits for it.
+    loop.submit {
+      OpenSSL.load()
+      return {}
+    }
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)

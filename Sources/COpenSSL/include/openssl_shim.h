@@ -1,4 +1,7 @@
 /* OpenSSL: libcrypto and libssl, and those of its macros that Swift cannot use by itself. */
+#ifndef HERO_OPENSSL_SHIM_H
+#define HERO_OPENSSL_SHIM_H
+
 #include <openssl/bio.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
@@ -8,6 +11,20 @@
 #include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Loads the libraries unless they are loaded. Ends the process if that fails. */
+void hero_load_openssl(void);
+
+/* Returns a new key on P-256, or NULL. */
+EVP_PKEY *hero_new_p256_key(void);
+
+#ifdef __cplusplus
+}
+#endif
 
 /* SHA-256 without EVP, whose first use reads openssl.cnf and loads the providers. A node without TLS needs neither. */
 static inline void hero_sha256(const void *bytes, size_t count, unsigned char *digest) {
@@ -46,7 +63,6 @@ static inline int hero_print_name(BIO *output, const X509_NAME *name) {
   return X509_NAME_print_ex(output, name, 0, XN_FLAG_ONELINE);
 }
 
-static inline EVP_PKEY *hero_new_p256_key(void) { return EVP_EC_gen("P-256"); }
 static inline STACK_OF(X509) *hero_new_chain(void) { return sk_X509_new_null(); }
 static inline int hero_chain_append(STACK_OF(X509) *chain, X509 *certificate) { return sk_X509_push(chain, certificate); }
 /* Returns the peer's certificate chain, which the caller frees. On a server it excludes the client's leaf. */
@@ -55,3 +71,5 @@ static inline STACK_OF(X509) *hero_peer_chain(SSL *connection) {
   return chain ? X509_chain_up_ref(chain) : sk_X509_new_null();
 }
 static inline void hero_free_chain(STACK_OF(X509) *chain) { sk_X509_pop_free(chain, X509_free); }
+
+#endif
