@@ -92,9 +92,9 @@ class Node:
     def __exit__(self, *_):
         self.stop()
 
-    def start(self):
+    def start(self, environment=None):
         with open(self.directory / "log", "a") as log:
-            self.process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stderr=log)
+            self.process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stderr=log, env=environment)
 
     def stop(self):
         """Shuts the node down with SIGTERM and removes its directory. Idempotent."""
@@ -106,15 +106,22 @@ class Node:
             self.discard()
 
     def restart_ms(self):
-        """Shuts the node down cleanly, starts it again, and returns the milliseconds from exec until it listens."""
+        """Shuts the node down cleanly, starts it again, and returns the milliseconds from exec until it reports that it is
+        ready, as it does to systemd (sd_notify(3)). That comes after it listens, and needs no polling."""
         until(10, "a node is not ready", lambda: self.request("GET", "/ready")[0] == 200)
         self.connection.close()
         self.process.terminate()
         self.process.wait(60)
-        started = time.monotonic()
-        self.start()
-        wait_for(self.port, self.process)
-        return (time.monotonic() - started) * 1000
+        name = self.directory.name
+        environment = os.environ | {"NOTIFY_SOCKET": f"@{name}"}
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.bind(f"\0{name}")
+            manager.settimeout(120)
+            started = time.monotonic()
+            self.start(environment)
+            if manager.recv(64) != b"READY=1":
+                raise SystemExit("no figure: a node did not report that it is ready")
+            return (time.monotonic() - started) * 1000
 
     def discard(self):
         """Kills the node and removes its directory."""
