@@ -142,6 +142,7 @@ package actor Node {
       await records.publish(configuration.schedules)
       await scheduler.start()
       announceReady(address)
+      await store.nodeBecameReady()
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
       await scheduler.stop()
       await stop(server, registry)

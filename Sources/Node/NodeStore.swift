@@ -19,6 +19,7 @@ enum NodeStore: Sendable {
       var options = SQLiteJobStore.Options()
       options.retention = configuration.retention
       options.node = configuration.nodeName
+      options.sweepsWhenOpened = false
       do {
         return .sqlite(try await SQLiteJobStore.open(path: path, loop: loop, options: options, logger: logger))
       } catch {
@@ -56,6 +57,11 @@ enum NodeStore: Sendable {
     case .sqlite(let store): store.instance
     case .postgres(_, let file): file.identity
     }
+  }
+
+  /// Begins the work that would only have delayed the node's start: SQLite's first retention pass.
+  func nodeBecameReady() async {
+    if case .sqlite(let store) = self { await store.requestSweep() }
   }
 
   func close() async {

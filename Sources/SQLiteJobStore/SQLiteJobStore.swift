@@ -14,6 +14,8 @@ public actor SQLiteJobStore: JobStore {
   public struct Options: Sendable {
     /// When finished jobs and logged events are deleted. Each retention pass also saves the store's clock.
     public var retention = Retention()
+    /// Whether the first retention pass begins when the store opens. If not, it waits for `requestSweep` or the interval.
+    public var sweepsWhenOpened = true
     /// The node name recorded in job histories.
     public var node = NodeName(trusted: "local")
     /// The approximate size limit of the cache of committed records.
@@ -91,13 +93,13 @@ public actor SQLiteJobStore: JobStore {
     logSignal = ChangeSignal(on: loop)
   }
 
-  /// Makes the store ready for use. Unless it is read-only, runs retention now and then at every interval.
+  /// Makes the store ready for use. Unless it is read-only, runs retention at every interval.
   func start() {
     records.onMiss(handler { $0.scheduleLoad() })
     guard lock != nil else { return }
-    // Open the readers, which each parse the schema, while the node is busy with the rest of its start.
-    for _ in 0..<Readers.count { connections.read({ _ in }, { _ in }) }
-    requestSweep()
+    // Open a reader, which parses the schema, while the node is busy with the rest of its start.
+    connections.read({ _ in }, { _ in })
+    if options.sweepsWhenOpened { requestSweep() }
     retentionTask = Task(executorPreference: loop) { [self] in
       while (try? await loop.sleep(for: options.retention.interval)) != nil { await requestSweep() }
     }
@@ -138,7 +140,7 @@ public actor SQLiteJobStore: JobStore {
   // MARK: Retention
 
   /// Requests a retention pass. Called at startup, at every interval, and after every 1,000 finished jobs.
-  func requestSweep() {
+  public func requestSweep() {
     if sweeper.request() { Task(executorPreference: loop) { await self.sweep() } }
   }
 
