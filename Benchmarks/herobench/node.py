@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import select
 import shutil
 import socket
 import subprocess
@@ -71,17 +72,13 @@ class Node:
 
     @classmethod
     def standalone(cls, binary, runners=RUNNERS, tls=False, wrapper=(), **settings):
-        """Starts a node on loopback and waits until it listens."""
+        """Starts a node on loopback and waits until it is ready."""
         node = cls(binary, {"executors": EXECUTORS, "runners": runners, **settings}, wrapper=wrapper, tls=tls)
-        started = time.monotonic()
         try:
-            node.start()
-            wait_for(node.port, node.process)
+            node.ready_ms = node._start_ms()
         except BaseException:
-            print(node.log())
             node.discard()
             raise
-        node.ready_ms = (time.monotonic() - started) * 1000
         node.secret = node.secret or (node.directory / "data/admin.secret").read_text().strip()
         node.connection = node.connect()
         return node
@@ -106,22 +103,33 @@ class Node:
             self.discard()
 
     def restart_ms(self):
-        """Shuts the node down cleanly, starts it again, and returns the milliseconds from exec until it reports that it is
-        ready, as it does to systemd (sd_notify(3)). That comes after it listens, and needs no polling."""
+        """Shuts the node down cleanly, starts it again, and returns the milliseconds from exec until it is ready."""
         until(10, "a node is not ready", lambda: self.request("GET", "/ready")[0] == 200)
         self.connection.close()
         self.process.terminate()
         self.process.wait(60)
-        name = self.directory.name
-        environment = os.environ | {"NOTIFY_SOCKET": f"@{name}"}
+        return self._start_ms()
+
+    def _start_ms(self):
+        """Starts the node, and returns the milliseconds from exec until it reports that it is ready, as it does to systemd
+        (sd_notify(3)). That comes after it listens, and needs no polling."""
+        path = self.directory / "notify"
+        path.unlink(missing_ok=True)
+        environment = os.environ | {"NOTIFY_SOCKET": str(path)}
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-            manager.bind(f"\0{name}")
-            manager.settimeout(120)
+            manager.bind(str(path))
             started = time.monotonic()
             self.start(environment)
-            if manager.recv(64) != b"READY=1":
-                raise SystemExit("no figure: a node did not report that it is ready")
-            return (time.monotonic() - started) * 1000
+            end = os.pidfd_open(self.pid)
+            poller = select.poll()
+            for descriptor in manager, end:
+                poller.register(descriptor, select.POLLIN)
+            readable = dict(poller.poll(120_000))
+            milliseconds = (time.monotonic() - started) * 1000
+            os.close(end)
+            if manager.fileno() not in readable or manager.recv(64) != b"READY=1":
+                raise SystemExit(f"no figure: a node did not become ready\n{self.log()}")
+            return milliseconds
 
     def discard(self):
         """Kills the node and removes its directory."""

@@ -159,7 +159,7 @@ def ran_backlog(binary, total, is_coarse):
 
 
 def measure_starts(options, figures):
-    """For each build: milliseconds until it listens, and of processor time until it has nothing to do. A start is short:
+    """For each build: milliseconds until it is ready, and of processor time until it has nothing to do. A start is short:
     a round has three."""
     starts = {build.name: [] for build in options.builds}
     for n in range(options.rounds):
