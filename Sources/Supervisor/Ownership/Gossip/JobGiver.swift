@@ -143,7 +143,10 @@ actor JobGiver: NodeActor {
   func withdrawJobs(of name: RunnerName) async {
     guard let runner = released[name]?.runner, let ids = try? await store.waiting(of: name, limit: .max) else { return }
     // The runner may have returned to this node meanwhile, and loaded these jobs again.
-    for id in ids where released[name]?.runner === runner { await runner.queue.withdraw(id) }
+    for (index, id) in ids.enumerated() where released[name]?.runner === runner {
+      await runner.queue.withdraw(id)
+      if (index + 1).isMultiple(of: 2000) { await context.loop.yieldToIO() }
+    }
   }
 
   /// Waits until no job of these runners waits here any more.
