@@ -97,8 +97,8 @@ public actor SQLiteJobStore: JobStore {
   func start() {
     records.onMiss(handler { $0.scheduleLoad() })
     guard lock != nil else { return }
-    // Open a reader, which parses the schema, while the node is busy with the rest of its start.
-    connections.read({ _ in }, { _ in })
+    // Open the readers, which each parse the schema, while the node is busy with the rest of its start.
+    for _ in 0..<Readers.count { connections.read({ _ in }, { _ in }) }
     if options.sweepsWhenOpened { requestSweep() }
     retentionTask = Task(executorPreference: loop) { [self] in
       while (try? await loop.sleep(for: options.retention.interval)) != nil { await requestSweep() }
@@ -139,7 +139,7 @@ public actor SQLiteJobStore: JobStore {
 
   // MARK: Retention
 
-  /// Requests a retention pass. Called at startup, at every interval, and after every 1,000 finished jobs.
+  /// Requests a retention pass. Called after the start, at every interval, and after every 1,000 finished jobs.
   public func requestSweep() {
     if sweeper.request() { Task(executorPreference: loop) { await self.sweep() } }
   }
