@@ -51,7 +51,7 @@ def start_node(binary, home, settings, resolver, stack):
 
 
 def observe(node, peer, resolver, seconds):
-    started = time.monotonic()
+    started = time.monotonic() - node.ready_ms / 1000
     until(10, "the node does not query the resolver", lambda: resolver.queries)
     # A node refuses new runners until its first attempt to join has ended.
     until(60, "the node accepts no runner", lambda: "result" in node.answer("register_runner", RUNNER))
