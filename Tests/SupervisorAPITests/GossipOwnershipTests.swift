@@ -2,6 +2,7 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import SQLiteJobStore
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct GossipOwnershipTests {
@@ -28,6 +29,29 @@ import Testing
       await ownership.release(job.runner, to: NodeName(trusted: "n2"), epoch: 2)
       try await ownership.abandon(job.runner)
       #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
+    }
+  }
+
+  @Test func `a cleanup that cannot read the store is repeated without any event`() async throws {
+    try await TestNode.run { node async throws in
+      let (job, peer) = (sampleJob(), NodeName(trusted: "n2"))
+      try await node.registry.create(job)
+      let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "q"), epoch: 2)
+      node.registry.view.learn(RunnerClaim(entry, owner: peer))
+      await node.registry.ownership.release(job.runner, to: peer, epoch: 2)
+      try node.store.connections.pool.write { try $0.execute("ALTER TABLE jobs RENAME TO hidden") }
+      var tombstone = RunnerClaim(entry, owner: peer)
+      (tombstone.state, tombstone.epoch) = (.removed, 3)
+      node.registry.view.learn(tombstone)
+      await Task(executorPreference: node.loop) {
+        await #expect(throws: SupervisorError.self) { try await node.registry.ownership.abandon(job.runner) }
+        #expect(node.registry.ownership.hasPendingFailovers)
+      }.value
+      try node.store.connections.pool.write { try $0.execute("ALTER TABLE hidden RENAME TO jobs") }
+      let hasFailed = await eventually {
+        (try? await node.store.record(job.id).result) == .error("its runner r was removed")
+      }
+      #expect(hasFailed)
     }
   }
 

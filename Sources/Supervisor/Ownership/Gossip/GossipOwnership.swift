@@ -62,7 +62,8 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   /// Whether any runner is still without a live owner. That calls for another check even without an event: the node
   /// that should adopt it may die first, and an owner that is not a known member counts as gone only after a timeout.
-  var hasPendingFailovers: Bool { view.ownership.hasOrphans }
+  /// So does a removed runner whose cleanup has failed.
+  var hasPendingFailovers: Bool { view.ownership.hasOrphans || giver.assumeIsolated { $0.hasRemovedRunners } }
 
   func candidates() -> Set<NodeName>? { nil }
 
@@ -116,11 +117,21 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   func withdrawJobs(of name: RunnerName) async { await giver.withdrawJobs(of: name) }
 
   func abandon(_ name: RunnerName) async throws(SupervisorError) {
-    guard await giver.cancel(name) != nil else { return }
-    let created = try await mappingStoreErrors(await store.all(.created, of: name, \.job.id))
-    let queued = try await mappingStoreErrors(await store.waiting(of: name, limit: .max))
-    await context.fail(created + queued, "its runner \(name) was removed")
-    try await mappingStoreErrors(await store.forgetReleased(name))
+    guard let former = await giver.cancel(name) else { return }
+    do throws(JobStoreError) {
+      let created = try await store.all(.created, of: name, \.job.id)
+      let queued = try await store.waiting(of: name, limit: .max)
+      for error in await context.fail(created + queued, "its runner \(name) was removed") {
+        // Other errors mean that the job has ended or is gone.
+        if case .unavailable = error { throw error }
+      }
+      try await store.forgetReleased(name)
+    } catch {
+      // Keep the runner as released, so that `failovers` repeats the cleanup.
+      await giver.resume(former)
+      reconciliation.request()
+      throw .store(error)
+    }
   }
 
   func waitForTransfers(of names: [RunnerName]) async { await giver.waitForBacklogs(of: names) }

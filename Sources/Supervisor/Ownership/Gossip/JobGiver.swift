@@ -55,6 +55,8 @@ actor JobGiver: NodeActor {
 
   /// The registrations of the released runners.
   var entries: [RunnerName: RegisteredRunner] { released.mapValues(\.entry) }
+  /// Whether a released runner has been removed from the cluster, so that its jobs are still to be failed here.
+  var hasRemovedRunners: Bool { released.keys.contains(where: view.isRemoved) }
   func newOwner(of name: RunnerName) -> NodeName? { released[name]?.newOwner }
   func receiver(of id: JobID) -> NodeName? { outgoing.receiver(of: id) }
 
@@ -137,6 +139,13 @@ actor JobGiver: NodeActor {
     task?.cancel()
     await task?.value
     return former
+  }
+
+  /// Undoes `cancel`, unless the runner has returned to this node or was released again meanwhile.
+  func resume(_ former: ReleasedRunner) async {
+    let name = former.entry.name
+    await local.waitForAcquisition(of: name)
+    if await local.runners[name] == nil, released[name] == nil { await begin(former) }
   }
 
   /// Takes a released runner's waiting jobs out of its former queue. They stay in the store.
