@@ -39,6 +39,18 @@ import Testing
     }
   }
 
+  @Test func `the removal of a runner repeats what the store has refused`() async throws {
+    try await withContext { context, store in
+      let (local, a) = (LocalNode(context, configured: []), sampleJob("a"))
+      await local.add(RunnerSettings(name: a.runner, queue: QueueName(trusted: "q")), isStopped: true, epoch: 1)
+      _ = try await store.create(JobRecord(job: a, status: .created, createdAt: .now), output: nil)
+      await store.refuse("query", .unavailable("the disk is gone"))
+      await store.refuse("finish a", .unavailable("the disk is gone"))
+      try await local.forget(a.runner)
+      #expect(try await store.record(a.id).result == .error("its runner r was removed"))
+    }
+  }
+
   @Test func `no other runner of the queue restarts a job of a runner that is being removed`() async throws {
     try await withContext { context, store in
       let (local, a, queue) = (LocalNode(context, configured: []), sampleJob("a"), QueueName(trusted: "q"))

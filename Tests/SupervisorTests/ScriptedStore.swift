@@ -117,6 +117,7 @@ actor ScriptedStore: JobStore {
   /// Knows only the filter for a runner's jobs in one status.
   func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
     if recordIsUnreadable { throw .unavailable("the disk is gone") }
+    if let error = refusals["query"]?.popLast() { throw error }
     let jobs = records.values.filter { $0.job.runner == query.runner && $0.status == query.status }
     return JobPage(jobs: jobs, positions: jobs.map(\.job.id.rawValue), isLast: true)
   }

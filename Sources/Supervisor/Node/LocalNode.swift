@@ -214,22 +214,34 @@ actor LocalNode {
     await dropIfUnused(runner.queue)
     // A running job may be queued again, for a retry, before the running ones are listed. It then stays queued, since
     // the queue does not take it back, so the last pass finds it.
-    for status in [JobStatus.created, .queued, .running, .queued] { try await stopJobs(of: runner, status, reason) }
+    for status in [JobStatus.created, .queued, .running, .queued] {
+      // The store has forgotten the runner, so no later call could end these jobs. Wait until it is available again.
+      while let error = await stopJobs(of: runner, status, reason) {
+        guard case .unavailable = error, context.lifecycle.phase < .leaving,
+          (try? await context.loop.sleep(for: .milliseconds(200))) != nil
+        else { throw .store(error) }
+      }
+    }
     try await runner.stopRunner(force: true, reason: reason)
   }
 
   /// Ends all jobs of a runner that are in this state, wherever they wait or run.
-  private func stopJobs(
-    of runner: Runner, _ status: JobStatus, _ reason: String
-  ) async throws(SupervisorError) {
+  /// - Returns: the store's error if some of them are left.
+  private func stopJobs(of runner: Runner, _ status: JobStatus, _ reason: String) async -> JobStoreError? {
     var query = JobQuery(limit: 256, parts: [])
     query.runner = runner.name
     query.status = status
     while true {
-      let page = try await mappingStoreErrors(await context.store.query(query))
-      // A job that has ended meanwhile stays as it is.
-      _ = await page.jobs.concurrentMap { try? await runner.stop($0.job.id, reason: reason) }
-      guard let next = page.next else { return }
+      let page: JobPage
+      do { page = try await context.store.query(query) } catch { return error }
+      let outcomes = await page.jobs.concurrentMap { record in
+        await Result.of { () async throws(SupervisorError) in try await runner.stop(record.job.id, reason: reason) }
+      }
+      for case .failure(.store(let error)) in outcomes {
+        // Other errors mean that the job has ended meanwhile, and stays as it is.
+        if case .unavailable = error { return error }
+      }
+      guard let next = page.next else { return nil }
       query.cursor = next
     }
   }
