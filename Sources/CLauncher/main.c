@@ -40,6 +40,9 @@ static const int64_t kill_seconds = 2;
 /* The node's nice value. */
 static int node_priority;
 
+/* This process's proc_pid_oom_score_adj(5), or -1 and why it could not be opened; and its value, which is the node's. */
+static int score_file, score_error, node_score;
+
 static volatile sig_atomic_t got_sigterm, must_kill, was_signalled;
 
 enum { HANDLED_SIGNALS = 3 };
@@ -157,22 +160,25 @@ static int write_inner_order(const struct work *work) {
   return dup2(file, ORDER_DESCRIPTOR) < 0 ? -1 : 0;
 }
 
-/* Raises the nice value and the OOM score, so that the job yields CPU to the node and is OOM-killed before it. */
+/* Call this while the process is dumpable: otherwise the files in /proc/self belong to root. */
+static void open_oom_score(void) {
+  char text[16] = "";
+  score_file = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
+  if (score_file < 0 && errno != ENOENT) score_error = errno;
+  if (score_file >= 0 && read(score_file, text, sizeof text - 1) > 0) node_score = atoi(text);
+}
+
+static void set_oom_score(int score) {
+  char text[16];
+  ssize_t ignored = pwrite(score_file, text, snprintf(text, sizeof text, "%d", score), 0);
+  (void)ignored;
+}
+
+/* Raises the nice value, so that the job yields CPU to the node. Fails also if the job could not inherit its OOM score. */
 static int lower_priority(const struct order *order) {
   int priority = node_priority + order->priority;
-  if (setpriority(PRIO_PROCESS, 0, priority < 19 ? priority : 19) != 0) return -1;
-  char text[16] = "";
-  /* The files in /proc/self belong to root while the process is not dumpable. */
-  prctl(PR_SET_DUMPABLE, 1);
-  int file = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
-  prctl(PR_SET_DUMPABLE, 0);
-  if (file < 0) return errno == ENOENT ? 0 : -1;
-  if (read(file, text, sizeof text - 1) > 0 && atoi(text) < order->oom_score) {
-    int size = snprintf(text, sizeof text, "%d", (int)order->oom_score);
-    ssize_t ignored = pwrite(file, text, size, 0);
-    (void)ignored;
-  }
-  return close(file);
+  errno = score_error;
+  return score_error ? -1 : setpriority(PRIO_PROCESS, 0, priority < 19 ? priority : 19);
 }
 
 /* Requests SIGKILL when the parent dies. Fails if it has died already. */
@@ -388,7 +394,12 @@ static int run(struct order *order) {
     order->failed_step = STEP_ORDER;
     return -1;
   }
+  /* The job inherits a score by which it is OOM-killed before the node. Setting it in the job's process instead would
+     cost each job its own entries in /proc. */
+  int raises_score = node_score < order->oom_score;
+  if (raises_score) set_oom_score(order->oom_score);
   pid_t child = start(&work);
+  if (raises_score) set_oom_score(node_score);
   if (child < 0) return -1;
   /* The child has shared this flag, and a change of its user sets it to fs.suid_dumpable. */
   prctl(PR_SET_DUMPABLE, 0);
@@ -445,6 +456,7 @@ int main(int argc, char **argv) {
     return 126;
   }
   if (order->flags & FLAG_INNER) return run_inner(&(struct work){.order = order});
+  open_oom_score();
   /* Keep processes of the same user from tracing the launcher or reading its memory. */
   prctl(PR_SET_DUMPABLE, 0);
   prctl(PR_SET_NAME, "hero-launcher");

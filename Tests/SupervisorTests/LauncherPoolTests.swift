@@ -42,6 +42,14 @@ struct LauncherPoolTests {
     }
   }
 
+  @Test func `a launcher does not keep its job's OOM score`() async throws {
+    try await LaunchFixture.withPool { fixture in
+      let launcher = try await fixture.run("true").launcher
+      let own = KernelFiles.lines("/proc/self/oom_score_adj")
+      #expect(own.count == 1 && KernelFiles.lines("/proc/\(launcher)/oom_score_adj") == own)
+    }
+  }
+
   @Test func `each job has its own directory, streams and exit status`() async throws {
     try await LaunchFixture.withPool { fixture in
       var launchers: Set<Int32> = []
