@@ -73,44 +73,54 @@ static struct order *map_order(int descriptor) {
   return order;
 }
 
-/* Returns a NULL-terminated array of the `count` strings at `*next`, and advances `*next`; NULL on failure. */
-static char **take_strings(char **next, const char *end, uint64_t count) {
-  if (count > (uint64_t)(end - *next)) return 0;
-  char **list = calloc(count + 1, sizeof(char *));
-  for (uint64_t i = 0; list && i < count; i++) {
-    char *zero = memchr(*next, 0, end - *next);
-    if (!zero) return 0;
-    list[i] = *next;
-    *next = zero + 1;
+/* Returns room for `count` pointers, or NULL. It is kept for later jobs, since musl would map and unmap it for each. */
+static char **reserve_pointers(uint64_t count) {
+  static char **pointers;
+  static uint64_t capacity;
+  if (count > capacity) {
+    free(pointers);
+    pointers = calloc(count, sizeof(char *));
+    capacity = pointers ? count : 0;
   }
-  return list;
+  return pointers;
 }
 
 /* Reads the order's strings and its filter. Returns 0, or -1 with errno set. */
 static int read_work(struct work *work) {
+  enum { LISTS = 5 };
   const struct order *order = work->order;
+  const uint64_t counts[LISTS] = {
+      order->wrapper_words, order->wrapper_variables, order->mounts, order->words, order->variables};
+  char ***lists[LISTS] = {
+      &work->wrapper.words, &work->wrapper.environment, &work->mounts, &work->job.words, &work->job.environment};
   uint64_t filter = order->filter_size * sizeof(struct sock_filter), available = order->size - sizeof(struct order);
-  char *next = (char *)(order + 1), *end = (char *)order + order->size;
-  if (order->filter_size <= BPF_MAXINSNS && filter <= available) {
-    end -= filter;
-    work->filter = end;
-    work->wrapper.words = take_strings(&next, end, order->wrapper_words);
-  }
-  if (work->wrapper.words) work->wrapper.environment = take_strings(&next, end, order->wrapper_variables);
-  if (work->wrapper.environment) work->mounts = take_strings(&next, end, order->mounts);
-  if (work->mounts) work->job.words = take_strings(&next, end, order->words);
-  if (work->job.words) work->job.environment = take_strings(&next, end, order->variables);
-  if (work->job.environment && work->job.words[0]) return 0;
+  /* Each list ends with a null pointer. */
+  uint64_t total = LISTS;
   errno = EPROTO;
-  return -1;
-}
-
-static void free_work(struct work *work) {
-  free(work->wrapper.words);
-  free(work->wrapper.environment);
-  free(work->mounts);
-  free(work->job.words);
-  free(work->job.environment);
+  if (order->words == 0 || order->filter_size > BPF_MAXINSNS || filter > available) return -1;
+  for (int list = 0; list < LISTS; list++) {
+    if (counts[list] > available) return -1;
+    total += counts[list];
+  }
+  char **pointer = reserve_pointers(total);
+  if (!pointer) return -1;
+  char *next = (char *)(order + 1), *end = next + available - filter;
+  work->filter = end;
+  for (int list = 0; list < LISTS; list++) {
+    char **first = pointer;
+    for (uint64_t i = 0; i < counts[list]; i++) {
+      char *zero = memchr(next, 0, end - next);
+      if (!zero) {
+        errno = EPROTO;
+        return -1;
+      }
+      *pointer++ = next;
+      next = zero + 1;
+    }
+    *pointer++ = 0;
+    *lists[list] = first;
+  }
+  return 0;
 }
 
 /* Executes a command; returns if that failed. A name without a slash is looked up in the PATH of its own environment. */
@@ -403,7 +413,6 @@ static int run(struct order *order) {
   if (child < 0) return -1;
   /* The child has shared this flag, and a change of its user sets it to fs.suid_dumpable. */
   prctl(PR_SET_DUMPABLE, 0);
-  free_work(&work);
   if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
   /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
   close_range(0, 2, 0);
