@@ -58,7 +58,7 @@ enum {
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 
-#define ORDER_VERSION 4
+#define ORDER_VERSION 5
 #define UNLIMITED UINT64_MAX
 
 /* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
@@ -66,7 +66,7 @@ enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
    comes last, as `filter_size` instances of `struct sock_filter`. */
 struct order {
   uint64_t version;
-  uint64_t size; /* of the whole file, bytes */
+  uint64_t size; /* with the strings and the filter, bytes; an earlier order may have left the file longer */
   uint64_t flags;
   uint64_t uid, gid;
   uint64_t limits[LIMIT_COUNT]; /* UNLIMITED inherits the node's limit */

@@ -56,21 +56,26 @@ static void on_signal(int number) {
   if (number == SIGQUIT) must_kill = 1;
 }
 
-/* The order in the memory file `descriptor`, or a null pointer with errno set. */
-static struct order *map_order(int descriptor) {
-  struct stat status;
-  if (fstat(descriptor, &status) != 0) return 0;
-  if ((uint64_t)status.st_size < sizeof(struct order)) {
-    errno = EINVAL;
-    return 0;
+/* Returns the order in the memory file, or a null pointer with errno set. The file stays mapped for later orders, and is
+   mapped anew when one of them has made it grow. */
+static struct order *map_order(void) {
+  static struct order *order;
+  static uint64_t mapped;
+  if (!order || order->size > mapped) {
+    struct stat status;
+    if (fstat(ORDER_DESCRIPTOR, &status) != 0) return 0;
+    if ((uint64_t)status.st_size < sizeof(struct order)) {
+      errno = EINVAL;
+      return 0;
+    }
+    if (order) munmap(order, mapped);
+    mapped = status.st_size;
+    order = mmap(0, mapped, PROT_READ | PROT_WRITE, MAP_SHARED, ORDER_DESCRIPTOR, 0);
+    if (order == MAP_FAILED) return order = 0;
   }
-  struct order *order = mmap(0, status.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
-  if (order == MAP_FAILED) return 0;
-  if (order->version != ORDER_VERSION || order->size != (uint64_t)status.st_size) {
-    errno = EPROTO;
-    return 0;
-  }
-  return order;
+  if (order->version == ORDER_VERSION && order->size >= sizeof(struct order) && order->size <= mapped) return order;
+  errno = EPROTO;
+  return 0;
 }
 
 /* Returns room for `count` pointers, or NULL. It is kept for later jobs, since musl would map and unmap it for each. */
@@ -433,17 +438,18 @@ static int is_reusable(const struct order *order) {
   return WIFEXITED(order->status) && !is_told_to_end();
 }
 
-/* Drops a finished order and waits for the next. Returns a null pointer if the launcher is to exit instead. */
+/* Erases a finished order's strings and waits for the next order. Returns a null pointer if the launcher is to exit. */
 static struct order *next_order(struct order *finished) {
   if (!is_reusable(finished)) return 0;
-  munmap(finished, finished->size);
+  /* They may hold secrets, which a shorter order would not overwrite. The node has yet to read the report. */
+  memset(finished + 1, 0, finished->size - sizeof *finished);
   if (offer_reuse() != 0) return 0;
   struct pollfd events[] = {{.fd = CHANNEL_DESCRIPTOR, .events = POLLIN}, {.fd = LIFE_DESCRIPTOR}};
   while (ppoll(events, 2, 0, &waiting_mask) < 0) {
     if (errno != EINTR || was_signalled) return 0;
   }
   if (events[1].revents || is_told_to_end() || receive_job() != 0) return 0;
-  return map_order(ORDER_DESCRIPTOR);
+  return map_order();
 }
 
 static void handle_signals(void) {
@@ -457,7 +463,7 @@ static void handle_signals(void) {
 }
 
 int main(int argc, char **argv) {
-  struct order *order = map_order(ORDER_DESCRIPTOR);
+  struct order *order = map_order();
   if (!order) {
     const char *reason = errno == EPROTO ? "it is of another version than its node, which must be started again"
                                          : "a wrapper must pass descriptor 3 on";

@@ -1,8 +1,9 @@
 /* Lets one launcher run several jobs in turn, which spares each of them the start and exit of a program.
 
-   After a job the launcher sends one byte on CHANNEL_DESCRIPTOR. The node answers with the next job: the message is its
-   ID, and carries (unix(7), SCM_RIGHTS) its three standard streams, its order, its control group if it has one, and its
-   directory. The launcher has closed those of the previous job, so the kernel gives them the numbers of launcher.h. */
+   After a job the launcher sends one byte on CHANNEL_DESCRIPTOR. The node writes the next order over the last one, and
+   answers with a message that is the job's ID and carries (unix(7), SCM_RIGHTS) its three standard streams, its control
+   group if it has one, and its directory. The launcher has closed those of the previous job, so the kernel gives them the
+   numbers of launcher.h. */
 
 #define _GNU_SOURCE
 #include "launcher.h"
@@ -35,15 +36,14 @@ void claim_title(int argc, char **argv) {
 }
 
 int offer_reuse(void) {
-  close(ORDER_DESCRIPTOR);
   close(GROUP_DESCRIPTOR);
   set_title("(idle)");
   return chdir("/") == 0 && send(CHANNEL_DESCRIPTOR, "", 1, MSG_NOSIGNAL) == 1 ? 0 : -1;
 }
 
 int receive_job(void) {
-  static const int expected[] = {0, 1, 2, ORDER_DESCRIPTOR, GROUP_DESCRIPTOR};
-  enum { FEWEST = 5, MOST = 6 };
+  static const int expected[] = {0, 1, 2, GROUP_DESCRIPTOR};
+  enum { FEWEST = 4, MOST = 5 };
   char id[512] = "";
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(MOST * sizeof(int))];
   struct iovec text = {.iov_base = id, .iov_len = sizeof id - 1};

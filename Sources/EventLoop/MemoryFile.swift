@@ -17,10 +17,17 @@ public struct MemoryFile: Sendable {
     // The name is only a label in /proc/PID/fd. It comes from the main use, passing a `LaunchOrder` to the launcher.
     descriptor = hero_memory_file("order")
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "make a memory file") }
-    do throws(UVError) { try WholeWrite.write(bytes, to: descriptor, "write a memory file") } catch {
+    do throws(UVError) { try overwrite(with: bytes) } catch {
       close()
       throw error
     }
+  }
+
+  /// Writes `bytes` over the start of the file, which grows if necessary and never shrinks.
+  /// - Throws: the error of write(2), such as no memory. Some of the bytes may have been written.
+  public func overwrite(with bytes: [UInt8]) throws(UVError) {
+    lseek(descriptor, 0, SEEK_SET)
+    try WholeWrite.write(bytes, to: descriptor, "write a memory file")
   }
 
   /// Reads up to `count` bytes at `offset`. Returns fewer at the end of the file, and none on an error.

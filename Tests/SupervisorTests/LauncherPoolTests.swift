@@ -50,6 +50,29 @@ struct LauncherPoolTests {
     }
   }
 
+  @Test func `a launcher takes longer and shorter orders in turn`() async throws {
+    try await LaunchFixture.withPool { fixture in
+      var launchers: Set<Int32> = []
+      for count in [1, 2_000, 3, 5_000, 0, 4_999] {
+        let variables = (0..<count).map { "V\($0)=\(count)" }
+        let job = try await fixture.run(environment: variables, order: { $0.command = ["/usr/bin/env"] })
+        #expect(job.ending == .exited(0) && job.lines == variables + [""], "\(count) variables")
+        launchers.insert(job.launcher)
+      }
+      #expect(launchers.count == 1)
+    }
+  }
+
+  @Test(.enabled(if: LaunchFixture.isRoot, "needs root"))
+  func `an idle launcher's order holds nothing of its job's environment`() async throws {
+    try await LaunchFixture.withPool { fixture in
+      let job = try await fixture.run("grep -c 'SECRE[T]=1' /proc/$PPID/fd/3", environment: ["SECRET=1"])
+      try #require(job.stdout == "1\n", "\(job)")
+      let order = try #require(KernelFiles.read("/proc/\(job.launcher)/fd/3", limit: 1 << 20))
+      #expect(order.count > LaunchOrder.headerSize && order.dropFirst(LaunchOrder.headerSize).allSatisfy { $0 == 0 })
+    }
+  }
+
   @Test func `each job has its own directory, streams and exit status`() async throws {
     try await LaunchFixture.withPool { fixture in
       var launchers: Set<Int32> = []

@@ -35,8 +35,6 @@ actor JobProcess {
   private var launcher: LauncherProcess?
   private let pool: LauncherPool?
   private let streams: LauncherProcess.Streams
-  /// Holds the `LaunchOrder`; the launcher writes its `LaunchReport` into it.
-  private let orderFile: MemoryFile
   private let group: ControlGroups.Group?
   /// The job's program without arguments, for error messages.
   private let command: String
@@ -89,10 +87,8 @@ actor JobProcess {
     let pool = order.reportsStart ? nil : pool
     self.pool = pool
     order.allowsReuse = pool != nil
-    let file = try MemoryFile(try order.encoded(in: directory))
-    self.orderFile = file
     let assignment = LauncherProcess.Assignment(
-      order: file, id: job, directory: directory, readsInput: readsInput, group: group)
+      order: try order.encoded(in: directory), id: job, directory: directory, readsInput: readsInput, group: group)
     var execPipe: ExecPipe?
     let process: LauncherProcess
     do throws(UVError) {
@@ -104,7 +100,6 @@ actor JobProcess {
       }
     } catch {
       execPipe?.close()
-      file.close()
       throw error
     }
     self.execPipe = execPipe
@@ -116,7 +111,7 @@ actor JobProcess {
     stderr = OutputCapture(limit: maxOutputBytes)
     timer = Timer(on: loop)
     execPipe?.wait { [command] in
-      if case .failed = LaunchReport(from: file, command: command) { return }
+      if case .failed = process.report(command: command) { return }
       onExec?()
     }
   }
@@ -138,7 +133,7 @@ actor JobProcess {
     let launcherSignal = await launcher?.finish() ?? 0
     timer.cancel()
     streams.stdin?.close()
-    let report = LaunchReport(from: orderFile, command: command)
+    let report = launcher?.report(command: command) ?? .missing
     if case .missing = report { hasSurvivors = true }
     if case .failed(let error) = report { return .notStarted(error) }
     if let cause { return cause }
@@ -168,7 +163,6 @@ actor JobProcess {
       if let pool { pool.release(launcher) } else { launcher.close() }
     }
     launcher = nil
-    orderFile.close()
     outputSignal.signal()
   }
 

@@ -29,7 +29,7 @@ struct LaunchOrder: Sendable {
   /// The time from which the command must not start any more, as `GuardProcess.nowMilliseconds`; `nil` for no limit.
   var deadline: Int64?
 
-  static let version: UInt64 = 4
+  static let version: UInt64 = 5
   /// The header consists of 26 fields of 64 bits.
   static let headerSize = 26 * 8
   /// The byte offset of the `LaunchReport` in the header.

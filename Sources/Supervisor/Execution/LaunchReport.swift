@@ -47,13 +47,13 @@ enum LaunchReport: Hashable, Sendable {
   /// returns the job to its queue.
   static let notTaken = UVError(errno: EAGAIN, operation: "hand the job to a launcher")
 
-  /// Writes `notTaken` into an order's file, where it stays until the launcher takes the job.
-  /// - Throws: the error of pwrite(2).
-  static func markNotTaken(in file: MemoryFile) throws(UVError) {
-    let fields: [UInt64] = [handOverStep, UInt64(EAGAIN)]
-    guard pwrite(file.descriptor, fields, 16, off_t(LaunchOrder.reportOffset)) == 16 else {
-      throw UVError(errno: errno, operation: notTaken.operation)
+  /// Returns an encoded order with `notTaken` as its report, which stays until the launcher takes the job.
+  static func markedNotTaken(_ order: [UInt8]) -> [UInt8] {
+    var order = order
+    [handOverStep, UInt64(EAGAIN)].withUnsafeBytes {
+      order.replaceSubrange(LaunchOrder.reportOffset..<LaunchOrder.reportOffset + $0.count, with: $0)
     }
+    return order
   }
 
   /// Describes the step at which the launcher failed, for an error message. The numbers are `enum step` of launcher.h.

@@ -61,9 +61,11 @@ public final class Launcher: Sendable {
 
   /// Returns the options that spawn the launcher for a job.
   /// - Parameter lastDescriptor: the `ExecPipe` or the channel, whichever the job's order announces.
-  func options(for job: LauncherProcess.Assignment, lastDescriptor: Int32?) -> ChildProcess.Options {
+  func options(
+    for job: LauncherProcess.Assignment, orderFile: MemoryFile, lastDescriptor: Int32?
+  ) -> ChildProcess.Options {
     // These become descriptors 3 to 7 (launcher.h), so 5 is the launcher itself. -1 stands in for a missing group.
-    var inherited = [job.order.descriptor, livenessPipe.read, program]
+    var inherited = [orderFile.descriptor, livenessPipe.read, program]
     if job.group != nil || lastDescriptor != nil { inherited.append(job.group?.descriptor ?? -1) }
     if let lastDescriptor { inherited.append(lastDescriptor) }
     return ChildProcess.Options(

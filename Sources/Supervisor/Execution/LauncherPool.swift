@@ -5,7 +5,7 @@ import EventLoop
 final class LauncherPool: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
-  /// More launchers than this are not kept, because each holds two of the node's descriptors.
+  /// More launchers than this are not kept, because each holds three of the node's descriptors.
   static let capacity = 64
 
   private let loop: EventLoop

@@ -8,8 +8,8 @@ final class LauncherProcess: @unchecked Sendable {
 
   /// What a launcher is given for one job.
   struct Assignment {
-    /// Holds the `LaunchOrder`. The launcher writes its `LaunchReport` to the same file.
-    let order: MemoryFile
+    /// The encoded `LaunchOrder`.
+    let order: [UInt8]
     /// Shown by ps(1) in the launcher's command line.
     let id: JobID
     /// The job's working directory.
@@ -26,6 +26,8 @@ final class LauncherProcess: @unchecked Sendable {
 
   private let child: ChildProcess
   private let channel: DescriptorChannel?
+  /// Holds the current job's order, into which the launcher writes its `LaunchReport`.
+  private let orderFile: MemoryFile
   private(set) var streams: Streams
   /// Whether the launcher has reported that its job's processes are gone, and was given no job since.
   private var isIdle = false
@@ -39,23 +41,34 @@ final class LauncherProcess: @unchecked Sendable {
 
   /// Starts a launcher that exits after its job.
   /// - Parameter execPipe: closes when the job's command starts or fails to start.
-  init(_ launcher: Launcher, for job: Assignment, execPipe: ExecPipe?, on loop: EventLoop) throws(UVError) {
-    child = try ChildProcess.spawn(launcher.options(for: job, lastDescriptor: execPipe?.descriptor), on: loop)
-    channel = nil
-    streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
+  convenience init(_ launcher: Launcher, for job: Assignment, execPipe: ExecPipe?, on loop: EventLoop) throws(UVError) {
+    try self.init(launcher, for: job, channel: nil, lastDescriptor: execPipe?.descriptor, on: loop)
   }
 
   /// Starts a launcher that waits for another job after this one, whose order must have `allowsReuse` set.
-  init(reusable launcher: Launcher, for job: Assignment, on loop: EventLoop) throws(UVError) {
+  convenience init(reusable launcher: Launcher, for job: Assignment, on loop: EventLoop) throws(UVError) {
     let ends = try DescriptorChannel.make(on: loop)
     defer { Glibc.close(ends.theirs) }
-    var options = launcher.options(for: job, lastDescriptor: ends.theirs)
-    options.arguments.append(Self.roomForIDs)
-    do throws(UVError) { child = try ChildProcess.spawn(options, on: loop) } catch {
+    do throws(UVError) {
+      try self.init(launcher, for: job, channel: ends.ours, lastDescriptor: ends.theirs, on: loop)
+    } catch {
       ends.ours.close()
       throw error
     }
-    channel = ends.ours
+  }
+
+  private init(
+    _ launcher: Launcher, for job: Assignment, channel: DescriptorChannel?, lastDescriptor: Int32?, on loop: EventLoop
+  ) throws(UVError) {
+    let file = try MemoryFile(job.order)
+    var options = launcher.options(for: job, orderFile: file, lastDescriptor: lastDescriptor)
+    if channel != nil { options.arguments.append(Self.roomForIDs) }
+    do throws(UVError) { child = try ChildProcess.spawn(options, on: loop) } catch {
+      file.close()
+      throw error
+    }
+    orderFile = file
+    self.channel = channel
     streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
   }
 
@@ -78,11 +91,11 @@ final class LauncherProcess: @unchecked Sendable {
     let pipes = try ChildStreams(stdin: job.readsInput ? .pipe : .null, stdout: .pipe, stderr: .pipe, on: child.loop)
     defer { pipes.closeTheirs() }
     do throws(UVError) {
-      var descriptors = pipes.theirs + [job.order.descriptor]
+      var descriptors = pipes.theirs
       if !job.readsInput { descriptors[0] = try open("/dev/null", O_RDWR) }
       if let group = job.group { descriptors.append(group.descriptor) }
       descriptors.append(try open(job.directory, O_RDONLY | O_DIRECTORY))
-      try LaunchReport.markNotTaken(in: job.order)
+      try orderFile.overwrite(with: LaunchReport.markedNotTaken(job.order))
       try channel.send(job.id.rawValue, descriptors: descriptors)
     } catch {
       pipes.closeOurs()
@@ -101,14 +114,19 @@ final class LauncherProcess: @unchecked Sendable {
     return isIdle ? 0 : await child.exit().signal
   }
 
+  /// Returns what the launcher has reported about its current job so far.
+  /// - Parameter command: the job's program, for error messages.
+  func report(command: String) -> LaunchReport { LaunchReport(from: orderFile, command: command) }
+
   /// Sends a signal to the launcher, unless it has ended.
   func kill(_ signal: Int32) {
     wasSignalled = true
     child.kill(signal)
   }
 
-  /// Ends a launcher that has finished with its job. It has no descendants, so nothing outlives it.
+  /// Ends a launcher that has finished with its job. It has no descendants, so nothing outlives it. Call it once.
   func close() {
+    orderFile.close()
     channel?.close()
     child.kill(SIGKILL)
     child.close()
