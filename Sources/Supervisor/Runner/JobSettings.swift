@@ -134,10 +134,12 @@ public final class RunnerContext: Sendable {
   }
 
   /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.
-  /// - Returns: the errors of the steps that the store has refused.
+  /// - Returns: `JobStoreError.unavailable` if some are left for that reason. Other refusals mean that a job has ended, is
+  ///   gone or belongs to another node.
   @discardableResult
-  func fail(_ ids: [JobID], _ reason: String) async -> [JobStoreError] {
+  func fail(_ ids: [JobID], _ reason: String) async -> JobStoreError? {
     let errors: [JobStoreError?] = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
-    return errors.compactMap { $0 }
+    for error in errors { if case .unavailable? = error { return error } }
+    return nil
   }
 }

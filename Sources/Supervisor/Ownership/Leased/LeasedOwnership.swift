@@ -157,10 +157,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     let queued = try await mappingStoreErrors(await shared.all(.queued, of: name, \.job.id))
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
-    for error in await context.fail(queued, "its runner \(name) was removed") {
-      // `failovers` repeats the cleanup. Other errors mean that the job has ended, is gone or belongs to another node.
-      if case .unavailable = error { throw .store(error) }
-    }
+    // `failovers` repeats the cleanup after an error.
+    if let error = await context.fail(queued, "its runner \(name) was removed") { throw .store(error) }
     formerlyHosted.remove(name)
   }
 
