@@ -11,6 +11,10 @@ let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(config
 // Unoptimised, the simulated clusters of the tests would compute for five minutes. Assertions stay on.
 let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
+// The compiler's checks of its own output take a seventh of the time for the code that test macros expand to.
+let unverified = ["-sil-verify-none", "-disable-llvm-verify", "-disable-round-trip-debug-types"]
+let tests = swift + [.unsafeFlags(unverified.flatMap { ["-Xfrontend", $0] })]
+
 // Less for the dynamic linker to read at each start: packed relocations (glibc 2.36) and no exported symbols.
 let compactLinking: [LinkerSetting] = [
   .unsafeFlags(
@@ -190,8 +194,8 @@ let package = Package(
 
     // What the tests of several targets share.
     .target(name: "TestKit", dependencies: ["EventLoop"], path: "Tests/TestKit", swiftSettings: swift),
-    .testTarget(name: "ExactTextTests", dependencies: ["ExactText"], swiftSettings: swift),
-    .testTarget(name: "EventLoopTests", dependencies: ["EventLoop", "TestKit"], swiftSettings: swift),
+    .testTarget(name: "ExactTextTests", dependencies: ["ExactText"], swiftSettings: tests),
+    .testTarget(name: "EventLoopTests", dependencies: ["EventLoop", "TestKit"], swiftSettings: tests),
     // Clusters in virtual time, for the tests and for the table in docs/gossip.md.
     .target(
       name: "GossipSimulator", dependencies: ["Gossip", .product(name: "HeapModule", package: "swift-collections")],
@@ -200,30 +204,30 @@ let package = Package(
       name: "gossip-simulator", dependencies: ["Gossip", "GossipSimulator"], path: "Benchmarks/gossip-simulator",
       swiftSettings: swift),
     .testTarget(
-      name: "ClusterTests", dependencies: ["Cluster", "TestKit", "TLS", "TLSFixtures"], swiftSettings: swift),
-    .testTarget(name: "GossipTests", dependencies: ["Gossip", "GossipSimulator", "TestKit"], swiftSettings: swift),
-    .testTarget(name: "JSONTests", dependencies: ["CJansson", "JSON", "TestKit"], swiftSettings: swift),
-    .testTarget(name: "JSONRPCTests", dependencies: ["JSONRPC", "TestKit"], swiftSettings: swift),
-    .testTarget(name: "TLSTests", dependencies: ["TLS", "EventLoop", "TestKit", "TLSFixtures"], swiftSettings: swift),
+      name: "ClusterTests", dependencies: ["Cluster", "TestKit", "TLS", "TLSFixtures"], swiftSettings: tests),
+    .testTarget(name: "GossipTests", dependencies: ["Gossip", "GossipSimulator", "TestKit"], swiftSettings: tests),
+    .testTarget(name: "JSONTests", dependencies: ["CJansson", "JSON", "TestKit"], swiftSettings: tests),
+    .testTarget(name: "JSONRPCTests", dependencies: ["JSONRPC", "TestKit"], swiftSettings: tests),
+    .testTarget(name: "TLSTests", dependencies: ["TLS", "EventLoop", "TestKit", "TLSFixtures"], swiftSettings: tests),
     // Certificates for tests, and openssl(1) to look at connections from outside.
     .target(name: "TLSFixtures", dependencies: ["CLibUV", "TLS"], path: "Tests/TLSFixtures", swiftSettings: swift),
     .testTarget(
       name: "HTTPServerTests", dependencies: ["HTTPServer", "EventLoop", "TestKit", "TLS", "TLSFixtures"],
-      swiftSettings: swift),
+      swiftSettings: tests),
     .testTarget(
       name: "SupervisorTests",
       dependencies: [
         "Supervisor", "Gossip", "EventLoop", "TestKit", .product(name: "Logging", package: "swift-log"),
       ],
-      exclude: ["Fixtures"], swiftSettings: swift),
+      exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
       name: "JobStoreSupportTests",
-      dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"], swiftSettings: swift),
+      dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"], swiftSettings: tests),
     // What every store must do, for the tests of each.
     .target(
       name: "JobStoreConformance", dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"],
       path: "Tests/JobStoreConformance",
-      swiftSettings: swift),
+      swiftSettings: tests),
     // Starts a private PostgreSQL server for tests.
     .target(name: "PostgresServer", path: "Tests/PostgresServer", swiftSettings: swift),
     .testTarget(
@@ -231,26 +235,26 @@ let package = Package(
       dependencies: [
         "PostgresJobStore", "JobStoreConformance", "PostgresServer", "Supervisor", "Gossip", "EventLoop", "TestKit",
       ],
-      swiftSettings: swift),
+      swiftSettings: tests),
     .testTarget(
       name: "SQLiteJobStoreTests",
       dependencies: [
         "SQLiteJobStore", "JobStoreConformance", "JobStoreSupport", "Supervisor", "Gossip", "EventLoop", "TestKit",
       ],
-      swiftSettings: swift),
+      swiftSettings: tests),
     .testTarget(
       name: "SupervisorAPITests",
       dependencies: [
         "COpenSSL", "Dashboard", "SupervisorAPI", "SupervisorClient", "SQLiteJobStore", "TestKit", "TLSFixtures",
       ],
-      resources: [.copy("Fixtures")], swiftSettings: swift),
+      resources: [.copy("Fixtures")], swiftSettings: tests),
     .testTarget(
       name: "SupervisorClientTests", dependencies: ["SupervisorClient", "HTTPServer", "TestKit", "TLS", "TLSFixtures"],
-      swiftSettings: swift),
-    .testTarget(name: "TerminalTests", dependencies: ["JSONRPC", "Terminal"], swiftSettings: swift),
+      swiftSettings: tests),
+    .testTarget(name: "TerminalTests", dependencies: ["JSONRPC", "Terminal"], swiftSettings: tests),
     .testTarget(
       name: "ConfigurationTests", dependencies: ["Configuration", "EventLoop", "TLSFixtures", "TestKit"],
-      swiftSettings: swift),
+      swiftSettings: tests),
     .testTarget(
       name: "HeroSupervisorTests",
       dependencies: [
@@ -259,7 +263,7 @@ let package = Package(
         "SQLiteJobStore",
         "SupervisorClient", "TestKit", "TLSFixtures",
       ],
-      swiftSettings: swift),
+      swiftSettings: tests),
   ],
   swiftLanguageModes: [.v6]
 )
