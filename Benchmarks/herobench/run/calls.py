@@ -11,6 +11,7 @@ import statistics
 import subprocess
 import tempfile
 import time
+from functools import partial
 
 from .. import processes
 from ..figures import row
@@ -20,6 +21,8 @@ from ..processor_time import Stopwatch
 
 
 IN_FLIGHT = 16
+# Rounds of the filled queue for each round of the other figures.
+BACKLOG_ROUNDS = 4
 CEILING = "fixed answer, 32 connections"
 LISTING, STATUS = "list_runners, 32 connections", "job.status, 32 connections"
 SECURE = "list_runners by TLS, 32 connections"
@@ -108,15 +111,28 @@ def measure_round(options, figures, nodes, n, stack):
         (TRUE_ALONE, 2_500, 1, "true"),
     ):
         ask(figure, calls, connections, '"result":', lambda node: job_run(node.secret, executor), are_jobs=True)
-    binary = options.builds[0].binary
-    figures.add(BACKLOG, BARE, spawned(3000 // part))
-    means = launcher_of(binary), nodes["node"].control_groups()
-    figures.add(BACKLOG, LAUNCHED, spawned(3000 // part, *means))
+    measure_backlogs(options, figures, nodes["node"].control_groups(), part)
+
+
+def measure_backlogs(options, figures, groups, part):
+    """Adds several rounds, because single ones differ by more than the aim for what a node adds. Those that are compared
+    follow each other, forwards and backwards in turn."""
+    means, total = (launcher_of(options.builds[0].binary), groups), 3000 // part
     with tempfile.TemporaryDirectory() as workspaces:
-        figures.add(BACKLOG, HOUSED, spawned(3000 // part, *means, WORKSPACES=workspaces))
-        figures.add(BACKLOG, REUSED, spawned(3000 // part, *means, WORKSPACES=workspaces, REUSE="1"))
-    for build in in_turn(options.builds, n):
-        figures.add(BACKLOG, build.name, ran_backlog(build.binary, 4000 // part, options.quick))
+        runs = [
+            (BARE, partial(spawned, total)),
+            (REUSED, partial(spawned, total, *means, WORKSPACES=workspaces, REUSE="1")),
+            (HOUSED, partial(spawned, total, *means, WORKSPACES=workspaces)),
+            (LAUNCHED, partial(spawned, total, *means)),
+            *(
+                (build.name, partial(ran_backlog, build.binary, 4000 // part, options.quick))
+                for build in options.builds
+            ),
+        ]
+        for _ in range(1 if options.quick else BACKLOG_ROUNDS):
+            for who, run in runs:
+                figures.add(BACKLOG, who, run())
+            runs.reverse()
 
 
 def launcher_of(binary):
