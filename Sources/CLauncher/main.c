@@ -311,6 +311,8 @@ static pid_t start(const struct work *work) {
   int lacks_clone3 = child < 0 && errno == ENOSYS;
   if (lacks_clone3) child = syscall(SYS_clone, namespaces | SIGCHLD, 0, 0, 0, 0);
   if (child == 0) {
+    /* Later orders pass through this file, so it must be closed before the change of user. The mapping suffices. */
+    close(ORDER_DESCRIPTOR);
     /* The node takes EOF on the channel for the launcher's end, so a child that hangs must not hold it open. */
     if (order->flags & FLAG_REUSE) close(CHANNEL_DESCRIPTOR);
     enum step failed = lacks_clone3 && has_group && join_group() != 0 ? STEP_FORK : begin(work, parent, launcher);
