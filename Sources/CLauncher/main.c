@@ -175,9 +175,10 @@ static int write_inner_order(const struct work *work) {
   return dup2(file, ORDER_DESCRIPTOR) < 0 ? -1 : 0;
 }
 
-/* Call this while the process is dumpable: otherwise the files in /proc/self belong to root. */
+/* Leaves the process dumpable, since the files in /proc/self belong to root otherwise. */
 static void open_oom_score(void) {
   char text[16] = "";
+  prctl(PR_SET_DUMPABLE, 1);
   score_file = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
   if (score_file < 0 && errno != ENOENT) score_error = errno;
   if (score_file >= 0 && read(score_file, text, sizeof text - 1) > 0) node_score = atoi(text);
