@@ -112,6 +112,19 @@ int limit_processes(const struct order *order);
 /* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
 
+/* order.c */
+
+/* Returns the order in the memory file, or a null pointer with errno set. The file stays mapped for later orders, and is
+   mapped anew when one of them has made it grow. */
+struct order *map_order(void);
+
+/* Reads the order's strings and its filter. Returns 0, or -1 with errno set. */
+int read_work(struct work *work);
+
+/* Copies the command and environment to a new memfd on descriptor 3, for the inner launcher. A copy keeps the job
+   from writing to the report that the node reads. */
+int write_inner_order(const struct work *work);
+
 /* reuse.c */
 
 /* Takes over the memory of the launcher's arguments, the last of which the node has made long enough for any title.

@@ -18,17 +18,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/filter.h>
 #include <linux/sched.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -56,78 +53,6 @@ static void on_signal(int number) {
   if (number == SIGQUIT) must_kill = 1;
 }
 
-/* Returns the order in the memory file, or a null pointer with errno set. The file stays mapped for later orders, and is
-   mapped anew when one of them has made it grow. */
-static struct order *map_order(void) {
-  static struct order *order;
-  static uint64_t mapped;
-  if (!order || order->size > mapped) {
-    struct stat status;
-    if (fstat(ORDER_DESCRIPTOR, &status) != 0) return 0;
-    if ((uint64_t)status.st_size < sizeof(struct order)) {
-      errno = EINVAL;
-      return 0;
-    }
-    if (order) munmap(order, mapped);
-    mapped = status.st_size;
-    order = mmap(0, mapped, PROT_READ | PROT_WRITE, MAP_SHARED, ORDER_DESCRIPTOR, 0);
-    if (order == MAP_FAILED) return order = 0;
-  }
-  if (order->version == ORDER_VERSION && order->size >= sizeof(struct order) && order->size <= mapped) return order;
-  errno = EPROTO;
-  return 0;
-}
-
-/* Returns room for `count` pointers, or NULL. It is kept for later jobs, since musl would map and unmap it for each. */
-static char **reserve_pointers(uint64_t count) {
-  static char **pointers;
-  static uint64_t capacity;
-  if (count > capacity) {
-    free(pointers);
-    pointers = calloc(count, sizeof(char *));
-    capacity = pointers ? count : 0;
-  }
-  return pointers;
-}
-
-/* Reads the order's strings and its filter. Returns 0, or -1 with errno set. */
-static int read_work(struct work *work) {
-  enum { LISTS = 5 };
-  const struct order *order = work->order;
-  const uint64_t counts[LISTS] = {
-      order->wrapper_words, order->wrapper_variables, order->mounts, order->words, order->variables};
-  char ***lists[LISTS] = {
-      &work->wrapper.words, &work->wrapper.environment, &work->mounts, &work->job.words, &work->job.environment};
-  uint64_t filter = order->filter_size * sizeof(struct sock_filter), available = order->size - sizeof(struct order);
-  /* Each list ends with a null pointer. */
-  uint64_t total = LISTS;
-  errno = EPROTO;
-  if (order->words == 0 || order->filter_size > BPF_MAXINSNS || filter > available) return -1;
-  for (int list = 0; list < LISTS; list++) {
-    if (counts[list] > available) return -1;
-    total += counts[list];
-  }
-  char **pointer = reserve_pointers(total);
-  if (!pointer) return -1;
-  char *next = (char *)(order + 1), *end = next + available - filter;
-  work->filter = end;
-  for (int list = 0; list < LISTS; list++) {
-    char **first = pointer;
-    for (uint64_t i = 0; i < counts[list]; i++) {
-      char *zero = memchr(next, 0, end - next);
-      if (!zero) {
-        errno = EPROTO;
-        return -1;
-      }
-      *pointer++ = next;
-      next = zero + 1;
-    }
-    *pointer++ = 0;
-    *lists[list] = first;
-  }
-  return 0;
-}
-
 /* Executes a command; returns if that failed. A name without a slash is looked up in the PATH of its own environment. */
 static void execute(const struct command *command) {
   const char *name = command->words[0], *path = "/usr/bin:/bin";
@@ -153,26 +78,6 @@ static void execute(const struct command *command) {
     path = colon + 1;
   }
   errno = error;
-}
-
-/* Copies the command and environment to a new memfd on descriptor 3, for the inner launcher. A copy keeps the job
-   from writing to the report that the node reads. */
-static int write_inner_order(const struct work *work) {
-  int file = memfd_create("order", 0);
-  if (file < 0) return -1;
-  const struct order *order = work->order;
-  const char *strings = work->job.words[0];
-  struct order inner = {.version = ORDER_VERSION, .flags = FLAG_INNER, .words = order->words, .variables = order->variables};
-  size_t size = (const char *)order + order->size - strings;
-  inner.size = sizeof inner + size;
-  if (write(file, &inner, sizeof inner) != (ssize_t)sizeof inner) return -1;
-  while (size > 0) {
-    ssize_t count = write(file, strings, size);
-    if (count < 0) return -1;
-    strings += count;
-    size -= count;
-  }
-  return dup2(file, ORDER_DESCRIPTOR) < 0 ? -1 : 0;
 }
 
 /* Leaves the process dumpable, since the files in /proc/self belong to root otherwise. */
