@@ -30,6 +30,9 @@ enum Pooler {
       throw .notConnected(
         "the connection pooler gives this node no second connection; its pool must be large enough for all connections"
           + " of all nodes (default_pool_size of PgBouncer)")
+    case .failure(.lost):
+      throw .notConnected(
+        "the connection through a pooler ended at the start of a transaction, as it does in statement mode; \(remedy)")
     case .failure(let error): throw error
     }
     // `first` must still see its mark. Ask repeatedly, because a transaction-mode pooler may pick the marked session by
@@ -42,6 +45,8 @@ enum Pooler {
   }
 
   private static let inTransactionMode = PostgresError.notConnected(
-    "the connection goes through a pooler that does not keep sessions together; let it keep them (pool_mode = session of"
-      + " PgBouncer), or name the server itself in store.postgres.url")
+    "the connection goes through a pooler that does not keep sessions together; \(remedy)")
+
+  private static let remedy =
+    "let the pooler keep sessions (pool_mode = session of PgBouncer), or name the server itself in store.postgres.url"
 }

@@ -58,7 +58,7 @@ struct PoolerTests {
             _ = try await fixture.openWithoutLease()
             Issue.record("\(mode) was accepted")
           } catch let error as PostgresJobStoreError {
-            #expect(error.description.contains("pool_mode = session") || mode == "statement", "\(error)")
+            #expect(error.description.contains("pool_mode = session"), "\(error)")
             #expect(!error.description.contains("\n"))
           }
         }
