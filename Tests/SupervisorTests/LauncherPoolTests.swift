@@ -73,6 +73,25 @@ struct LauncherPoolTests {
     }
   }
 
+  /// Otherwise a process of that user could open the file through /proc, and read the orders of later jobs.
+  @Test(.enabled(if: LaunchFixture.isRoot && ScratchDirectory.shell("strace true"), "needs root and strace"))
+  func `a job's process closes the order file before it changes its user`() async throws {
+    try await LaunchFixture.withPool { fixture in
+      let launcher = try await fixture.run("true").launcher
+      let beside = LaunchFixture(loop: fixture.loop, launcher: fixture.launcher)
+      async let tracer = beside.run("strace -f -e trace=close,setresuid -o trace -p \(launcher) && cat trace")
+      try #require(await eventually { !KernelFiles.lines("/proc/\(launcher)/status").contains("TracerPid:\t0") })
+      let job = try await fixture.run("echo $$", order: { $0.identity = LaunchFixture.nobody })
+      try #require(job.launcher == launcher)
+      // strace ends with the last process that it traces.
+      kill(launcher, SIGTERM)
+      let trace = try await tracer
+      let calls = trace.lines.filter { $0.hasPrefix("\(job.lines[0]) ") }
+      let change = try #require(calls.firstIndex { $0.contains("setresuid(") }, "\(trace)")
+      #expect(calls[..<change].contains { $0.contains("close(3)") || $0.contains("close(3 ") }, "\(calls)")
+    }
+  }
+
   @Test func `each job has its own directory, streams and exit status`() async throws {
     try await LaunchFixture.withPool { fixture in
       var launchers: Set<Int32> = []
