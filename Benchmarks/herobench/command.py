@@ -8,7 +8,7 @@ import time
 import traceback
 import typing
 
-from . import processes, report
+from . import processes, processor_time, report
 
 
 class Build(typing.NamedTuple):
@@ -68,16 +68,19 @@ class Command:
         print(f"{os.cpu_count()} processors; figures are: median (lowest to highest); us: of processor time a call")
         source, failed = source_of(options), []
         for name in options.parts:
-            load, started = os.getloadavg()[0], time.monotonic()
+            load, started, stolen = os.getloadavg()[0], time.monotonic(), processor_time.stolen()
             print(f"\n{name} (load of this machine before it: {load:.1f})", flush=True)
             report.begin()
             if not succeeds(measure, name):
                 failed.append(name)
                 continue
-            print(f"  ({time.monotonic() - started:.0f} s)", flush=True)
+            seconds = time.monotonic() - started
+            steal = f"steal {100 * (processor_time.stolen() - stolen) / seconds / os.cpu_count():.1f} %"
+            print(f"  ({seconds:.0f} s, {steal})", flush=True)
             if options.record:
-                caption = f"{time.strftime('%-d %B %Y, %H:%M')}; {os.cpu_count()} processors, load {load:.1f} before."
-                report.record(f"Benchmarks/{self._name} {name}", f"{caption} {source}")
+                machine = f"{os.cpu_count()} processors, load {load:.1f} before, {steal}"
+                caption = f"{time.strftime('%-d %B %Y, %H:%M')}; {machine}. {source}"
+                report.record(f"Benchmarks/{self._name} {name}", caption)
         if failed:
             raise SystemExit(f"Benchmarks/{self._name}: these parts failed: {', '.join(failed)}")
 

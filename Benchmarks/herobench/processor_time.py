@@ -91,6 +91,12 @@ def total(root):
     raise SystemExit(f"the processes below {root} come and go too fast to be measured")
 
 
+def stolen():
+    """Seconds since boot that this machine's processors were kept waiting by its host, summed (proc_stat(5))."""
+    with open("/proc/stat") as f:
+        return int(f.readline().split()[8]) * TICK
+
+
 def clock(pid):
     """What one process has used, in seconds (clock_getcpuclockid(3))."""
     return time.clock_gettime((~pid << 3) | 2)
