@@ -55,7 +55,7 @@ format:  ## rewrite the sources in the repository's format
 	@scripts/deps black
 	$(BLACK) $(PYTHON_SOURCES)
 
-bench: deps  ## processor time a call, and ratios against the ceilings of this machine (about 10 minutes; AGAINST=BINARY: beside an earlier build)
+bench: deps  ## processor time a call, and ratios against the ceilings of this machine (about 12 minutes; AGAINST=BINARY: beside an earlier build)
 	@Benchmarks/run $(if $(AGAINST),--against $(AGAINST))
 
 bench-cluster: deps  ## clusters beside clusters of serf: forwarding, idle, many runners, detection (about 11 minutes; also AGAINST=)
