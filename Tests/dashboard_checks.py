@@ -8,6 +8,7 @@ answers, whose process it kills in the end. It needs Debian's python3-selenium a
 chromium-driver. With a directory it leaves pictures there.
 """
 
+import contextlib
 import glob
 import json
 import os
@@ -20,7 +21,7 @@ import time
 import urllib.request
 
 from selenium import webdriver
-from selenium.common.exceptions import NoSuchElementException, StaleElementReferenceException
+from selenium.common.exceptions import ElementClickInterceptedException, NoSuchElementException, StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
@@ -28,6 +29,19 @@ from selenium.webdriver.common.keys import Keys
 url, pid, key, *rest = sys.argv[1:]
 PATIENCE_SECONDS = 60
 NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
+# Records whether the next click reaches the element, and keeps it from all others.
+WATCH_CLICK = """
+const [element] = arguments;
+window.isHit = false;
+window.onNextClick = event => {
+  isHit = element.contains(event.target);
+  if (isHit) return;
+  event.preventDefault();
+  event.stopPropagation();
+};
+addEventListener("click", onNextClick, {capture: true, once: true});
+"""
+END_WATCH = "removeEventListener('click', onNextClick, {capture: true}); return isHit"
 
 
 class Element:
@@ -43,6 +57,23 @@ class Element:
     @property
     def text(self):
         return self._act(lambda element: element.text)
+
+    def click(self):
+        """Clicks until it hits: the driver aims first and presses later, and a page that is filling moves in between."""
+        run = self._page.browser.execute_script
+
+        def hits():
+            element = self._locate()
+            run(WATCH_CLICK, element)
+            with contextlib.suppress(ElementClickInterceptedException, StaleElementReferenceException):
+                element.click()
+            return run(END_WATCH)
+
+        self._page.until(f"a click on {self._what}", hits)
+
+    def choose(self):
+        """Selects an option, which the driver does without the pointer."""
+        self._act(lambda element: element.click())
 
     def __getattr__(self, method):
         return lambda *arguments: self._act(lambda element: getattr(element, method)(*arguments))
@@ -271,7 +302,7 @@ def shows_each_attempt(page):
     first = page.until("its output", output)
     page.click("Retry")
     page.until("another output", lambda: output() not in ("", first))
-    page.find("//label[starts-with(normalize-space(), 'Attempt')]//option[.='1']").click()
+    page.find("//label[starts-with(normalize-space(), 'Attempt')]//option[.='1']").choose()
     page.until("the first output", lambda: output() == first)
 
 
@@ -379,7 +410,7 @@ def keeps_schedules(page):
     page.sees("nightly is paused.", "Resume")
     page.click("New schedule")
     page.fill(name="pulse", payload="echo beat")
-    page.find("//select[@name='kind']/option[@value='every']").click()
+    page.find("//select[@name='kind']/option[@value='every']").choose()
     page.fill(every_seconds="1")
     page.click("Create")
     page.sees("every 1 s")
