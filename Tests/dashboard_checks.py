@@ -335,6 +335,36 @@ def works_by_keyboard(page):
     page.until("the end of the job", lambda: not page.browser.find_elements(By.LINK_TEXT, "long"))
 
 
+def keeps_a_press(page):
+    """A row that changes between the press and the release is still clicked, and is redrawn afterwards."""
+    page.browser.execute_async_script("""
+        const [done] = arguments;
+        import("/dashboard/dom.js").then(({h, showList}) => {
+          const list = h("div", {id: "pressed"});
+          let version = 0;
+          const change = () => showList(list, [++version], () => "row", item =>
+            h("button", {onpointerdown: change, onkeydown: change, onclick: () => window.clicks++}, `version ${item}`));
+          window.clicks = 0;
+          change();
+          document.body.prepend(list);
+          done();
+        });""")
+    # Not an `Element`, which would press again.
+    button = lambda: page.browser.find_element(By.CSS_SELECTOR, "#pressed button")
+    clicks = lambda: page.browser.execute_script("return clicks")
+    page.sees("version 1")
+    button().click()
+    page.sees("version 2")
+    assert clicks() == 1, "the pointer's click is lost"
+    button().send_keys(Keys.SPACE)
+    page.sees("version 3")
+    assert clicks() == 2, "the space bar's click is lost"
+    # A press whose release never comes.
+    page.browser.execute_script("arguments[0].dispatchEvent(new PointerEvent('pointerdown'))", button())
+    page.sees("version 4")
+    page.browser.execute_script("document.getElementById('pressed').remove()")
+
+
 def waits_and_tries_again(page):
     """A job that waits for its time, and then for its next attempt."""
     job = {"id": "later", "runner": "r", "executor": "shell", "payload": "exit 75", "timeout": 0, "env_vars": {},
@@ -556,7 +586,7 @@ def outlives_its_node(page):
 page = Page()
 try:
     for check in (logs_in, shows_failures, follows_and_stops, retries, shows_each_attempt, finds_and_saves_output,
-                  filters_jobs, acts_on_several, works_by_keyboard,
+                  filters_jobs, acts_on_several, works_by_keyboard, keeps_a_press,
                   waits_and_tries_again, sets_runners, keeps_schedules, moves_runners, draws_the_last_hour, drains,
                   fits_a_phone, is_accessible, shows_what_the_key_allows, outlives_its_node):
         check(page)

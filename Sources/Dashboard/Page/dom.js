@@ -14,11 +14,42 @@ export function h(tag, attributes = {}, ...children) {
 
 const shown = new WeakMap();
 
+// A press is no click if its element is replaced or moved before the release, so lists wait for that. Not for longer than
+// this, because the release does not always reach the page.
+const LONGEST_PRESS_MS = 5000;
+/** During a press: the latest arguments of `showList` for each parent. */
+let postponed = null;
+let pressTimer;
+
+function postponeLists(milliseconds) {
+  postponed ??= new Map();
+  clearTimeout(pressTimer);
+  pressTimer = setTimeout(() => {
+    const calls = postponed;
+    postponed = null;
+    for (const call of calls.values()) showList(...call);
+  }, milliseconds);
+}
+
+const isPress = event => event instanceof PointerEvent || event.key === " " && !event.repeat;
+for (const type of ["pointerdown", "keydown"]) {
+  addEventListener(type, event => isPress(event) && postponeLists(LONGEST_PRESS_MS), {capture: true});
+}
+// The click follows the release in the same task, and so comes before the timer.
+for (const type of ["pointerup", "pointercancel", "keyup"]) {
+  addEventListener(type, event => isPress(event) && postponeLists(0), {capture: true});
+}
+
 /**
  * Renders one child of `parent` per item. Unchanged items keep their elements, with focus, selection and open menus; a
- * replaced element passes the focus to the same position in its replacement.
+ * replaced element passes the focus to the same position in its replacement. While a pointer or the space bar is down,
+ * nothing changes until its release.
  */
 export function showList(parent, items, keyOf, render) {
+  if (postponed) {
+    postponed.set(parent, [parent, items, keyOf, render]);
+    return;
+  }
   const keys = new Set(items.map(keyOf));
   const old = new Map();
   for (const child of [...parent.children]) {
