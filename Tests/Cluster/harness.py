@@ -1,0 +1,118 @@
+"""A cluster of real nodes on loopback, and jobs that record their starts and end when told to."""
+
+import secrets
+import shutil
+import subprocess
+
+from live_nodes import BINARY, ENVIRONMENT, Node, RPCError, job, wait_for
+
+# A failover or a start is in progress.
+TRANSIENT = (-32005, -32009)
+
+
+def merged(base, changes):
+    nested = {key: merged(base.get(key, {}), value) for key, value in changes.items() if isinstance(value, dict)}
+    return base | changes | nested
+
+
+def sql(url, statement):
+    command = ["psql", "-XqAt", "-vON_ERROR_STOP=1", "-c", statement, url]
+    return subprocess.run(command, check=True, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def error_code(node, method, /, **params):
+    """Returns the code of the call's error, or None if it succeeded."""
+    return node.respond(method, params).get("error", {}).get("code")
+
+
+def settled(node, method, /, **params):
+    """Repeats a call until no failover is in its way."""
+
+    def attempt():
+        try:
+            return [node.call(method, **params)]
+        except RPCError as error:
+            if error.code not in TRANSIENT:
+                raise
+
+    return wait_for(f"{method} {params} to be available at {node.name}", attempt)[0]
+
+
+def members(node):
+    return {member["name"]: member["state"] for member in node.call("cluster.members")}
+
+
+class Cluster:
+    """`cluster.nodes` are `live_nodes.Node`s named n1, n2 and so on. `config` is merged into each one's settings."""
+
+    def __init__(self, sandbox, store, size=3, config=None):
+        self.sandbox, self.nodes, self.seeds = sandbox, [], []
+        self.config = merged({"store": store, "cluster": {"keys": [secrets.token_hex(32)]}}, config or {})
+        self.start(*[self.add() for _ in range(size)])
+
+    def add(self, name=None, config=None, binary=BINARY):
+        """Configures another node without starting it."""
+        address = f"127.0.0.1:{self.sandbox.port()}"
+        settings = merged(self.config, {"cluster": {"listen": address, "seeds": list(self.seeds)}})
+        self.seeds.append(address)
+        self.nodes.append(Node(self.sandbox, binary, name or f"n{len(self.seeds)}", merged(settings, config or {})))
+        return self.nodes[-1]
+
+    @property
+    def running(self):
+        return [node for node in self.nodes if node.process and node.process.poll() is None]
+
+    def start(self, *nodes):
+        """Starts the nodes, and waits until all running nodes see each other."""
+        for node in nodes:
+            node.start()
+        alive = {(node.name, "alive") for node in self.running}
+        wait_for("the nodes to see each other", lambda: all(alive <= members(node).items() for node in self.running))
+
+    def stop(self, *nodes):
+        for node in nodes:
+            node.stop()
+
+    def kill(self, *nodes):
+        for node in nodes:
+            node.process.kill()
+        for node in nodes:
+            node.process.wait()
+
+    def wipe(self, *nodes):
+        for node in nodes:
+            shutil.rmtree(node.data)
+
+    def runner(self, name, owner, **settings):
+        """Creates a runner on `owner`, with the settings of `runner.update`."""
+        owner.call("register_runner", name=name, queue=name)
+        self.move(name, owner)
+        if settings:
+            owner.call("runner.update", name=name, **settings)
+
+    def move(self, runner, owner):
+        settled(owner, "runner.move", name=runner, node=owner.name)
+
+
+class Gates:
+    """Shell jobs that log each start, and run until their gate is opened."""
+
+    def __init__(self, sandbox):
+        self.path = sandbox.path / "gates"
+        self.path.mkdir()
+        self.log = self.path / "starts"
+        self.log.touch()
+
+    def job(self, job_id, runner, held=True, **fields):
+        wait = f"until [ -e {self.path}/{job_id}.open ]; do sleep 0.2; done; " if held else ""
+        return job(job_id, runner, f"echo {job_id} >>{self.log}; {wait}echo {job_id}", **fields)
+
+    def open(self, *job_ids):
+        for job_id in job_ids:
+            (self.path / f"{job_id}.open").touch()
+
+    def starts(self, prefix=""):
+        return [job_id for job_id in self.log.read_text().split() if job_id.startswith(prefix)]
+
+    def wait_for_start(self, job_id, times=1):
+        wait_for(f"start {times} of {job_id}", lambda: self.starts().count(job_id) >= times)
