@@ -53,32 +53,36 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
   ],
   targets: [
-    .systemLibrary(name: "CLibUV", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
-    .systemLibrary(name: "CJansson", pkgConfig: "jansson", providers: [.apt(["libjansson-dev"])]),
-    .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-    .systemLibrary(name: "CSeccomp", pkgConfig: "libseccomp", providers: [.apt(["libseccomp-dev"])]),
+    .systemLibrary(name: "CLibUV", path: "Sources/C/CLibUV", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
+    .systemLibrary(
+      name: "CJansson", path: "Sources/C/CJansson", pkgConfig: "jansson", providers: [.apt(["libjansson-dev"])]),
+    .systemLibrary(
+      name: "CSQLite", path: "Sources/C/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
+    .systemLibrary(
+      name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp", providers: [.apt(["libseccomp-dev"])]),
     // Debian's package has no file for pkg-config.
-    .systemLibrary(name: "CWslay", providers: [.apt(["libwslay-dev"])]),
+    .systemLibrary(name: "CWslay", path: "Sources/C/CWslay", providers: [.apt(["libwslay-dev"])]),
     // Loaded at run time, so without pkg-config, which would link it.
-    .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
-    // Debian's libssl-dev, loaded at run time (docs/internals/decisions/0026).
-    .target(name: "COpenSSL", exclude: ["functions.inc"]),
-    .target(name: "CLLHTTP"),
+    .systemLibrary(name: "CLibPQ", path: "Sources/C/CLibPQ", providers: [.apt(["libpq-dev"])]),
+    .systemLibrary(
+      name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+    .target(name: "CLLHTTP", path: "Sources/C/CLLHTTP"),
     // Debian's libsimdjson-dev. Its file for pkg-config has flags that SwiftPM does not take.
     .target(
-      name: "CSimdJSON", cxxSettings: [.define("SIMDJSON_THREADS_ENABLED", to: "1")],
+      name: "CSimdJSON", path: "Sources/C/CSimdJSON", cxxSettings: [.define("SIMDJSON_THREADS_ENABLED", to: "1")],
       linkerSettings: [.linkedLibrary("simdjson")]),
     // Debian's libcctz-dev, which has no file for pkg-config.
-    .target(name: "CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
-    .target(name: "CDirectories"),
-    .target(name: "CSpawn"),
-    .target(name: "CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
+    .target(name: "CTimeZone", path: "Sources/C/CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
+    .target(name: "CDirectories", path: "Sources/C/CDirectories"),
+    .target(name: "CSpawn", path: "Sources/C/CSpawn"),
+    .target(name: "CCurl", path: "Sources/C/CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
     // openrpc.json and the dashboard's page.
-    .target(name: "CEmbeddedFiles", cSettings: [.unsafeFlags(["-std=c23"])]),
+    .target(name: "CEmbeddedFiles", path: "Sources/C/CEmbeddedFiles", cSettings: [.unsafeFlags(["-std=c23"])]),
     // The parent process of each job. It is static and has no Swift runtime, so that it starts quickly and loads no
     // library while it has the node's privileges.
     .executableTarget(
-      name: "CLauncher", cSettings: [.unsafeFlags(["-O2", "-Wall", "-Wextra"] + muslHeaders)],
+      name: "CLauncher", path: "Sources/C/CLauncher",
+      cSettings: [.unsafeFlags(["-O2", "-Wall", "-Wextra"] + muslHeaders)],
       linkerSettings: [
         .unsafeFlags([
           "-static-stdlib", "-nostartfiles", "-Xclang-linker", "-static", "-Xclang-linker", "-nostdlib",
@@ -115,25 +119,42 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ],
       swiftSettings: swift),
+    // Jobs, runner settings, events and the store protocols. It uses `Cluster` for their wire encodings.
+    .target(name: "JobModel", dependencies: ["Cluster", "EventLoop", "ExactText"], swiftSettings: generic),
+    // Runs an attempt. It knows no queue, store or peer.
+    .target(
+      name: "Execution",
+      dependencies: [
+        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobModel",
+        .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
+    // Decides which job starts next. It knows no process or peer.
+    .target(
+      name: "Queueing",
+      dependencies: [
+        "EventLoop", "ExactText", "JobModel", .product(name: "Logging", package: "swift-log"),
+        .product(name: "HeapModule", package: "swift-collections"),
+        .product(name: "DequeModule", package: "swift-collections"),
+      ], swiftSettings: swift),
     .target(
       name: "Supervisor",
       dependencies: [
-        "CDirectories", "CSeccomp", "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip",
+        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // What both stores share.
     .target(
-      name: "JobStoreSupport", dependencies: ["EventLoop", "JSON", "Supervisor"], swiftSettings: generic),
+      name: "JobStoreSupport", dependencies: ["EventLoop", "JobModel", "JSON"], swiftSettings: generic),
     .target(
       name: "SQLiteJobStore",
       dependencies: [
-        "CSQLite", "EventLoop", "ExactText", "JobStoreSupport", "Supervisor",
+        "CSQLite", "EventLoop", "ExactText", "JobModel", "JobStoreSupport",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     .target(
       name: "PostgresJobStore",
       dependencies: [
-        "CLibPQ", "EventLoop", "ExactText", "JobStoreSupport", "Supervisor",
+        "CLibPQ", "EventLoop", "ExactText", "JobModel", "JobStoreSupport",
         .product(name: "Logging", package: "swift-log"),
         .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),

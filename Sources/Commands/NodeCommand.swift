@@ -26,15 +26,6 @@ package struct NodeCommand: ParsableCommand {
 
   package init() {}
 
-  /// Reads the usual command line of a node, `node --flag value …`. The parser's reflection would be a seventh of a start.
-  /// - Returns: `nil` for any other command line.
-  package init?(usual arguments: [String]) {
-    guard arguments.first == Self.configuration.commandName,
-      let options = NodeOptions.read(pairs: arguments.dropFirst())
-    else { return nil }
-    self.options = options
-  }
-
   package func run() throws {
     let loaded = try options.load()
     let log = loaded.configuration.log

@@ -65,35 +65,6 @@ struct NodeOptions: ParsableArguments {
   }
 }
 
-extension NodeOptions {
-  /// Reads arguments that all have the form `--flag value`, with the parser's result.
-  /// - Returns: `nil` for any others, which are left to the parser.
-  static func read(pairs arguments: ArraySlice<String>) -> NodeOptions? {
-    // Reading an `@Option` that was never set ends the program. This is no initializer, because an assignment in one
-    // would create a new property wrapper instead of setting its value.
-    var options = NodeOptions()
-    (options.file, options.name, options.api, options.cluster, options.advertise) = (nil, nil, nil, nil, nil)
-    (options.join, options.dataDir, options.logLevel, options.logFormat) = ([], nil, nil, nil)
-    var rest = arguments
-    while let flag = rest.popFirst() {
-      guard let value = rest.popFirst(), !value.hasPrefix("-") else { return nil }
-      switch flag {
-      case "--config": options.file = value
-      case "--name": options.name = value
-      case "--api": options.api = value
-      case "--cluster": options.cluster = value
-      case "--advertise": options.advertise = value
-      case "--join": options.join.append(value)
-      case "--data-dir": options.dataDir = value
-      case "--log-level": options.logLevel = value
-      case "--log-format": options.logFormat = value
-      default: return nil
-      }
-    }
-    return options
-  }
-}
-
 extension ConfigurationLoader {
   /// Loads a configuration in this process's environment. `file` defaults to `HERO_CONFIG`.
   static func load(

@@ -67,7 +67,6 @@ struct WorkerCommand: AsyncParsableCommand {
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "worker")
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    OpenSSL.load()
     let node = try NodeConnection.open(client)
     let configuration = loaded.configuration
     try await Task(executorPreference: node.loop) {

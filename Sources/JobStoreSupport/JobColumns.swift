@@ -1,5 +1,5 @@
 import JSON
-import Supervisor
+import JobModel
 
 extension JobStatus {
   /// The value stored in the `status` column. The partial indexes of both schemas depend on these numbers.

@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 
 /// The calls that wait for jobs to end. They do not poll: the store reports each end that it commits or is notified of.
 ///

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// A step is one requested change to a job: its creation, a transition or its deletion. A caller waits for it.
 public protocol QueuedStep: Sendable {

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// A row of a query result. Accessors take a zero-based column index and return `nil` for NULL.
 public protocol StoredRow {

@@ -84,11 +84,6 @@ package actor Node {
   }
 
   private func runUntilStopped() async throws {
-    // Load OpenSSL while the store opens. The checksum of the records is its first use, and waits for it.
-    loop.submit {
-      OpenSSL.load()
-      return {}
-    }
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)

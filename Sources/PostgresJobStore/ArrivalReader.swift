@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 
 /// Fetches the jobs that other nodes enqueued for this node's runners.
 ///

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// Tracks the jobs that other nodes enqueued for this node's runners, until this node has read them from the store.
 ///

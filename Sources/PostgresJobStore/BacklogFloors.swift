@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// Remembers where each runner's backlog began at the last scan (its floor), so that the next scan can start there.
 ///

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Reads pages of one runner's backlog (docs/internals/decisions/0022). A page or a count passes over the delayed and
 /// the blocked jobs in its range, in an index; otherwise its cost does not grow with the backlog.

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Reads the waiting and running jobs of runners for their owner. `check` starts its scan of each backlog at the
 /// first waiting job that the previous scan found (`BacklogFloors`).

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The identity of the writing process, which the fence checks.
 struct WriterIdentity: Sendable {

@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// Writes steps in group commits: they accumulate while the previous transaction is in flight.
 ///

@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// A store's connections: the writer, the readers, and a control connection for lease renewals and notifications.
 ///

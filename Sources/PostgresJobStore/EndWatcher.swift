@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Resumes the calls that wait for jobs to end.
 ///

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Caches the number of finished jobs per runner. Counting scans an index in linear time, so larger counts stay cached
 /// longer.

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 extension JobColumns {
   /// All record columns, qualified with the table alias `j`.

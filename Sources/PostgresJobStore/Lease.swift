@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 // Lease state as two values: this process's own lease, and its observations of other leases. Neither reads a clock or a
 // database, so `LeaseHistoryTests` can simulate pauses, lost responses and partitions.

@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import Logging
-import Supervisor
 
 /// Acquires, renews and releases the lease of this process.
 ///

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// The changes that one node announces to the others through NOTIFY.
 struct Notifications {

@@ -1,5 +1,5 @@
+import JobModel
 import Logging
-import Supervisor
 
 /// Notifies other nodes, on the control connection.
 ///

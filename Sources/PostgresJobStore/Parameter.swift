@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// A value bound to a statement: a scalar, or an array that holds one column of many rows.
 ///

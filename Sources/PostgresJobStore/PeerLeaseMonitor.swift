@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// Reads and ends the leases of other processes, on the control connection.
 final class PeerLeaseMonitor {

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// An accepted change to one job that is not committed yet, and the caller that waits for it.
 struct PendingStep: QueuedStep {

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// Why a request to PostgreSQL failed.
 enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // An export reads page by page, without a long transaction, while nodes keep using the store.
 

@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 
 // An import runs while nodes use the store. It may create jobs for runners that those nodes own
 // (`Options.skipsOwnerCheck`), and notifies the owners afterwards.

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 extension PostgresJobStore {
   public func begin() async throws(JobStoreError) { try await lease.begin() }

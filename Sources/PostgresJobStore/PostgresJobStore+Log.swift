@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Job events are stored in the job's row and in a per-node log, in that node's commit order. A reader that resumes from
 // a position therefore misses nothing. One shared log would not guarantee that, because the sequence numbers of

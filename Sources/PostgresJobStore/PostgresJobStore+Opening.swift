@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// Why a store cannot be opened.
 public struct PostgresJobStoreError: Error, CustomStringConvertible {

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Who owns which runner. A change of owner is one statement that compares and swaps: the row changes only if its owner
 // is this process, has no lease any more, or has agreed.

@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// The job store that all nodes of a cluster share: PostgreSQL, or a database that speaks its protocol.
 ///

@@ -1,6 +1,6 @@
 import CLibPQ
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The result of one statement, in binary format, with columns accessed by index.
 final class QueryResult: @unchecked Sendable {

@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Looks up jobs by ID. Lookups accumulate while a read is in flight, then share one statement.
 final class RecordReader {

@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import Logging
-import Supervisor
 
 /// Deletes expired jobs and events periodically, in small batches. Every node does so.
 ///

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// The tables, as an append-only list of migrations. The row in `hero_schema` counts those applied.
 ///

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The outcome of a step whose SQL statement changed no row, determined by rereading the job's row.
 enum StepResolution {

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The statements that apply the steps of a `Batch`: one per kind of step, with one array parameter per column.
 ///

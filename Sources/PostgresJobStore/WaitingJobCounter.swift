@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 
 /// Counts the waiting jobs of runners whose backlog is not all in memory.
 ///

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// Reads pages of one runner's backlog from partial indexes that hold only waiting jobs.
 struct BacklogReader {

@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 import Synchronization
 
 /// Runs work on the database's connections off the loop, and counts the uses that must end before the file is closed.

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The number of finished jobs, in total and by runner.
 struct FinishedJobs: RowCount {

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// A size-bounded cache of committed records. Two generations approximate LRU: when the young one is full it replaces
 /// the old one, which evicts the records that were not used meanwhile.

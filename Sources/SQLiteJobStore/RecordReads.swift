@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// Pending reads of single records, and their waiters. A job's steps wait until its read completes.
 ///

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 /// The job records in memory: those with uncommitted steps, those being read or locked, and a cache of the others.
 /// Belongs to one actor on the loop.

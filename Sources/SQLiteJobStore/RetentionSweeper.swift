@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// Deletes finished jobs and logged events oldest first, in small batches so that no commit waits long. SQLite reuses
 /// the freed pages. Belongs to one actor on the loop.

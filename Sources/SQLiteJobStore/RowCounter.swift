@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
-import Supervisor
 import Synchronization
 
 /// A row count that is queried once and then updated with each commit.

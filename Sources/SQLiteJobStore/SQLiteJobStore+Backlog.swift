@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Backlog queries for this node's queues. Their partial indexes hold only waiting jobs, so the cost does not depend on
 // how many jobs have ended. `INDEXED BY` is needed because the planner would choose other indexes.

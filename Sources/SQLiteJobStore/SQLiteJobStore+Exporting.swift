@@ -1,8 +1,8 @@
 import EventLoop
 import Glibc
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 // An export reads each page in its own transaction, because one long read would block checkpoints and let the WAL grow.
 // It can run in a separate process, which neither takes the lock file nor writes.

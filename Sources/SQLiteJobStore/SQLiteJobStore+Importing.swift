@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // An import must preserve the order of its jobs, so it uses its own transactions. A regular creation may first wait for
 // a lookup on a reader connection, which can reorder concurrent creations.

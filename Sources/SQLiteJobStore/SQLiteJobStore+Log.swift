@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Job events are stored in the job's row and, in commit order, in the node's log.
 

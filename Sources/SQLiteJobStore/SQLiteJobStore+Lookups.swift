@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Lookups of single committed records: from `RecordTable` if possible, otherwise in batches from a reader connection.
 

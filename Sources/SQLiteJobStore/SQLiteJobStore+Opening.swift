@@ -1,8 +1,8 @@
 import CSQLite
 import EventLoop
 import Glibc
+import JobModel
 import Logging
-import Supervisor
 
 // Opening: the lock, the pragmas, the migrations, and an integrity check if the last process did not close the file.
 
@@ -87,7 +87,7 @@ extension SQLiteJobStore {
         let lastEnd = try database.int("SELECT max(ended) FROM jobs WHERE status >= 3")
         return OpenedDatabase(
           pool: pool, lock: lock, instance: instance ?? "", nextOrder: try lastOrder(database) + 1,
-          clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: ProcessTable.bootID())
+          clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: KernelFiles.bootID())
       }
     } catch {
       lock.release()

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Queries of committed state. They run on a reader connection, off the loop.
 

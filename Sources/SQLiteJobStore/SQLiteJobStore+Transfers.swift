@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 
 // Jobs that come from other nodes' stores, or go there.
 

@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 
 /// The embedded job store: one SQLite file (WAL, synchronous=FULL) in the data directory.
 ///

@@ -1,6 +1,6 @@
 import ExactText
 import Glibc
-import Supervisor
+import JobModel
 
 /// A persistent monotonic clock by which retention measures the age of jobs. It also detects wall-clock jumps.
 ///

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// The jobs that have steps which are not on disk yet. Readers get the record on disk (`onDisk`); new steps are checked
 /// against the newest (`newest`).

@@ -62,8 +62,6 @@ actor NodeTransport {
     onNotice: @escaping @Sendable (ClientNotice) -> Void
   ) {
     precondition(!endpoints.isEmpty, "the list of endpoints is empty")
-    // The first secure endpoint may be needed only by a failover, when no descriptor is free.
-    if endpoints.contains(where: \.isSecure) { OpenSSL.load() }
     self.endpoints = endpoints
     self.secret = secret
     self.tls = tls

@@ -16,7 +16,6 @@ enum EntryPoint {
       // initialized, so that the guard uses little memory.
       if arguments.count == 2, arguments[0] == GuardProcess.argument { return GuardProcess.run(instance: arguments[1]) }
       try ProgramArguments.checkEnvironment()
-      if let node = NodeCommand(usual: arguments) { return try node.run() }
       var command = try await HeroSupervisor.command(from: arguments)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()

@@ -3,6 +3,7 @@ import JSONRPC
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 /// Schedules whose owner dies about the instant at which they fire.

@@ -5,6 +5,7 @@ import SupervisorClient
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 /// One data directory, a node after node on it, and clients that note down what they are told.

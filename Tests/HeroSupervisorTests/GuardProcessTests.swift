@@ -3,6 +3,7 @@ import Glibc
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5)))

@@ -3,6 +3,7 @@ import Foundation
 import JSONRPC
 import SupervisorClient
 
+@testable import Execution
 @testable import Supervisor
 
 /// A node as a process of its own, which a test kills as it likes. On its loop.

@@ -2,6 +2,7 @@ import Testing
 
 @testable import Cluster
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 /// What becomes of runners whose owner comes back while another node adopts them, part by part; and of what is kept of

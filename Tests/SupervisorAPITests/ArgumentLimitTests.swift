@@ -3,6 +3,8 @@
 import JSONRPC
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 @Suite("What a process can be given", .timeLimit(.minutes(5)))

@@ -1,6 +1,7 @@
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct CrashRecoveryPagingTests {

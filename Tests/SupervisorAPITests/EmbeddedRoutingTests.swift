@@ -3,6 +3,7 @@ import Testing
 
 @testable import Cluster
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 /// What happens when a node asks a peer.

@@ -2,6 +2,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct FaultReportsTests {

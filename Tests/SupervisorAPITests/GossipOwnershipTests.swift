@@ -2,6 +2,7 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import SQLiteJobStore
 @testable import Supervisor
 

@@ -4,6 +4,7 @@ import JSONRPC
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 /// The optional fields of a job, as a client uses them.

@@ -2,6 +2,7 @@ import Foundation
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct JobReceiverTests {

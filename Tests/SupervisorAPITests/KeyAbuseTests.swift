@@ -1,8 +1,11 @@
+import EventLoop
 import Glibc
 import JSONRPC
 import TestKit
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// Attempts of a valid key to get more than it was given.

@@ -8,6 +8,7 @@ import SupervisorClient
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 struct NodeProcess {

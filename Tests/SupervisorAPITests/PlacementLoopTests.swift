@@ -3,6 +3,7 @@ import TestKit
 import Testing
 
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct PlacementLoopTests {

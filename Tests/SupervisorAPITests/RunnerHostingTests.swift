@@ -8,6 +8,8 @@ import TestKit
 import Testing
 
 @testable import Cluster
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5)))

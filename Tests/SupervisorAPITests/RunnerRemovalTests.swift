@@ -4,6 +4,7 @@ import JSONRPC
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite("Removing runners", .timeLimit(.minutes(5)))

@@ -3,6 +3,7 @@ import JSONRPC
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 /// A job runs as it was written, and affects nothing else.

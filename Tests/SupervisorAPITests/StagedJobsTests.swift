@@ -1,5 +1,6 @@
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct StagedJobsTests {

@@ -13,6 +13,8 @@ import SupervisorClient
 import TestKit
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 @testable import SupervisorAPI
 

@@ -2,6 +2,8 @@ import ExactText
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite("The backlog of a queue", .timeLimit(.minutes(5)))

@@ -4,6 +4,8 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 // A backlog of which most is in the store, beside a model of that store: whatever is queued, stopped, retried and read while

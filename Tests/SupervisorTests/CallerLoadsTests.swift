@@ -1,6 +1,8 @@
 import ExactText
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite struct CallerLoadsTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 /// What has changed between two looks at a cluster.

@@ -2,6 +2,8 @@ import EventLoop
 import Glibc
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// Nothing of a job is alive when its launcher has ended, whatever the job did, and whichever way it ended.

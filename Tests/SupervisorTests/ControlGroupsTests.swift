@@ -2,6 +2,8 @@ import Glibc
 import TestKit
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 extension ControlGroups {

@@ -1,6 +1,7 @@
 import Glibc
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 struct EntryBufferTests {

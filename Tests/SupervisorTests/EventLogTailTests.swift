@@ -2,6 +2,7 @@ import EventLoop
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 private let node = NodeName(trusted: "n")

@@ -4,6 +4,7 @@ import Synchronization
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 /// Callers who wait for the same events, and what each of them is told.

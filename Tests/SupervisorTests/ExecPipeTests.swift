@@ -2,6 +2,7 @@ import EventLoop
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct ExecPipeTests {

@@ -1,6 +1,8 @@
 import Glibc
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 @Suite("The executors of a node", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import Glibc
 import TestKit
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 struct FileLockTests {

@@ -1,5 +1,7 @@
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct HeldJobsTests {

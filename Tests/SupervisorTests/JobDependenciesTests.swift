@@ -3,6 +3,8 @@ import Synchronization
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct JobDependenciesTests {

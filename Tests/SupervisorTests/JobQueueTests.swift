@@ -3,12 +3,15 @@ import Synchronization
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 /// A runner with one slot that only records the positions of the jobs that it is given.
 private final class Consumer: QueueConsumer {
   let settings: RunnerSettings
   let epoch: UInt64 = 1
+  let isPaused = false
   let allowedExecutors: Set<ExecutorName>? = nil
   let executors = [ExecutorName.echo]
   private let positions = Mutex<[Int64]>([])

@@ -1,6 +1,7 @@
 import Cluster
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 struct JobScopeTests {

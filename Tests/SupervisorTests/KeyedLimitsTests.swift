@@ -4,6 +4,8 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @SimulationThread @Suite("Jobs of one key, and of one caller", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import ExactText
 import Gossip
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 struct LabelDirectoryTests {

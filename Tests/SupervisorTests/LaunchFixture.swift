@@ -2,6 +2,8 @@ import EventLoop
 import Glibc
 import Logging
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// What one job did, started by the launcher that was built with the tests.

@@ -1,6 +1,7 @@
 import EventLoop
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 struct LaunchReportTests {

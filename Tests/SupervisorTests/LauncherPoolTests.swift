@@ -3,6 +3,8 @@ import Glibc
 import TestKit
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// One launcher runs several jobs in turn, and none of them can tell.

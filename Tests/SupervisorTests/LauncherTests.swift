@@ -2,6 +2,8 @@ import EventLoop
 import Glibc
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// Each thing that the launcher sets, as the job sees it.

@@ -2,6 +2,8 @@ import Foundation
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 // The protocol of leases over random histories of calls that come late, twice or never, of workers that stop without a word,

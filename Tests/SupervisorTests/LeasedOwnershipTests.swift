@@ -2,6 +2,7 @@ import EventLoop
 import Gossip
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LeasedOwnershipTests {

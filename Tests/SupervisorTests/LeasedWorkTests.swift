@@ -1,6 +1,7 @@
 import EventLoop
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LeasedWorkTests {

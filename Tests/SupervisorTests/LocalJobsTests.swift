@@ -1,5 +1,6 @@
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LocalJobsTests {
@@ -8,7 +9,7 @@ import Testing
       let (jobs, job) = (LocalJobs(registry.router.services, registry.ownership), sampleJob())
       _ = try await store.create(JobRecord(job: job, createdAt: .now), output: nil)
       await #expect(throws: SupervisorError.runnerNotFound(job.runner)) { try await jobs.start(job.id, of: .all) }
-      await registry.context.fail(job.id, "stopped")
+      await registry.context.ends.fail(job.id, "stopped")
       await #expect(throws: SupervisorError.store(.wrongState(job.id, .failed))) {
         try await jobs.start(job.id, of: .all)
       }

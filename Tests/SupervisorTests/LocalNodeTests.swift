@@ -1,6 +1,8 @@
 import EventLoop
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LocalNodeTests {

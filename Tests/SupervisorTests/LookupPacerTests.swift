@@ -2,6 +2,8 @@ import EventLoop
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LookupPacerTests {

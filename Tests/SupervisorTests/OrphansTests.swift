@@ -2,6 +2,8 @@ import EventLoop
 import Glibc
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 @Suite("Processes that a record names", .timeLimit(.minutes(5)))

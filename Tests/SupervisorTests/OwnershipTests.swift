@@ -2,6 +2,7 @@ import Glibc
 import Testing
 
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 /// Who shall own what: the rules alone, without a cluster.

@@ -3,6 +3,8 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 extension BlockedJobQuery {

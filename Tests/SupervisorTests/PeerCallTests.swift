@@ -7,6 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import JobModel
 @testable import Supervisor
 
 /// Holds every peer call and its response against the bytes of the release that introduced protocol 5.

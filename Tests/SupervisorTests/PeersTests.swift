@@ -2,6 +2,7 @@ import TestKit
 import Testing
 
 @testable import Cluster
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct PeersTests {

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 struct PlacementActionTests {

@@ -1,6 +1,7 @@
 import TestKit
 
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 
 // Nodes of a cluster with embedded stores, each with its own view of members and claims, which arrive late, in any order,

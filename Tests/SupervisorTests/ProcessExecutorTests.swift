@@ -1,5 +1,7 @@
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 struct ProcessExecutorTests {

@@ -3,6 +3,8 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 // Order and concurrency of one queue over a shared store, whatever becomes of its owners: the protocol of

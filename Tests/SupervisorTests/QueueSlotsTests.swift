@@ -1,6 +1,8 @@
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 struct QueueSlotsTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Queueing
 @testable import Supervisor
 
 struct ReadyJobsTests {

@@ -1,6 +1,7 @@
 import Gossip
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 struct RunnerDirectoryTests {

@@ -1,5 +1,7 @@
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 struct RunnerSlotsTests {

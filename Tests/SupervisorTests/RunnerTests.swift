@@ -1,6 +1,9 @@
 import EventLoop
 import Testing
 
+@testable import Execution
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite("A runner and its store", .timeLimit(.minutes(5)))

@@ -1,3 +1,5 @@
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 /// Returns the ticket of the `echo` job at a position.

@@ -2,6 +2,8 @@ import EventLoop
 import Glibc
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// What programs find in a sandbox, and that all else is as without one. What they do not find is in `SandboxEscapeTests`.

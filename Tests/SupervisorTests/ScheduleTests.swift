@@ -2,6 +2,7 @@ import Foundation
 import Gossip
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 @Suite("Schedules", .timeLimit(.minutes(5)))

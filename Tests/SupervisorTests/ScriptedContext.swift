@@ -2,6 +2,9 @@ import EventLoop
 import Logging
 import TestKit
 
+@testable import Execution
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 /// Runs a test on a loop of its own, with the context of a node `n` whose store does what the test says.
@@ -18,5 +21,13 @@ func withContext(
       processes: ProcessGuard(loop: loop, command: nil, logger: logger), launcher: try launcher ?? Launcher(),
       workspaces: try Workspaces(at: scratch.path, loop: loop, logger: logger), logger: logger)
     try await body(context, store)
+  }
+}
+
+extension JobDependencies {
+  /// Answers all lookups with `lookUp`.
+  func use(_ lookUp: @escaping LookupResponder.Lookup) {
+    let (responder, events) = (LookupResponder(loop: loop, lookUp: lookUp), lookups.events)
+    Task.detached { await responder.answer(events) }
   }
 }

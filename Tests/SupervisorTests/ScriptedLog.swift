@@ -1,6 +1,7 @@
 import EventLoop
 import TestKit
 
+@testable import JobModel
 @testable import Supervisor
 
 /// An event log in memory, whose positions are 1, 2, 3 and so on. Its reads can be made slow and unreliable.

@@ -1,3 +1,4 @@
+@testable import JobModel
 @testable import Supervisor
 
 extension ScriptedStore: SharedJobStore {

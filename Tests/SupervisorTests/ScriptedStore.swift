@@ -1,5 +1,6 @@
 import EventLoop
 
+@testable import JobModel
 @testable import Supervisor
 
 /// A store of jobs in memory that refuses what a test says, holds back what it wants to look at, and notes the order of

@@ -1,6 +1,8 @@
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct SharedBacklogsTests {
@@ -16,7 +18,7 @@ import Testing
       await backlogs.catchUp()
       #expect(await queue.knows(missed))
       #expect(await queue.elsewhere == [job.runner: [job.id]])
-      await registry.context.fail(job.id, "stopped")
+      await registry.context.ends.fail(job.id, "stopped")
       #expect(await eventually { await queue.elsewhere.isEmpty })
     }
   }

@@ -1,5 +1,6 @@
 import Glibc
 
+@testable import Execution
 @testable import Supervisor
 
 /// A machine that cannot start jobs while a test says so, and finds that out late: a launcher before the launcher, which

@@ -2,6 +2,8 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 @Suite("Queues on hold")

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import JobModel
 @testable import Supervisor
 
 /// Peers that have every job except `missing`, and note their calls.

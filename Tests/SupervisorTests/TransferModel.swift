@@ -1,5 +1,7 @@
 import Gossip
 
+@testable import JobModel
+@testable import Queueing
 @testable import Supervisor
 
 // Nodes that each have a store of their own, and one runner that goes from node to node while they crash, stand still and

@@ -2,6 +2,7 @@ import Glibc
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 struct TreeRemovalTests {

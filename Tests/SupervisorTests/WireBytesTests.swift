@@ -1,6 +1,7 @@
 import Cluster
 import Testing
 
+@testable import JobModel
 @testable import Supervisor
 
 /// What distributed calls carry, to the byte: nodes of other versions read and write just this, and a field that moves on

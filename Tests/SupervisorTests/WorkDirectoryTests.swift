@@ -1,6 +1,7 @@
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 struct WorkDirectoryTests {

@@ -3,6 +3,8 @@ import Logging
 import TestKit
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 /// What a worker on another machine knows of how a job ended.

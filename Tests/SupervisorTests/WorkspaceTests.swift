@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+@testable import Execution
+@testable import JobModel
 @testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct WorkspaceTests {

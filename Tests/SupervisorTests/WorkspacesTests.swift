@@ -5,6 +5,7 @@ import Synchronization
 import TestKit
 import Testing
 
+@testable import Execution
 @testable import Supervisor
 
 /// Trees that jobs leave behind so that they cannot be removed, or so that removing them removes something else.

@@ -7,6 +7,7 @@ import COpenSSL
 @testable import Cluster
 @testable import Configuration
 @testable import Gossip
+@testable import JobModel
 @testable import Supervisor
 @testable import SupervisorAPI
 @testable import TLS

@@ -82,11 +82,12 @@ public actor RunnerRegistry {
   /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens. No job starts
   /// until `open` or, in a cluster, `join`.
   public func recover() async throws(SupervisorError) {
-    await context.dependencies.use { [weak self] (id, waits) async throws(SupervisorError) in
+    let responder = LookupResponder(loop: context.loop) { [weak self] (id, waits) async throws(SupervisorError) in
       guard let self else { throw .stopping }
       guard waits else { return try await self.summary(id).status }
       return if case .success = try await self.result(id) { .completed } else { .failed }
     }
+    context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
     await placement.observeSettings()
     do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
       await local.shutDown(within: .zero)

@@ -154,7 +154,7 @@ extension Runner {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     do throws(SupervisorError) {
       let record = try await mappingStoreErrors(await context.store.transition(id, step))
-      context.logEnd(of: record, reason: reason)
+      context.ends.logEnd(of: record, reason: reason)
       await queue.withdrawBlocked(record)
       await context.dependencies.noteEnded(record)
     } catch .store(.wrongState(_, let status)) where wasHeld && status.isFinal {
@@ -194,6 +194,6 @@ extension Runner {
 
   /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
-    if let removalReason { await context.fail(id, removalReason) }
+    if let removalReason { await context.ends.fail(id, removalReason) }
   }
 }

@@ -5,9 +5,6 @@ import Logging
 // Jobs that remote workers execute (`WorkLease.swift`). Each has a task on the owner that waits until the worker
 // reports an outcome or the lease expires.
 
-/// How the lease of a remote worker ended.
-public enum LeaseOutcome: String, CaseIterable, Sendable { case finished, released, expired }
-
 extension Runner {
   /// Leases jobs to a worker and records them as started. Returns an empty array on timeout.
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {

@@ -19,7 +19,8 @@ public actor Runner: QueueConsumer {
   nonisolated let context: RunnerContext
   nonisolated let queue: JobQueue
   /// Grows with each change of owner.
-  nonisolated let epoch: UInt64
+  package nonisolated let epoch: UInt64
+  package nonisolated var isPaused: Bool { context.overrides[name].isPaused }
 
   /// A job from the moment it leaves the queue until its end is on disk.
   struct RunningJob {
@@ -86,10 +87,12 @@ public actor Runner: QueueConsumer {
   }
 
   /// The executors that this runner may use; `nil` allows all that the node knows.
-  nonisolated var allowedExecutors: Set<ExecutorName>? { settings.executors ?? context.executors.allowedByDefault }
+  package nonisolated var allowedExecutors: Set<ExecutorName>? {
+    settings.executors ?? context.executors.allowedByDefault
+  }
 
   /// The executors of this node that this runner may use.
-  nonisolated var executors: [ExecutorName] { context.executors.names.filter(mayUse) }
+  package nonisolated var executors: [ExecutorName] { context.executors.names.filter(mayUse) }
 
   /// Replaces the settings. They apply from the next job that starts.
   func adjust(_ settings: RunnerSettings) { currentSettings.withLock { $0 = settings } }
@@ -273,7 +276,7 @@ public actor Runner: QueueConsumer {
 
   // MARK: Execution
 
-  nonisolated func handle(_ event: QueueEvent) {
+  package nonisolated func handle(_ event: QueueEvent) {
     switch event {
     case .fetched(let ticket): assumeIsolated { $0.take(ticket) }
     case .dequeued(let ticket):
@@ -452,7 +455,7 @@ public actor Runner: QueueConsumer {
   func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
     running[record.job.id]?.outcome?.resolve(true)
     ended.add(record.status)
-    context.logEnd(of: record, exitStatus: exitStatus, reason: reason)
+    context.ends.logEnd(of: record, exitStatus: exitStatus, reason: reason)
     context.dependencies.assumeIsolated { $0.noteEnded(record) }
   }
 }

@@ -251,16 +251,3 @@ public actor Scheduler {
     }
   }
 }
-
-/// The outcome of one firing of a schedule.
-public enum FiringOutcome: String, CaseIterable, Sendable {
-  /// Its job was queued.
-  case fired
-  /// The job before had not ended (`Schedule.Overlap.skip`).
-  case skipped
-  /// The firing was overdue and the catch-up policy dropped it; several in a row count as one. Also counts the reset of
-  /// a firing that a wrong clock recorded in the future.
-  case missed
-  /// The runner does not accept its job.
-  case refused
-}

@@ -3,17 +3,6 @@ import Cluster
 // The messages of a job transfer between a runner's former owner (giver) and new owner (receiver); see
 // `JobTransfer.swift`.
 
-extension TransferID: WireValue {
-  public func encode(into writer: inout WireWriter) { writer.add(rawValue) }
-  public init(from reader: inout WireReader) throws(MalformedWire) {
-    let text: String = try reader.value()
-    // An id is 32 lowercase hexadecimal digits.
-    guard text.utf8.count == 32, text.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x66).contains($0) })
-    else { throw MalformedWire("an invalid transfer id") }
-    self.init(trusted: text)
-  }
-}
-
 /// A job that a giver offers.
 struct OfferedJob: Hashable, Sendable {
   let transfer: TransferID
@@ -104,16 +93,6 @@ struct Release: Hashable, Sendable {
   var histories: [String] = []
   /// The output of each offered job's attempts; empty if no job has any.
   var pieces: [[AttemptPiece]] = []
-}
-
-extension AttemptPiece: WireValue {
-  public func encode(into writer: inout WireWriter) {
-    writer.add(attempt)
-    writer.add(piece)
-  }
-  public init(from reader: inout WireReader) throws(MalformedWire) {
-    self.init(attempt: try reader.value(), piece: try reader.value())
-  }
 }
 
 extension Release: WireValue {

@@ -45,7 +45,7 @@ struct CrashRecovery {
         try await requeueOrFail(started, by: settings)
       }
     }
-    await context.fail(jobsWithoutRunner, "its runner is no longer registered")
+    await context.ends.fail(jobsWithoutRunner, "its runner is no longer registered")
     // The pages include the jobs that were just requeued.
     try await readFirstPages(of: names.compactMap { hosted[$0] })
     if !names.isEmpty {
@@ -122,6 +122,6 @@ struct CrashRecovery {
     let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
     let record = try await mappingStoreErrors(
       await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
-    context.logEnd(of: record, reason: reason)
+    context.ends.logEnd(of: record, reason: reason)
   }
 }

@@ -352,7 +352,7 @@ actor JobGiver: NodeActor {
       waiting.append(id)
     }
     guard !waiting.isEmpty else { return }
-    await context.fail(waiting, reason)
+    await context.ends.fail(waiting, reason)
     changed(runner)
   }
 

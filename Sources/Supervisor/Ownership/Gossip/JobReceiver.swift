@@ -290,7 +290,7 @@ actor JobReceiver: NodeActor {
     if let runner = await local.runners[name] {
       if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
     } else if isRemoved, await forwarder.newOwner(of: name) == nil {
-      await context.fail(record.job.id, "its runner \(name) was removed")
+      await context.ends.fail(record.job.id, "its runner \(name) was removed")
     }
   }
 

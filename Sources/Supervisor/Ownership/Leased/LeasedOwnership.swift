@@ -158,7 +158,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
     // `failovers` repeats the cleanup after an error.
-    if let error = await context.fail(queued, "its runner \(name) was removed") { throw .store(error) }
+    if let error = await context.ends.fail(queued, "its runner \(name) was removed") { throw .store(error) }
     formerlyHosted.remove(name)
   }
 

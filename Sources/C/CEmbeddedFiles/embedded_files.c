@@ -1,0 +1,150 @@
+/* Files embedded in the binary. #embed (C23) compiles in a second; a Swift byte literal takes a minute. */
+
+#include "embedded_files.h"
+
+static const unsigned char openrpc_json[] = {
+#embed "../../../openrpc.json"
+};
+
+static const unsigned char actions_js[] = {
+#embed "../../Dashboard/Page/actions.js"
+};
+static const unsigned char app_js[] = {
+#embed "../../Dashboard/Page/app.js"
+};
+static const unsigned char connection_js[] = {
+#embed "../../Dashboard/Page/connection.js"
+};
+static const unsigned char dialog_js[] = {
+#embed "../../Dashboard/Page/dialog.js"
+};
+static const unsigned char dom_js[] = {
+#embed "../../Dashboard/Page/dom.js"
+};
+static const unsigned char events_js[] = {
+#embed "../../Dashboard/Page/events.js"
+};
+static const unsigned char feed_js[] = {
+#embed "../../Dashboard/Page/feed.js"
+};
+static const unsigned char format_js[] = {
+#embed "../../Dashboard/Page/format.js"
+};
+static const unsigned char icon_svg[] = {
+#embed "../../Dashboard/Page/icon.svg"
+};
+static const unsigned char index_html[] = {
+#embed "../../Dashboard/Page/index.html"
+};
+static const unsigned char job_js[] = {
+#embed "../../Dashboard/Page/job.js"
+};
+static const unsigned char jobfields_js[] = {
+#embed "../../Dashboard/Page/jobfields.js"
+};
+static const unsigned char jobform_js[] = {
+#embed "../../Dashboard/Page/jobform.js"
+};
+static const unsigned char jobs_js[] = {
+#embed "../../Dashboard/Page/jobs.js"
+};
+static const unsigned char keys_js[] = {
+#embed "../../Dashboard/Page/keys.js"
+};
+static const unsigned char nodes_js[] = {
+#embed "../../Dashboard/Page/nodes.js"
+};
+static const unsigned char options_js[] = {
+#embed "../../Dashboard/Page/options.js"
+};
+static const unsigned char finder_js[] = {
+#embed "../../Dashboard/Page/finder.js"
+};
+static const unsigned char output_js[] = {
+#embed "../../Dashboard/Page/output.js"
+};
+static const unsigned char overview_js[] = {
+#embed "../../Dashboard/Page/overview.js"
+};
+static const unsigned char plots_js[] = {
+#embed "../../Dashboard/Page/plots.js"
+};
+static const unsigned char problems_js[] = {
+#embed "../../Dashboard/Page/problems.js"
+};
+static const unsigned char refresh_js[] = {
+#embed "../../Dashboard/Page/refresh.js"
+};
+static const unsigned char route_js[] = {
+#embed "../../Dashboard/Page/route.js"
+};
+static const unsigned char runners_js[] = {
+#embed "../../Dashboard/Page/runners.js"
+};
+static const unsigned char runnersettings_js[] = {
+#embed "../../Dashboard/Page/runnersettings.js"
+};
+static const unsigned char scheduleform_js[] = {
+#embed "../../Dashboard/Page/scheduleform.js"
+};
+static const unsigned char schedules_js[] = {
+#embed "../../Dashboard/Page/schedules.js"
+};
+static const unsigned char selection_js[] = {
+#embed "../../Dashboard/Page/selection.js"
+};
+static const unsigned char session_js[] = {
+#embed "../../Dashboard/Page/session.js"
+};
+static const unsigned char style_css[] = {
+#embed "../../Dashboard/Page/style.css"
+};
+static const unsigned char webhooks_js[] = {
+#embed "../../Dashboard/Page/webhooks.js"
+};
+
+#define FILE(name, bytes) {name, bytes, sizeof(bytes)}
+
+const struct hero_embedded_file *hero_openrpc_document(void) {
+  static const struct hero_embedded_file file = FILE("openrpc.json", openrpc_json);
+  return &file;
+}
+
+const struct hero_embedded_file *hero_dashboard_files(void) {
+  static const struct hero_embedded_file files[] = {
+    FILE("actions.js", actions_js),
+    FILE("app.js", app_js),
+    FILE("connection.js", connection_js),
+    FILE("dialog.js", dialog_js),
+    FILE("dom.js", dom_js),
+    FILE("events.js", events_js),
+    FILE("feed.js", feed_js),
+    FILE("format.js", format_js),
+    FILE("icon.svg", icon_svg),
+    FILE("index.html", index_html),
+    FILE("job.js", job_js),
+    FILE("jobfields.js", jobfields_js),
+    FILE("jobform.js", jobform_js),
+    FILE("jobs.js", jobs_js),
+    FILE("keys.js", keys_js),
+    FILE("nodes.js", nodes_js),
+    FILE("options.js", options_js),
+    FILE("finder.js", finder_js),
+    FILE("output.js", output_js),
+    FILE("overview.js", overview_js),
+    FILE("plots.js", plots_js),
+    FILE("problems.js", problems_js),
+    FILE("refresh.js", refresh_js),
+    FILE("route.js", route_js),
+    FILE("runners.js", runners_js),
+    FILE("runnersettings.js", runnersettings_js),
+    FILE("scheduleform.js", scheduleform_js),
+    FILE("schedules.js", schedules_js),
+    FILE("selection.js", selection_js),
+    FILE("session.js", session_js),
+    FILE("style.css", style_css),
+    FILE("webhooks.js", webhooks_js),
+    {NULL, NULL, 0},
+  };
+  return files;
+}

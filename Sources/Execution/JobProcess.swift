@@ -1,0 +1,264 @@
+import EventLoop
+import Glibc
+import JobModel
+
+/// Supervises a job's processes: captures their output, enforces the timeout and reports how they ended.
+///
+/// The node's direct child is the launcher, which spawns the job's main process and reports once all of the job's
+/// processes are gone.
+package actor JobProcess {
+  package nonisolated let loop: EventLoop
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  /// The launcher's process ID.
+  package nonisolated let pid: Int32
+
+  /// `nil` after `close`, when it may run another job and must not be signalled.
+  private var launcher: LauncherProcess?
+  private let pool: LauncherPool?
+  private let streams: LauncherProcess.Streams
+  private let group: ControlGroups.Group?
+  /// The job's program without arguments, for error messages.
+  private let command: String
+  private let cpuSeconds: Int?
+  /// The time between SIGTERM and the kill of all processes.
+  private let killGrace: Duration
+  private var stdout: OutputCapture
+  private var stderr: OutputCapture
+  /// Why the job was told to end (timeout or stop request); `nil` if it was not.
+  private var cause: JobEnding?
+  private let timer: Timer
+  private var openStreams = 0
+  /// Signalled on new output and on `close`.
+  package nonisolated let outputSignal: ChangeSignal
+  /// After `run`: whether processes of the job may have outlived the launcher.
+  private(set) var hasSurvivors = false
+  /// Resumed when a stream ends, and when unstored output appears or reaches `flushThreshold`.
+  private let outputWaiters: Waiters
+  private let execPipe: ExecPipe?
+  private var spool = OutputSpool()
+  /// Whether the store may have some of the output.
+  private var hasPieces = false
+  /// The number of output bytes received since `keepOutput` last flushed.
+  private var unstoredBytes = 0
+  /// This much new output is flushed immediately; less is flushed after a second.
+  private static var flushThreshold: Int { 65_536 }
+
+  /// Starts the job. On the loop.
+  /// - Parameters:
+  ///   - directory: where the job starts.
+  ///   - pool: supplies the launcher and takes it back; `nil` starts one for this job alone, as does `onExec`.
+  ///   - group: its control group, which the caller closes.
+  ///   - readsInput: whether the job's standard input is a pipe, which `run` feeds; otherwise it is empty.
+  ///   - onExec: called on the loop when the job's command runs; not at all if it cannot.
+  package init(
+    _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
+    from pool: LauncherPool? = nil, group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration,
+    on loop: EventLoop,
+    onExec: (@Sendable () -> Void)? = nil
+  ) throws(UVError) {
+    self.loop = loop
+    outputWaiters = Waiters(on: loop)
+    outputSignal = ChangeSignal(on: loop)
+    command = order.command[0]
+    cpuSeconds = order.limits.cpuSeconds
+    self.group = group
+    var order = order
+    order.hasGroup = group != nil
+    order.reportsStart = onExec != nil
+    let pool = order.reportsStart ? nil : pool
+    self.pool = pool
+    order.allowsReuse = pool != nil
+    let assignment = LauncherProcess.Assignment(
+      order: try order.encoded(in: directory), id: job, directory: directory, readsInput: readsInput, group: group)
+    var execPipe: ExecPipe?
+    let process: LauncherProcess
+    do throws(UVError) {
+      if onExec != nil { execPipe = try ExecPipe(on: loop) }
+      if let pool {
+        process = try pool.start(assignment, by: launcher)
+      } else {
+        process = try LauncherProcess(launcher, for: assignment, execPipe: execPipe, on: loop)
+      }
+    } catch {
+      execPipe?.close()
+      throw error
+    }
+    self.execPipe = execPipe
+    self.launcher = process
+    pid = process.pid
+    streams = process.streams
+    self.killGrace = killGrace
+    stdout = OutputCapture(limit: maxOutputBytes)
+    stderr = OutputCapture(limit: maxOutputBytes)
+    timer = Timer(on: loop)
+    execPipe?.wait { [command] in
+      if case .failed = process.report(command: command) { return }
+      onExec?()
+    }
+  }
+
+  /// Feeds `input`, collects the output, and returns when the launcher has finished with the job.
+  /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
+  package func run(input: [UInt8]?, timeout: Duration?) async -> JobEnding {
+    collect(streams.stdout, isStderr: false)
+    collect(streams.stderr, isStderr: true)
+    if let timeout, cause == nil {
+      timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
+    }
+    if let input, !input.isEmpty { streams.stdin?.write(input) }
+    if streams.stdin?.queuedBytes ?? 0 > 0 {
+      Task(executorPreference: loop) { await self.endInput() }
+    } else {
+      streams.stdin?.close()
+    }
+    let launcherSignal = await launcher?.finish() ?? 0
+    timer.cancel()
+    streams.stdin?.close()
+    let report = launcher?.report(command: command) ?? .missing
+    if case .missing = report { hasSurvivors = true }
+    if case .failed(let error) = report { return .notStarted(error) }
+    if let cause { return cause }
+    guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: launcherSignal) }
+    self.hasSurvivors = hasSurvivors
+    if status.signal == SIGKILL, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
+      return .outOfMemory(byOwnLimit: events["oom", default: 0] > 0)
+    }
+    if let cpuSeconds, status.signal == SIGXCPU || status.signal == SIGKILL {
+      return .outOfProcessorTime(limit: cpuSeconds, signal: status.signal)
+    }
+    return status.signal != 0 ? .signalled(status.signal) : .exited(status.code)
+  }
+
+  /// After `run`: waits for EOF on both output streams.
+  /// - Returns: `false` on timeout; a process that is not a descendant of the launcher may still hold a pipe open.
+  func outputEnded(within time: Duration) async -> Bool {
+    await outputWaiters.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time)
+  }
+
+  /// Releases all resources. Must be the last call.
+  package func close() {
+    for stream in [streams.stdout, streams.stderr] { stream?.close() }
+    execPipe?.close()
+    timer.close()
+    if let launcher {
+      if let pool { pool.release(launcher) } else { launcher.close() }
+    }
+    launcher = nil
+    outputSignal.signal()
+  }
+
+  /// Sends SIGTERM to the job's process group, then kills all its processes after the grace period. The first reason
+  /// wins.
+  package func stop(_ reason: String) { end(.stopped(reason)) }
+
+  /// Kills all of the job's processes immediately.
+  package func kill(_ reason: String) {
+    if cause == nil { cause = .stopped(reason) }
+    killAll()
+  }
+
+  private func killAll() {
+    // SIGQUIT tells the launcher to kill every process of the job.
+    launcher?.kill(SIGQUIT)
+    // A job that runs as the node's user can suspend its launcher, so resume it. If the job keeps suspending it, the
+    // timer kills the launcher itself. The job's processes are then reparented to the node, whose `ProcessGuard` kills
+    // them.
+    launcher?.kill(SIGCONT)
+    timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in
+      self.assumeIsolated { $0.launcher?.kill(SIGKILL) }
+    }
+  }
+
+  /// How long to wait after SIGQUIT before killing the launcher itself, which spends up to three seconds on killing the
+  /// job's processes.
+  private static var launcherKillTimeout: Duration { .seconds(5) }
+
+  private func end(_ cause: JobEnding) {
+    guard self.cause == nil else { return }
+    self.cause = cause
+    launcher?.kill(SIGTERM)
+    timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
+  }
+
+  /// The job's output so far.
+  package var output: JobOutput {
+    var output = JobOutput(
+      stdout: stdout.bytes, stderr: stderr.bytes, stdoutDropped: stdout.dropped, stderrDropped: stderr.dropped,
+      stdoutTailBytes: stdout.dropped > 0 ? stdout.end.count : 0,
+      stderrTailBytes: stderr.dropped > 0 ? stderr.end.count : 0)
+    output.replacesPieces = hasPieces
+    return output
+  }
+
+  /// Passes new output to `keep` every second or every 64 KiB, until the task is cancelled.
+  package func spoolOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async {
+    while true {
+      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes == 0 })
+      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes < Self.flushThreshold }, atMost: .seconds(1))
+      if Task.isCancelled { return }
+      do throws(JobStoreError) { try await keepOutput(keep) } catch {
+        // The final write includes all output anyway; retry in case the store recovers before then.
+        try? await loop.sleep(for: .seconds(5))
+      }
+    }
+  }
+
+  /// Whether the job's result cannot stand in for its output: there is standard error, standard output was cut, or
+  /// pieces are already stored.
+  var hasMoreThanResult: Bool {
+    hasPieces || stderr.count > 0 || stdout.dropped > 0 || String(validating: stdout.bytes, as: UTF8.self) == nil
+  }
+
+  /// Flushes the output that has not been stored yet.
+  /// - Parameter keep: stores the pieces; if it throws, the next call passes that output again.
+  package func keepOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async throws(JobStoreError) {
+    guard unstoredBytes > 0 else { return }
+    let new = unstoredBytes
+    unstoredBytes = 0
+    var next = spool
+    do throws(JobStoreError) {
+      let pieces = next.next(stdout, stderr)
+      hasPieces = true
+      try await keep(pieces)
+      spool = next
+    } catch {
+      unstoredBytes += new
+      throw error
+    }
+  }
+
+  /// Standard output as the job's result.
+  package var text: String { stdout.text }
+  /// The end of standard error, which explains a failure.
+  package var errorEnd: String { stderr.end() }
+
+  /// Closes standard input. Errors are ignored, since the child need not read its input.
+  private func endInput() async {
+    try? await streams.stdin?.shutdownWrite()
+    streams.stdin?.close()
+  }
+
+  private func collect(_ stream: PipeStream?, isStderr: Bool) {
+    guard let stream else { return }
+    openStreams += 1
+    stream.startReading { [unowned self] event in
+      self.assumeIsolated { me in
+        guard case .bytes(let bytes) = event else { return me.ended(stream) }
+        if isStderr { me.stderr.append(bytes) } else { me.stdout.append(bytes) }
+        me.outputSignal.signal()
+        let before = me.unstoredBytes
+        me.unstoredBytes += bytes.count
+        if before == 0 || before < Self.flushThreshold && me.unstoredBytes >= Self.flushThreshold {
+          me.outputWaiters.resumeAll()
+        }
+      }
+    }
+  }
+
+  private func ended(_ stream: PipeStream) {
+    guard !stream.isClosed else { return }
+    stream.close()
+    openStreams -= 1
+    outputWaiters.resumeAll()
+  }
+}

@@ -1,0 +1,26 @@
+import JobModel
+
+extension JobSettings {
+  /// Returns the variables common to all jobs of an executor.
+  package func environment(of executor: ProcessExecutor) -> [VariableName: String] {
+    var variables = baseEnvironment
+    if let home = executor.home { variables["HOME"] = home }
+    return variables.merging(executor.configuration.environment) { $1 }
+  }
+
+  /// Returns a job's full environment: its variables override the executor's, and those that the node sets override
+  /// both.
+  package func environment(of job: Job, _ executor: ProcessExecutor, runner: RunnerName) -> [VariableName: String] {
+    var variables = environment(of: executor)
+    variables.merge(job.environment) { $1 }
+    if let trace = job.options?.trace, variables["TRACEPARENT"] == nil { variables["TRACEPARENT"] = trace.text }
+    variables["HERO_JOB_ID"] = job.id.rawValue
+    variables["HERO_RUNNER"] = runner.rawValue
+    variables["HERO_NODE"] = node.rawValue
+    variables[Job.callerVariable] = job.callerID
+    variables[Job.contextVariable] = job.contextID
+    variables[Orphans.instanceVariable] = instance
+    return variables
+  }
+
+}

@@ -1,0 +1,138 @@
+import EventLoop
+import Glibc
+import JobModel
+
+/// A running launcher, and the pipes of its current job. With a channel, it can take one job after another
+/// (`Sources/C/CLauncher/reuse.c`). Use it on the loop.
+package final class LauncherProcess: @unchecked Sendable {
+  // @unchecked: used on the loop's thread only.
+
+  /// What a launcher is given for one job.
+  package struct Assignment {
+    /// The encoded `LaunchOrder`.
+    package let order: [UInt8]
+    /// Shown by ps(1) in the launcher's command line.
+    package let id: JobID
+    /// The job's working directory.
+    package let directory: String
+    /// Whether the job's standard input is a pipe; otherwise it is empty.
+    let readsInput: Bool
+    let group: ControlGroups.Group?
+  }
+
+  /// The node's ends of a job's standard streams, which `JobProcess` closes.
+  struct Streams {
+    let stdin, stdout, stderr: PipeStream?
+  }
+
+  private let child: ChildProcess
+  private let channel: DescriptorChannel?
+  /// Holds the current job's order, into which the launcher writes its `LaunchReport`.
+  private let orderFile: MemoryFile
+  private(set) var streams: Streams
+  /// Whether the launcher has reported that its job's processes are gone, and was given no job since.
+  private var isIdle = false
+  /// A signal may arrive after the job that it was meant for has ended, so such a launcher gets no other job.
+  private var wasSignalled = false
+
+  let startTime = ContinuousClock.now
+  package var pid: Int32 { child.pid }
+  /// Whether the launcher can take another job.
+  var isReusable: Bool { isIdle && !wasSignalled && channel?.isClosed == false }
+
+  /// Starts a launcher that exits after its job.
+  /// - Parameter execPipe: closes when the job's command starts or fails to start.
+  convenience init(_ launcher: Launcher, for job: Assignment, execPipe: ExecPipe?, on loop: EventLoop) throws(UVError) {
+    try self.init(launcher, for: job, channel: nil, lastDescriptor: execPipe?.descriptor, on: loop)
+  }
+
+  /// Starts a launcher that waits for another job after this one, whose order must have `allowsReuse` set.
+  convenience init(reusable launcher: Launcher, for job: Assignment, on loop: EventLoop) throws(UVError) {
+    let ends = try DescriptorChannel.make(on: loop)
+    defer { Glibc.close(ends.theirs) }
+    do throws(UVError) {
+      try self.init(launcher, for: job, channel: ends.ours, lastDescriptor: ends.theirs, on: loop)
+    } catch {
+      ends.ours.close()
+      throw error
+    }
+  }
+
+  private init(
+    _ launcher: Launcher, for job: Assignment, channel: DescriptorChannel?, lastDescriptor: Int32?, on loop: EventLoop
+  ) throws(UVError) {
+    let file = try MemoryFile(job.order)
+    var options = launcher.options(for: job, orderFile: file, lastDescriptor: lastDescriptor)
+    if channel != nil { options.arguments.append(Self.roomForIDs) }
+    do throws(UVError) { child = try ChildProcess.spawn(options, on: loop) } catch {
+      file.close()
+      throw error
+    }
+    orderFile = file
+    self.channel = channel
+    streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
+  }
+
+  /// An argument that the launcher overwrites with the IDs of later jobs.
+  private static let roomForIDs = String(repeating: " ", count: JobID.maximumBytes)
+
+  /// Gives a reusable launcher its next job.
+  /// - Throws: the system's error, for example if the launcher has just exited. The job has not started then.
+  func assign(_ job: Assignment) throws(UVError) {
+    guard let channel else { preconditionFailure("a launcher for one job was given another") }
+    // The descriptors that are opened only to be sent.
+    var opened: [Int32] = []
+    defer { for descriptor in opened { Glibc.close(descriptor) } }
+    func open(_ path: String, _ flags: Int32) throws(UVError) -> Int32 {
+      let descriptor = Glibc.open(path, flags | O_CLOEXEC)
+      guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
+      opened.append(descriptor)
+      return descriptor
+    }
+    let pipes = try ChildStreams(stdin: job.readsInput ? .pipe : .null, stdout: .pipe, stderr: .pipe, on: child.loop)
+    defer { pipes.closeTheirs() }
+    do throws(UVError) {
+      var descriptors = pipes.theirs
+      if !job.readsInput { descriptors[0] = try open("/dev/null", O_RDWR) }
+      if let group = job.group { descriptors.append(group.descriptor) }
+      descriptors.append(try open(job.directory, O_RDONLY | O_DIRECTORY))
+      try orderFile.overwrite(with: LaunchReport.markedNotTaken(job.order))
+      try channel.send(job.id.rawValue, descriptors: descriptors)
+    } catch {
+      pipes.closeOurs()
+      throw error
+    }
+    // `ProcessGuard` resumes only stopped launchers that have a job.
+    child.kill(SIGCONT)
+    isIdle = false
+    streams = Streams(stdin: pipes.ours[0], stdout: pipes.ours[1], stderr: pipes.ours[2])
+  }
+
+  /// Waits until the launcher has finished with its job.
+  /// - Returns: the signal that ended the launcher; 0 if it has exited or waits for another job.
+  package func finish() async -> Int32 {
+    isIdle = await channel?.receive() ?? false
+    return isIdle ? 0 : await child.exit().signal
+  }
+
+  /// Returns what the launcher has reported about its current job so far.
+  /// - Parameter command: the job's program, for error messages.
+  func report(command: String) -> LaunchReport { LaunchReport(from: orderFile, command: command) }
+
+  /// Sends a signal to the launcher, unless it has ended.
+  package func kill(_ signal: Int32) {
+    wasSignalled = true
+    child.kill(signal)
+  }
+
+  /// Ends a launcher that has finished with its job. It has no descendants, so nothing outlives it. Call it once.
+  package func close() {
+    orderFile.close()
+    channel?.close()
+    child.kill(SIGKILL)
+    child.close()
+  }
+
+  /// Waits until the launcher has been reaped.
+  func reaped() async { _ = await child.exit() }
+}

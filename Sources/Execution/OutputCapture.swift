@@ -1,0 +1,75 @@
+/// A bounded capture of one output stream: its head, its tail and the number of bytes dropped in between. The tail is
+/// kept because it usually explains a failure.
+package struct OutputCapture {
+  /// The first bytes.
+  private(set) var head: [UInt8] = []
+  /// The latest bytes after the head. The buffer may exceed `tailLimit`, so that it rarely needs compacting.
+  private var tailBuffer: [UInt8] = []
+  /// The total number of bytes written, including dropped ones.
+  package private(set) var count = 0
+  /// The maximum number of bytes kept, head and tail together.
+  private let limit: Int
+  private let tailLimit: Int
+
+  /// How much of the tail is available for error messages, regardless of the limit.
+  private static let explanationBytes = 4096
+
+  init(limit: Int) {
+    self.limit = limit
+    // With a limit below one page, keep only the head.
+    tailLimit = limit < 4096 ? 0 : min(limit / 4, 65_536)
+  }
+
+  package mutating func append(_ chunk: UnsafeRawBufferPointer) {
+    count += chunk.count
+    let first = min(chunk.count, limit - tailLimit - head.count)
+    head.append(contentsOf: chunk.prefix(first))
+    guard first < chunk.count else { return }
+    let capacity = max(tailLimit, Self.explanationBytes)
+    tailBuffer.append(contentsOf: chunk.dropFirst(first).suffix(capacity))
+    if tailBuffer.count > 2 * capacity { tailBuffer.removeFirst(tailBuffer.count - capacity) }
+  }
+
+  /// How many bytes are not kept.
+  package var dropped: Int { max(0, count - limit) }
+  /// The retained tail.
+  package var end: ArraySlice<UInt8> { tailBuffer.suffix(min(tailLimit, count - head.count)) }
+  package var bytes: [UInt8] { end.isEmpty ? head : head + end }
+
+  /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.
+  package var text: String {
+    guard dropped > 0 else { return String(decoding: bytes, as: UTF8.self) }
+    let first = String(decoding: head.dropLast(Self.incompleteSuffixLength(of: head)), as: UTF8.self)
+    let last = String(decoding: Self.droppingPartialCharacter(end), as: UTF8.self)
+    return "\(first)\n[output cut: \(dropped) bytes beyond max_output_bytes (\(limit)) were dropped]\n\(last)"
+  }
+
+  /// Returns at most the last `maximum` bytes as text, trimmed of white space and starting at a character boundary.
+  package func end(maximum: Int = OutputCapture.explanationBytes) -> String {
+    // `tailBuffer` is contiguous with the head as long as nothing was discarded from it.
+    let isWhole = count == head.count + tailBuffer.count
+    let last = isWhole ? head.suffix(maximum) + tailBuffer : tailBuffer[...]
+    let isCut = last.count > maximum || dropped > 0 || head.count > maximum
+    let part = isCut ? Self.droppingPartialCharacter(last.suffix(maximum)) : last.suffix(maximum)
+    let trimmed = part.drop(while: Self.isSpace)
+    let stop = trimmed.lastIndex { !Self.isSpace($0) } ?? trimmed.startIndex - 1
+    let text = String(decoding: trimmed[trimmed.startIndex..<stop + 1], as: UTF8.self)
+    return isCut ? "… \(text)" : text
+  }
+
+  private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
+
+  /// Drops leading UTF-8 continuation bytes, of which a character has at most three (RFC 3629).
+  private static func droppingPartialCharacter(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    bytes.dropFirst(bytes.prefix(3).prefix { $0 & 0xC0 == 0x80 }.count)
+  }
+
+  /// Returns the length of an incomplete UTF-8 sequence at the end of `bytes`.
+  private static func incompleteSuffixLength(of bytes: [UInt8]) -> Int {
+    for (index, byte) in bytes.suffix(3).reversed().enumerated() where byte & 0xC0 != 0x80 {
+      let size = byte < 0xC0 ? 1 : byte < 0xE0 ? 2 : byte < 0xF0 ? 3 : 4
+      return size > index + 1 ? index + 1 : 0
+    }
+    return 0
+  }
+}

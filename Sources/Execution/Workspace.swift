@@ -1,0 +1,89 @@
+import EventLoop
+import Glibc
+
+/// A job's private resources: a working directory, a payload file if its executor needs one, and a control group where
+/// available. They are created before the process starts, and removed with all contents after it ends.
+///
+///     let workspace = Workspace(in: workspaces, for: executor, groups)
+///     let group = try await workspace.make()
+///     let payloadFile = try await workspace.write(payload: job.payload)
+///     // … run the child in `workspace.path` …
+///     await workspace.remove(group)
+package struct Workspace: Sendable {
+  private let workspaces: Workspaces
+  private let executor: ProcessExecutor
+  private let groups: ControlGroups?
+  private let name = FileName.random()
+
+  package init(in workspaces: Workspaces, for executor: ProcessExecutor, _ groups: ControlGroups? = nil) {
+    self.workspaces = workspaces
+    self.executor = executor
+    self.groups = groups
+  }
+
+  /// The child's working directory. The node itself accesses it only through descriptors.
+  package var path: String { "\(workspaces.path)/\(name)" }
+
+  private var passesFile: Bool { executor.configuration.payload == .file }
+  /// The payload's file, beside the directory and not in it.
+  private var payloadName: FileName { FileName("\(name).payload") }
+  /// The workspace's entries in the work directory. `Workspaces.remove` expects the job's own directory last.
+  private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
+
+  /// Creates the directory and the control group. Call `remove` afterwards, even on failure.
+  /// - Returns: the control group, if jobs get any.
+  package func make() async throws(UVError) -> ControlGroups.Group? {
+    // Mark the entries as in use before they exist, so that the sweep does not remove them.
+    await workspaces.hold(names)
+    return try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
+      try makeDirectory(in: workspaces.directory)
+      // Create the group last: it would leak if a later step failed.
+      return try groups?.make(.random(), limits: executor.configuration.limits.group)
+    }
+  }
+
+  /// After `make`: writes the payload to a file, if the executor reads it from one.
+  /// - Returns: the path of that file.
+  package func write(payload: String) async throws(UVError) -> String? {
+    guard passesFile else { return nil }
+    let directory = workspaces.directory
+    if payload.utf8.count <= 65_536 {
+      try await workspaces.changes.run { () throws(UVError) in try write(payload, in: directory) }
+    } else {
+      // A large payload must not block `workspaces.changes`, which all jobs share.
+      do { try await workspaces.loop.blocking { try write(payload, in: directory) } } catch {
+        throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
+      }
+    }
+    return "\(workspaces.path)/\(payloadName)"
+  }
+
+  /// Removes the resources. Returns even if that fails; `Workspaces` retries later.
+  package func remove(_ group: ControlGroups.Group? = nil) async { await workspaces.remove(names, group) }
+
+  private func makeDirectory(in workDirectory: WorkDirectory) throws(UVError) {
+    guard mkdirat(workDirectory.descriptor, name.bytes, 0o700) == 0 else {
+      throw UVError(errno: errno, operation: "mkdir \(path)")
+    }
+    guard let account = executor.account else { return }
+    let descriptor = workDirectory.open(name)
+    guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
+    defer { close(descriptor) }
+    guard fchown(descriptor, account.uid, account.gid) == 0 else {
+      throw UVError(errno: errno, operation: "chown \(path)")
+    }
+  }
+
+  private func write(_ payload: String, in workDirectory: WorkDirectory) throws(UVError) {
+    let path = "\(workspaces.path)/\(payloadName)"
+    let flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC
+    let descriptor = openat(workDirectory.descriptor, payloadName.bytes, flags, 0o600)
+    guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
+    defer { close(descriptor) }
+    try WholeWrite.write(Array(payload.utf8), to: descriptor, "write \(path)")
+    guard let account = executor.account else { return }
+    guard fchown(descriptor, account.uid, account.gid) == 0 else {
+      throw UVError(errno: errno, operation: "chown \(path)")
+    }
+  }
+}

@@ -1,0 +1,152 @@
+import ExactText
+import JobModel
+
+// The values that a backlog takes and returns.
+
+extension Backlog {
+  /// A job that waits.
+  package struct Ticket: Hashable, Sendable {
+    package let id: JobID
+    /// The runner that the job names; another runner of the queue may execute it.
+    package let runner: RunnerName
+    package let executor: ExecutorName
+    /// Assigned by the store when the job was first enqueued; a requeued job keeps it.
+    package let position: Int64
+    package var timing: Rare<JobTiming> = .none
+    /// The job's caller; the backlog keeps it only if there is a per-caller limit.
+    package var caller: ExactText?
+
+    var priority: Int { timing.value?.priority ?? 0 }
+    /// The jobs that must end before this one may start.
+    package var dependencies: [JobID] { timing.value?.after ?? [] }
+    /// Whether the store lists the job as blocked, so that no page of the backlog contains it (`JobTiming.isBlocked`).
+    var isBlocked: Bool { timing.value?.isBlocked ?? false }
+
+    /// The groups of jobs with which this one shares a limit.
+    var limitGroups: [KeyedLimits.Group] {
+      [timing.value?.limit.map { .named($0) }, caller.map { .caller($0) }].compactMap(\.self)
+    }
+
+    /// The ticket once its dependencies are met.
+    package var withoutDependencies: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.after = []
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+
+    /// The ticket once the store has recorded that its dependencies are met.
+    var pageable: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.isBlocked = false
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+
+    /// The ticket of a job that another node has started, so that it is no start here.
+    var withoutRate: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.limit?.rate = nil
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+
+    /// The ticket once its start time has come.
+    var withoutDelay: Ticket {
+      var (ticket, timing) = (self, timing.value)
+      timing?.notBefore = nil
+      ticket.timing = Rare(timing)
+      return ticket
+    }
+  }
+
+  /// A job that leaves the backlog for a runner.
+  struct Start: Hashable, Sendable {
+    let ticket: Ticket
+    let runner: RunnerName
+    /// The `Fetcher.number` of the remote worker that executes the job; `nil` if this node executes it.
+    var fetcher: UInt64?
+  }
+
+  /// A remote worker that waits for jobs of a runner.
+  package struct Fetcher: Hashable, Sendable {
+    /// Identifies the worker's pending fetch call within the queue. Later calls have higher numbers.
+    package let number: UInt64
+    package let runner: RunnerName
+    /// The executors that the worker supports; `nil` for any.
+    package let executors: Set<ExecutorName>?
+    /// How many more jobs it takes.
+    package var capacity: Int
+  }
+
+  /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
+  package struct Transfer: Hashable, Sendable {
+    package let runner: RunnerName
+    package let giver: NodeName
+
+    package init(runner: RunnerName, giver: NodeName) {
+      self.runner = runner
+      self.giver = giver
+    }
+  }
+
+  /// The key of a sub-queue: tickets with the same executor and priority share a lane.
+  struct Lane: Hashable, Sendable {
+    let executor: ExecutorName
+    let priority: Int
+
+    init(_ ticket: Ticket) { (executor, priority) = (ticket.executor, ticket.priority) }
+  }
+
+  /// What a store knows of the unfinished jobs of runners, at one instant.
+  package struct Snapshot: Sendable {
+    package var waiting: [Ticket] = []
+    /// Jobs that run, with the runner that each is for.
+    package var running: [(id: JobID, runner: RunnerName)] = []
+    /// The runners for which `waiting` has only the jobs with the lowest positions.
+    var truncated: Set<RunnerName> = []
+    /// Whether jobs may have been queued anywhere in the backlog without this queue being told, as during an outage.
+    var followsRecovery = false
+
+    package init(
+      waiting: [Ticket] = [], running: [(id: JobID, runner: RunnerName)] = [], truncated: Set<RunnerName> = [],
+      followsRecovery: Bool = false
+    ) {
+      self.waiting = waiting
+      self.running = running
+      self.truncated = truncated
+      self.followsRecovery = followsRecovery
+    }
+  }
+}
+
+extension Backlog.Ticket {
+  /// Creates the ticket of a queued job; `nil` for any other job.
+  package init?(_ record: JobRecord) {
+    guard record.status == .queued, let position = record.position else { return nil }
+    self.init(
+      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: position,
+      timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore, unmet: record.unmetDependencies)),
+      caller: ExactText(record.job.callerID))
+  }
+
+  /// Creates the ticket with which a running job would be requeued.
+  package init(started record: JobRecord) {
+    self.init(
+      id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,
+      timing: Rare(JobTiming(record.job.options, notBefore: nil, unmet: record.unmetDependencies)),
+      caller: ExactText(record.job.callerID))
+  }
+
+  package init(_ job: WaitingJob) {
+    self.init(
+      id: job.id, runner: job.runner, executor: job.executor, position: job.position, timing: job.timing,
+      caller: ExactText(job.callerID))
+  }
+
+  /// Creates the ticket of a waiting job, without its delay if that is over at `now`.
+  package init(_ job: WaitingJob, at now: Timestamp) {
+    self.init(job)
+    if let time = job.timing.value?.notBefore, time <= now { self = withoutDelay }
+  }
+}

@@ -1,0 +1,295 @@
+import DequeModule
+import EventLoop
+import JobModel
+
+/// Watches the dependencies of local jobs anywhere in the cluster, and admits or fails the dependents when they end.
+/// The queues limit how many jobs are watched (`ParkedJobs`).
+///
+/// A dependency's status is looked up first. If the job is unfinished, a task waits for its end. Both take memory, so
+/// both are limited for each runner. A dependency that is missing, or for which no wait is free, is looked up again
+/// after a pause, and at once if it is created or ends on this node.
+package actor JobDependencies {
+  package nonisolated let loop: EventLoop
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+
+  /// Whether a job's dependencies allow it to run.
+  package enum Outcome: Equatable, Sendable {
+    /// Some are met, and others are not.
+    case partlyMet(JobID)
+    /// The same for a job that is not watched, with those that are not met.
+    case narrowed(JobID, to: [JobID])
+    case met(JobID)
+    case failed(JobID, dependency: JobID)
+
+    /// The dependent job.
+    package var job: JobID {
+      switch self {
+      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .failed(let id, _): id
+      }
+    }
+
+    /// Derives the outcome for a job that is not watched; `nil` if nothing has changed for it.
+    /// - Parameter end: returns whether a dependency has succeeded; `nil` unless it has ended.
+    init?(_ ticket: Backlog.Ticket, end: (JobID) -> Bool?) {
+      let policy = ticket.timing.value?.onFailure
+      if policy == .fail, let failed = ticket.dependencies.first(where: { end($0) == false }) {
+        self = .failed(ticket.id, dependency: failed)
+        return
+      }
+      let unmet = ticket.dependencies.filter { policy == .run ? end($0) == nil : end($0) != true }
+      guard unmet.count < ticket.dependencies.count else { return nil }
+      self = unmet.isEmpty ? .met(ticket.id) : .narrowed(ticket.id, to: unmet)
+    }
+  }
+
+  /// A job that waits for others.
+  private struct Waiting {
+    /// Identifies the queue that added the job, for `forget(group:)`.
+    let group: ObjectIdentifier
+    let handler: @Sendable (Outcome) -> Void
+    let runner: RunnerName
+    let policy: DependencyPolicy
+    var unmet: Set<JobID>
+  }
+  private var waiting: [JobID: Waiting] = [:]
+  /// The keys of `waiting`, by group.
+  private var groups: [ObjectIdentifier: Set<JobID>] = [:]
+  /// The watch on one dependency.
+  private struct Watch {
+    enum State {
+      /// The dependency is not looked up before this instant.
+      case paused(until: ContinuousClock.Instant)
+      /// A task asks for the job's status, on the account of this runner.
+      case asking(Task<Void, Never>, RunnerName)
+      /// A task waits for the job's end, on the account of this runner.
+      case awaiting(Task<Void, Never>, RunnerName)
+    }
+    /// The runners whose jobs wait for this dependency. The lookup is scheduled with the `LookupPacer` of each, and the
+    /// first pacer that gets to it begins it.
+    var runners: Set<RunnerName> = []
+    var state: State
+    /// The delay before the next lookup; zero when the job has changed during the current lookup.
+    var pause = JobDependencies.shortestPause
+    /// Whether the job is in the `overflow` of an `Account`.
+    var isInOverflow = false
+    /// Whether the last lookup found that no such job exists.
+    var isMissing = false
+    /// Whether the last lookup found that the job has ended, so that only dependents which await its retry are left.
+    var hasEnded = false
+    var dependents: Set<JobID> = []
+  }
+
+  /// The lookups and waits of one runner.
+  private struct Account {
+    let pacer: LookupPacer
+    var waits = 0
+    /// Unfinished dependencies for which no wait was free, in the order in which they were found.
+    var overflow = Deque<JobID>()
+  }
+
+  /// One for each runner, so that the jobs of one runner cannot delay those of others.
+  private var accounts: [RunnerName: Account] = [:]
+  private var watches: [JobID: Watch] = [:]
+  package nonisolated let lookups: JobLookups
+  /// The handlers of `observeEnds`, by group.
+  private var endObservers: [ObjectIdentifier: @Sendable (JobID, Bool) -> Void] = [:]
+
+  /// The most dependencies whose end one runner awaits at a time.
+  static var maximumWaits: Int { 1000 }
+
+  /// A missing dependency is polled, since its creation on another node sends no signal. Each poll costs a call to
+  /// every node and the job may never appear, so the interval backs off exponentially.
+  private static var shortestPause: Duration { .milliseconds(100) }
+  private static var longestPause: Duration { .seconds(60) }
+
+  package init(loop: EventLoop) {
+    self.loop = loop
+    lookups = JobLookups(loop: loop)
+  }
+
+  /// Returns a job's unmet dependencies, sorted.
+  package func unmet(for id: JobID) -> [JobID] { (waiting[id]?.unmet ?? []).sorted() }
+
+  /// Returns the first of these watched dependencies that does not exist.
+  package func firstMissing(of ids: [JobID]) -> JobID? { ids.first { watches[$0]?.isMissing == true } }
+
+  /// Returns the watched jobs that wait for job `id`, sorted by their ids.
+  /// - Parameter limit: how many at most.
+  package func dependents(of id: JobID, limit: Int) -> [JobDependent] {
+    (watches[id]?.dependents ?? []).sorted().prefix(limit).compactMap { dependent in
+      waiting[dependent].map { JobDependent(id: dependent, runner: $0.runner) }
+    }
+  }
+
+  /// Watches a job's dependencies, and calls `handler` on the loop whenever one is met or has failed.
+  package func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void)
+  {
+    guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
+    waiting[ticket.id] = Waiting(
+      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, unmet: Set(timing.after))
+    groups[group, default: []].insert(ticket.id)
+    for id in timing.after {
+      watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
+      // That end decides this job's fate, so it must not wait out the pause of the others.
+      if watches[id]!.hasEnded, timing.onFailure != .wait, case .paused = watches[id]!.state {
+        watches[id]!.hasEnded = false
+        watches[id]!.state = .paused(until: .now)
+        for runner in watches[id]!.runners { scheduleLookup(id, for: runner) }
+      }
+      if watches[id]!.runners.insert(ticket.runner).inserted { scheduleLookup(id, for: ticket.runner) }
+    }
+  }
+
+  private func scheduleLookup(_ id: JobID, for runner: RunnerName) {
+    if case .paused(let time) = watches[id]?.state { pacer(of: runner).add(id, at: time) }
+  }
+
+  /// Stops tracking all jobs that were added with this group.
+  package func forget(group: ObjectIdentifier) {
+    for id in groups[group] ?? [] { forget(id) }
+  }
+
+  /// Stops tracking a dependent job and cancels the watches that only it needed.
+  package func forget(_ id: JobID) {
+    guard let job = waiting.removeValue(forKey: id) else { return }
+    groups.remove(id, at: job.group)
+    for dependency in job.unmet {
+      watches[dependency]?.dependents.remove(id)
+      if watches[dependency]?.dependents.isEmpty == true { removeWatch(dependency) }
+    }
+  }
+
+  /// Looks up a watched job without further delay, because it was just created, retried or ended on this node.
+  package func noteChanged(_ id: JobID) {
+    switch watches[id]?.state {
+    case .paused: beginLookup(id, for: watches[id]!.runners.first!)
+    case .asking, .awaiting: watches[id]!.pause = .zero
+    case nil: break
+    }
+  }
+
+  /// Like `noteChanged`, for a job that has ended.
+  package func noteEnded(_ record: JobRecord) {
+    noteChanged(record.job.id)
+    for handler in endObservers.values { handler(record.job.id, record.status == .completed) }
+  }
+
+  // MARK: Jobs that are not watched
+
+  /// Calls `handler` on the loop with each job that ends on this node, or whose end settles a watch, and with whether
+  /// it has succeeded. `nil` stops that.
+  func observeEnds(group: ObjectIdentifier, _ handler: (@Sendable (JobID, Bool) -> Void)?) {
+    endObservers[group] = handler
+  }
+
+  /// Looks jobs up once, all at the same time, and returns the statuses of those that were found.
+  package func statuses(of ids: [JobID]) async -> [JobID: JobStatus] {
+    let statuses = await ids.concurrentMap(on: loop) { [lookups] in try? await lookups.status(of: $0, waits: false) }
+    return zip(ids, statuses).reduce(into: [:]) { $0[$1.0] = $1.1 }
+  }
+
+  // MARK: Lookups
+
+  private func removeWatch(_ id: JobID) {
+    guard let state = watches.removeValue(forKey: id)?.state else { return }
+    leave(state)
+    guard watches.isEmpty else { return }
+    for account in accounts.values { account.pacer.close() }
+    accounts = [:]
+  }
+
+  private func pacer(of runner: RunnerName) -> LookupPacer {
+    if let account = accounts[runner] { return account.pacer }
+    let pacer = LookupPacer(on: loop) { [self] id, time in
+      // Skip the lookup unless the watch is still paused until this very time: another pacer may have begun it.
+      assumeIsolated { if case .paused(time) = $0.watches[id]?.state { $0.beginLookup(id, for: runner) } }
+    }
+    accounts[runner] = Account(pacer: pacer)
+    return pacer
+  }
+
+  private func beginLookup(_ id: JobID, for runner: RunnerName) {
+    pacer(of: runner).noteBegun()
+    enter(.asking(Task(executorPreference: loop) { await self.lookUp(id, for: runner, waits: false) }, runner), id)
+  }
+
+  private func beginWait(_ id: JobID, for runner: RunnerName) {
+    accounts[runner]!.waits += 1
+    enter(.awaiting(Task(executorPreference: loop) { await self.lookUp(id, for: runner, waits: true) }, runner), id)
+  }
+
+  private func enter(_ state: Watch.State, _ id: JobID) {
+    let former = watches[id]!.state
+    watches[id]!.state = state
+    leave(former)
+  }
+
+  /// Ends the task of a watch's former state, and lets the next lookup or wait take its place.
+  private func leave(_ state: Watch.State) {
+    switch state {
+    case .paused: break
+    case .asking(let task, let runner):
+      task.cancel()
+      pacer(of: runner).noteAnswered()
+    case .awaiting(let task, let runner):
+      task.cancel()
+      accounts[runner]!.waits -= 1
+      while let id = accounts[runner]!.overflow.popFirst() {
+        watches[id]?.isInOverflow = false
+        if case .paused = watches[id]?.state { return beginWait(id, for: runner) }
+      }
+    }
+  }
+
+  private func lookUp(_ id: JobID, for runner: RunnerName, waits: Bool) async {
+    guard !Task.isCancelled else { return }
+    // An error means that the job does not exist yet, or that its node cannot be reached.
+    var (status, isMissing): (JobStatus?, Bool) = (nil, false)
+    do throws(SupervisorError) { status = try await lookups.status(of: id, waits: waits) } catch {
+      isMissing = error == .store(.notFound(id))
+    }
+    guard !Task.isCancelled else { return }
+    watches[id]?.isMissing = isMissing
+    watches[id]?.hasEnded = status?.isFinal == true
+    if let status, status.isFinal {
+      applyEnd(id, isSuccess: status == .completed)
+    } else if status != nil {
+      if accounts[runner]!.waits < Self.maximumWaits { return beginWait(id, for: runner) }
+      if !watches[id]!.isInOverflow { addToOverflow(id, of: runner) }
+    }
+    guard let pause = watches[id]?.pause else { return }
+    let next = ContinuousClock.now + pause
+    watches[id]!.pause = min(max(pause * 2, Self.shortestPause), Self.longestPause)
+    watches[id]!.runners = Set(watches[id]!.dependents.compactMap { waiting[$0]?.runner })
+    enter(.paused(until: next), id)
+    for runner in watches[id]!.runners { pacer(of: runner).add(id, at: next) }
+  }
+
+  private func addToOverflow(_ id: JobID, of runner: RunnerName) {
+    watches[id]!.isInOverflow = true
+    accounts[runner]!.overflow.append(id)
+    // While no wait ends, the dependencies that have ended meanwhile would pile up.
+    guard accounts[runner]!.overflow.count > 2 * watches.count else { return }
+    var seen = Set<JobID>()
+    accounts[runner]!.overflow.removeAll { [watches] in watches[$0] == nil || !seen.insert($0).inserted }
+  }
+
+  /// Applies a dependency's end to its dependents, and removes its watch if none is left.
+  private func applyEnd(_ id: JobID, isSuccess: Bool) {
+    for dependent in watches[id]?.dependents ?? [] {
+      guard let (policy, handler) = waiting[dependent].map({ ($0.policy, $0.handler) }) else { continue }
+      if isSuccess || policy == .run {
+        watches[id]!.dependents.remove(dependent)
+        waiting[dependent]!.unmet.remove(id)
+        let isMet = waiting[dependent]!.unmet.isEmpty
+        if isMet { forget(dependent) }
+        handler(isMet ? .met(dependent) : .partlyMet(dependent))
+      } else if policy == .fail {
+        forget(dependent)
+        handler(.failed(dependent, dependency: id))
+      }
+    }
+    if watches[id]?.dependents.isEmpty == true { removeWatch(id) }
+    if watches[id] == nil { for handler in endObservers.values { handler(id, isSuccess) } }
+  }
+}

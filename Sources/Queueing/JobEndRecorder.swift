@@ -1,0 +1,72 @@
+import EventLoop
+import JobModel
+import Logging
+
+/// Logs and measures the ends of jobs, and ends the jobs that never reach a runner.
+package final class JobEndRecorder: Sendable {
+  private let node: NodeName
+  private let store: any JobStore
+  private let dependencies: JobDependencies
+  private let measurements: JobMeasurements
+  private let logger: Logger
+
+  package init(
+    node: NodeName, store: any JobStore, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger
+  ) {
+    self.node = node
+    self.store = store
+    self.dependencies = dependencies
+    self.measurements = measurements
+    self.logger = logger
+  }
+
+  /// Fails a job that no runner executes. A job that has already ended stays as it is.
+  /// - Returns: the store's error if it has refused the step.
+  @discardableResult
+  package func fail(_ id: JobID, _ reason: String) async -> JobStoreError? {
+    let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    let record: JobRecord
+    do { record = try await store.transition(id, step) } catch { return error }
+    logEnd(of: record, reason: reason)
+    await dependencies.noteEnded(record)
+    return nil
+  }
+
+  /// Fails many jobs that no runner executes. The writes are concurrent, so that the store can share commits.
+  /// - Returns: `JobStoreError.unavailable` if some are left for that reason. Other refusals mean that a job has ended, is
+  ///   gone or belongs to another node.
+  @discardableResult
+  package func fail(_ ids: [JobID], _ reason: String) async -> JobStoreError? {
+    let errors: [JobStoreError?] = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
+    for error in errors { if case .unavailable? = error { return error } }
+    return nil
+  }
+
+  /// Logs and measures a job's end. A success without an exit status, such as that of `echo`, is logged at `debug`.
+  /// - Parameters:
+  ///   - record: the committed record.
+  ///   - exitStatus: what its process passed to exit(3); `nil` when there was none or a signal ended it.
+  ///   - reason: why it did not complete, in the node's words: never what the job wrote.
+  package func logEnd(of record: JobRecord, exitStatus: Int64? = nil, reason: String? = nil) {
+    measurements.ended(record)
+    let isRoutine = record.status == .completed && exitStatus == nil
+    logger.log(level: isRoutine ? .debug : .info, "job ended", metadata: fields(of: record, exitStatus, reason))
+  }
+
+  private func fields(of record: JobRecord, _ exitStatus: Int64?, _ reason: String?) -> Logger.Metadata {
+    var fields = Logger.Metadata(minimumCapacity: 9)
+    fields["job"] = .string(record.job.id.rawValue)
+    fields["runner"] = .string(record.job.runner.rawValue)
+    fields["outcome"] = .string(record.status.rawValue)
+    fields["attempt"] = .stringConvertible(record.attempt)
+    fields["node"] = .string(node.rawValue)
+    if let start = record.startedAt, let end = record.completedAt {
+      let milliseconds = max(0, end.milliseconds - start.milliseconds)
+      fields["seconds"] = .stringConvertible(Double(milliseconds) / 1000)
+    }
+    if let trace = record.job.options?.trace { fields["trace"] = "\(trace.id)" }
+    if let exitStatus { fields["exit_status"] = .stringConvertible(exitStatus) }
+    if let reason { fields["reason"] = "\(reason)" }
+    return fields
+  }
+}

@@ -1,0 +1,519 @@
+import EventLoop
+import JobModel
+import Logging
+
+/// The queue that one or more runners drain: `Backlog` says which job starts where, and this actor starts it. It holds
+/// ids only; payloads stay in the store until a job starts. The store decides what a job's state is; a ticket whose job
+/// has meanwhile ended is dropped when it is dequeued.
+public actor JobQueue {
+  nonisolated let loop: EventLoop
+  let logger: Logger
+  let ends: JobEndRecorder
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  /// The name by which runners share this queue.
+  public nonisolated let name: QueueName
+
+  var backlog: Backlog
+  private(set) var runners: [RunnerName: any QueueConsumer] = [:]
+  /// Reports when the dependencies of waiting jobs have ended.
+  let dependencies: JobDependencies
+  /// What became of dependencies and is not stored yet, and the task that stores it.
+  var outcomes = DependencyOutcomes()
+  var outcomeWriting: Task<Void, Never>?
+  /// For each runner with parked jobs, the task that looks after them; `parkedWork` wakes those tasks.
+  package var examiners: [RunnerName: Task<Void, Never>] = [:]
+  let parkedWork: ChangeSignal
+  /// A runner near the limit may begin and cease to park jobs often, so only the first time is logged.
+  var runnersLoggedAsParking: Set<RunnerName> = []
+  /// The store from which a long backlog is paged in.
+  let store: any JobStore
+  /// The page read in flight.
+  private var pageReading: Task<Void, Never>?
+  /// How many expired jobs are being failed in the store; `expiryEnds` resumes when that number falls.
+  private var expiring = 0
+  private let expiryEnds: Waiters
+  /// Whether the last read of the store failed.
+  var isUnreadable = false
+  /// Wakes the queue to check for due and expired jobs.
+  private let dueAlarm: Alarm<Timestamp>
+  /// Wakes the queue when a rate limit allows another start.
+  private let rateAlarm: Alarm<ContinuousClock.Instant>
+  /// Called by `close` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
+  private var onClose: (@Sendable () -> Void)?
+  package private(set) var isClosed = false
+  /// Caches the creation time of the head job, so that its record is read only once.
+  private var head: (id: JobID, createdAt: Timestamp)?
+  /// The highest epoch of its runners so far (`QueuePosition`).
+  package private(set) var generation: UInt64 = 0
+  /// The pending fetch calls of remote workers, with the jobs assigned to each.
+  private var fetches: [UInt64: Fetch] = [:]
+  private var lastFetchNumber: UInt64 = 0
+  /// Runners whose jobs remote workers may execute.
+  private var leasing: Set<RunnerName> = []
+  /// Runners whose required node labels this node does not satisfy. Any one of them keeps the whole queue from starting
+  /// jobs, since its runners execute each other's jobs.
+  package private(set) var misplaced: Set<RunnerName> = []
+  /// Runners whose jobs a removal is ending; see `removeForGood`.
+  private var removing: Set<RunnerName> = []
+
+  private struct Fetch {
+    let runner: RunnerName
+    let executors: Set<ExecutorName>?
+    let signal: ChangeSignal
+    var tickets: [Backlog.Ticket] = []
+  }
+
+  package init(
+    name: QueueName, settings: JobSettings, store: any JobStore, dependencies: JobDependencies, ends: JobEndRecorder,
+    loop: EventLoop, logger: Logger
+  ) {
+    self.name = name
+    self.store = store
+    self.dependencies = dependencies
+    self.ends = ends
+    self.loop = loop
+    self.logger = logger
+    expiryEnds = Waiters(on: loop)
+    parkedWork = ChangeSignal(on: loop)
+    dueAlarm = Alarm(on: loop)
+    rateAlarm = Alarm(on: loop)
+    backlog = Backlog(
+      aging: settings.priorityAging, window: Self.page,
+      perCaller: settings.maxRunningPerCaller)
+  }
+
+  /// How many jobs are read from the store at a time. Even very short jobs need a tenth of a second to use up a page,
+  /// which leaves time to read the next one.
+  package static var page: Int { 1000 }
+
+  /// The number of waiting jobs, including those that are only in the store.
+  package var count: Int {
+    get async {
+      if let countInMemory { return countInMemory }
+      return (try? await store.countWaiting(of: backlog.runners)) ?? backlog.count
+    }
+  }
+
+  /// The number of waiting jobs; `nil` if the store must be asked for it.
+  package var countInMemory: Int? { backlog.isWhole ? backlog.count : nil }
+
+  /// Returns when the ready job with the lowest position was created; `nil` if no job is ready to start.
+  package func waitingSince() async -> Timestamp? {
+    guard let id = backlog.first else { return nil }
+    if let head, head.id == id { return head.createdAt }
+    guard let record = try? await store.record(id) else { return nil }
+    head = (id, record.createdAt)
+    return record.createdAt
+  }
+
+  /// Reads the backlog in place. A plain call of one of its members first copies it, at about 2,000 instructions.
+  @inline(__always)
+  func inspectBacklog<Value>(_ body: (inout Backlog) -> Value) -> Value { body(&backlog) }
+
+  package var hasRunners: Bool { !runners.isEmpty }
+  /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
+  package var unloadedRunners: [RunnerName] { backlog.unloadedRunners }
+  /// Jobs that run elsewhere and take slots here.
+  package var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
+
+  /// Whether a job submitted now would start immediately on this runner.
+  package func isFree(for runner: RunnerName) -> Bool { inspectBacklog { $0.isFree(for: runner) } }
+
+  /// Adds a job at the position that the store assigned.
+  package func enqueue(_ ticket: Backlog.Ticket) {
+    backlog.insert(ticket)
+    pump()
+  }
+
+  /// Enqueues a finished job for another attempt. Its result is committed and reported, but its runner may still hold
+  /// it.
+  package func enqueueAgain(_ ticket: Backlog.Ticket) {
+    // A stale snapshot may have inserted the job again, with the dependencies that were unmet before it ended.
+    dependencies.assumeIsolated { $0.forget(ticket.id) }
+    backlog.insertAgain(ticket)
+    pump()
+  }
+
+  /// Enqueues a job's next attempt once its holder drops the current one, unless the job's own runner has left the
+  /// queue: its transfer or its removal then takes care of the job. The holder itself may have left.
+  package func enqueueNextAttempt(_ ticket: Backlog.Ticket) {
+    if runners[ticket.runner] != nil { backlog.insertAgain(ticket) }
+  }
+
+  /// Returns a job that could not start to its original position, unless its runner is being removed.
+  package func putBack(_ ticket: Backlog.Ticket) {
+    backlog.putBack(ticket)
+    if removing.contains(ticket.runner) { withdraw(ticket.id) }
+  }
+
+  /// Ends a job's delay.
+  /// - Parameter ticket: the job as the store has it now, without the delay.
+  package func endDelay(_ ticket: Backlog.Ticket) {
+    backlog.endDelay(ticket)
+    pump()
+  }
+
+  /// Starts no more jobs until `StartGate` calls `tryOne` or `endHold`.
+  /// - Returns: `false` if the queue is closed and will never start a job again.
+  func hold(onClose: @escaping @Sendable () -> Void) -> Bool {
+    guard !isClosed else { return false }
+    backlog.starts = .none
+    self.onClose = onClose
+    return true
+  }
+
+  /// Starts at most one job as a probe while the queue is on hold.
+  /// - Returns: the job that started, if any.
+  func tryOne() -> JobID? {
+    guard !isClosed else { return nil }
+    backlog.starts = .one
+    defer { backlog.starts = .none }
+    return pump()
+  }
+
+  /// Resumes starting jobs after a hold.
+  func endHold() {
+    guard !isClosed else { return }
+    backlog.starts = .all
+    pump()
+  }
+
+  /// Removes a waiting job and returns whether it was present.
+  @discardableResult
+  package func withdraw(_ id: JobID) -> Bool {
+    dependencies.assumeIsolated { $0.forget(id) }
+    defer {
+      readNextPageIfNeeded()
+      examineParkedJobsIfNeeded()
+    }
+    return backlog.withdraw(id)
+  }
+
+  /// The most jobs that the store counts to find a job's place in the queue.
+  package static var maximumCounted: Int { 10_000 }
+
+  /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. A result of
+  /// `maximumCounted` means at least that many.
+  package func count(before record: JobRecord) async -> Int? {
+    if let count = backlog.count(before: record.job.id) { return count }
+    guard !backlog.isWhole else { return nil }
+    return try? await store.countWaiting(
+      of: backlog.runners, before: record.position ?? .max, priority: record.job.options?.priority ?? 0,
+      atMost: Self.maximumCounted)
+  }
+
+  /// Returns the key whose concurrency or rate limit holds a job back, if any.
+  package func blockingKey(of record: JobRecord) -> KeyedLimits.Key? {
+    backlog.blockingKey(of: record.job.id) ?? Backlog.Ticket(record).flatMap(backlog.gapKey)
+  }
+
+  /// Whether a job waits here, or is held by a runner of this queue.
+  package func knows(_ id: JobID) -> Bool { backlog.knows(id) }
+
+  /// Whether a job that waits in the store should be in memory, but is not.
+  package func lacks(_ job: WaitingJob) -> Bool { backlog.lacks(Backlog.Ticket(job, at: store.time.now)) }
+
+  // MARK: Runners
+
+  /// - Parameter isLoaded: whether its backlog is loaded; if not, no job starts before `apply` or `markLoaded`.
+  package func add(_ runner: any QueueConsumer, isOpen: Bool, isLoaded: Bool = true) {
+    let settings = runner.settings
+    runners[runner.name] = runner
+    removing.remove(runner.name)
+    generation = max(generation, runner.epoch)
+    backlog.add(
+      runner.name, concurrency: settings.concurrency, executors: runner.allowedExecutors, isOpen: isOpen,
+      isLoaded: isLoaded)
+    adjust(runner)
+  }
+
+  /// Applies a runner's changed settings.
+  package func adjust(_ runner: any QueueConsumer) {
+    let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
+    if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
+    if runner.settings.workers.includesRemote { leasing.insert(runner.name) } else { leasing.remove(runner.name) }
+    // `setSlots` depends on whether `leasing` and `misplaced` are empty, so if that has changed, update all runners.
+    let concernsAll = leasing.isEmpty == hadLeasing || misplaced.isEmpty == hadMisplaced
+    for other in concernsAll ? Array(runners.values) : [runner] { setSlots(of: other) }
+    pump()
+  }
+
+  private func setSlots(of runner: any QueueConsumer) {
+    let settings = runner.settings
+    backlog.adjust(
+      runner.name, concurrency: settings.concurrency,
+      // With remote workers, jobs may name executors that this node lacks. Local slots must not take those jobs, so
+      // they get a list of executors even where `allowedExecutors` is `nil`, which would allow all.
+      executors: leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
+      isPaused: runner.isPaused || !misplaced.isEmpty, workers: settings.workers,
+      leasedExecutors: settings.executors, rate: settings.rate)
+  }
+
+  package func remove(_ runner: RunnerName) {
+    runners[runner] = nil
+    leasing.remove(runner)
+    runnersLoggedAsParking.remove(runner)
+    backlog.remove(runner)
+    if misplaced.remove(runner) != nil, misplaced.isEmpty { for other in runners.values { setSlots(of: other) } }
+    for fetch in fetches.values where fetch.runner == runner { fetch.signal.signal() }
+    pump()
+  }
+
+  /// Removes a runner for good. Until `forgetRemoval`, none of its jobs returns to the backlog after a start, so the other
+  /// runners start each of them at most once more.
+  package func removeForGood(_ runner: RunnerName) {
+    removing.insert(runner)
+    remove(runner)
+  }
+
+  package func forgetRemoval(of runner: RunnerName) { removing.remove(runner) }
+
+  /// Sets whether a runner takes jobs.
+  package func setOpen(_ runner: RunnerName, _ isOpen: Bool) {
+    backlog.setOpen(runner, isOpen)
+    if isOpen { pump() }
+  }
+
+  /// Marks a runner's backlog as loaded.
+  package func markLoaded(_ runner: RunnerName) {
+    backlog.markLoaded(runner)
+    pump()
+  }
+
+  /// Permanently stops starting jobs.
+  package func close() {
+    isClosed = true
+    backlog.starts = .none
+    // A stopping node must leave no task waiting on the loop.
+    dueAlarm.clear()
+    rateAlarm.clear()
+    pageReading?.cancel()
+    outcomeWriting?.cancel()
+    for task in examiners.values { task.cancel() }
+    dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
+    onClose?()
+    onClose = nil
+    for fetch in fetches.values { fetch.signal.signal() }
+  }
+
+  // MARK: Remote workers
+
+  /// Waits for jobs that a remote worker can lease.
+  /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is closed.
+  package func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
+    let signal = ChangeSignal(on: loop)
+    lastFetchNumber += 1
+    let number = lastFetchNumber
+    fetches[number] = Fetch(runner: request.runner, executors: request.executors, signal: signal)
+    backlog.add(
+      Backlog.Fetcher(
+        number: number, runner: request.runner, executors: request.executors, capacity: request.limit))
+    pump()
+    while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
+      let rest = ContinuousClock.now.duration(to: deadline)
+      guard rest > .zero else { break }
+      await signal.wait(after: signal.count, atMost: rest)
+    }
+    backlog.removeFetcher(number)
+    let tickets = fetches.removeValue(forKey: number)!.tickets
+    return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : tickets
+  }
+
+  /// Whether a remote worker waits for jobs of this runner.
+  package func hasFetcher(of runner: RunnerName) -> Bool { backlog.hasFetcher(of: runner) }
+
+  /// Whether a remote worker that could execute this job waits for one.
+  package func hasFetcher(for job: Job) -> Bool {
+    fetches.values.contains { $0.runner == job.runner && $0.executors?.contains(job.executor) ?? true }
+  }
+
+  /// Gives a slot to a job that a remote worker leased before this node hosted the runner.
+  package func resume(_ ticket: Backlog.Ticket, on runner: RunnerName) { backlog.resume(ticket, on: runner, at: .now) }
+
+  // MARK: Jobs on runners
+
+  /// The job's process is gone, and its end is about to be written: the next job may start.
+  package func release(_ id: JobID) {
+    backlog.release(id)
+    pump()
+  }
+
+  /// The runner is done with a job.
+  package func drop(_ id: JobID) {
+    backlog.drop(id)
+    pump()
+  }
+
+  /// Gives one of the runner's slots to a job that runs elsewhere, until `vacate` or a snapshot frees it.
+  package func occupy(_ id: JobID, of runner: RunnerName) {
+    backlog.occupy(id, of: runner)
+  }
+
+  /// Counts a job that occupies a slot against its limits too.
+  package func countElsewhere(_ ticket: Backlog.Ticket) { backlog.countElsewhere([ticket], at: .now) }
+
+  package func vacate(_ id: JobID, of runner: RunnerName) {
+    backlog.vacate(id, of: runner)
+    pump()
+  }
+
+  // MARK: Transfers
+
+  // See the methods of `Backlog` with the same names.
+
+  package func begin(_ transfer: Backlog.Transfer) { backlog.begin(transfer) }
+
+  package func expect(_ position: Int64, of transfer: Backlog.Transfer) { backlog.expect(position, of: transfer) }
+
+  package func advance(_ transfer: Backlog.Transfer, to position: Int64) {
+    backlog.advance(transfer, to: position)
+    pump()
+  }
+
+  package func end(_ transfer: Backlog.Transfer) {
+    backlog.end(transfer)
+    pump()
+  }
+
+  package func setRunning(_ jobs: Set<JobID>, at transfer: Backlog.Transfer, tickets: [Backlog.Ticket] = []) {
+    backlog.setRunning(jobs, at: transfer)
+    backlog.countElsewhere(tickets, at: .now)
+    pump()
+  }
+
+  // MARK: Paging
+
+  /// Reads the backlog of a runner from its beginning; returns when the first page is here.
+  package func read(_ runner: RunnerName) async {
+    backlog.restart(runner)
+    while backlog.awaitsFirstPage(runner), !isClosed, !Task.isCancelled {
+      readNextPageIfNeeded()
+      await pageReading?.value
+    }
+  }
+
+  /// Loads the first pages of runners' backlogs at node startup.
+  package func take(_ pages: [RunnerName: BacklogPage]) {
+    // A read that is under way is superseded, and is begun again afterwards.
+    backlog.cancelPages()
+    backlog.restart(pages.keys)
+    let now = store.time.now
+    _ = backlog.beginPages(at: now)
+    backlog.takePages(pages, at: now)
+    pump()
+  }
+
+  /// Reads more of the backlog, if little of it is left in memory.
+  private func readNextPageIfNeeded() {
+    guard pageReading == nil, !isClosed, inspectBacklog({ $0.wantsMore }) else { return }
+    let (queries, limit) = backlog.beginPages(at: store.time.now)
+    pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit) }
+  }
+
+  private func read(_ queries: [RunnerName: BacklogQuery], limit: Int) async {
+    // Any page may have expired jobs, so read none faster than they can be failed.
+    await expiryEnds.waitUnlessCancelled(while: { expiring >= Self.page / 2 })
+    do throws(JobStoreError) {
+      let pages = try await store.backlog(queries, limit: limit)
+      expire(backlog.takePages(pages, at: store.time.now))
+      isUnreadable = false
+    } catch {
+      backlog.cancelPages()
+      await pause(after: error)
+    }
+    pageReading = nil
+    pump()
+  }
+
+  /// Logs the first of a series of failed reads, and waits before the next attempt.
+  func pause(after error: JobStoreError) async {
+    if !isUnreadable {
+      logger.warning(
+        "cannot read the jobs of a queue, trying again", metadata: ["queue": "\(name)", "reason": "\(error)"])
+    }
+    isUnreadable = true
+    try? await loop.sleep(for: .milliseconds(200))
+  }
+
+  // MARK: Reading a shared store
+
+  /// Marks the start of a snapshot read, and returns the token for `apply` or `cancelReading`.
+  package func beginReading() -> Int { backlog.beginReading() }
+
+  package func cancelReading(_ reading: Int) { backlog.cancelReading(reading) }
+
+  /// Applies a store snapshot for these runners (`Backlog.apply`).
+  /// - Parameter started: the tickets of running jobs that are new to this queue, for their limits.
+  /// - Returns: the jobs of the queue that run elsewhere.
+  package func apply(
+    _ snapshot: Backlog.Snapshot, of runners: [RunnerName], since reading: Int, started: [Backlog.Ticket] = []
+  )
+    -> [RunnerName: Set<JobID>]
+  {
+    backlog.apply(snapshot, of: runners, since: reading)
+    backlog.countElsewhere(started, at: .now)
+    pump()
+    return backlog.elsewhere
+  }
+
+  // MARK: Starting jobs
+
+  /// Starts every job that can start now.
+  /// - Returns: the last job started.
+  @discardableResult
+  func pump() -> JobID? {
+    for ticket in backlog.takeDependent() where !isClosed {
+      let handler = eventHandler { $0.handle($1) }
+      dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
+    }
+    if inspectBacklog({ $0.due }) != nil { handleDueJobs() }
+    var last: JobID?
+    let now = ContinuousClock.now
+    while let start = backlog.next(at: now) {
+      last = start.ticket.id
+      guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
+      if let fetcher = start.fetcher {
+        runner.handle(.fetched(start.ticket))
+        fetches[fetcher]!.tickets.append(start.ticket)
+        fetches[fetcher]!.signal.signal()
+      } else {
+        runner.handle(.dequeued(start.ticket))
+      }
+    }
+    let opening = isClosed ? nil : inspectBacklog { $0.opening(at: now) }
+    rateAlarm.set(to: opening, delay: { $0 - now }, handler { $0.pump() })
+    readNextPageIfNeeded()
+    examineParkedJobsIfNeeded()
+    return last
+  }
+
+  // MARK: Time
+
+  /// Caps each sleep, because the wall clock may jump while a job waits.
+  private static var longestSleep: Duration { .seconds(60) }
+
+  private func handleDueJobs() {
+    guard !isClosed else { return }
+    let now = store.time.now
+    expire(backlog.elapsed(at: now))
+    dueAlarm.set(to: backlog.due, delay: { min(now.duration(to: $0), Self.longestSleep) }, handler { $0.pump() })
+  }
+
+  /// Fails jobs that have missed their start deadline and are no longer in the backlog.
+  private func expire(_ tickets: [Backlog.Ticket]) {
+    for ticket in tickets { dependencies.assumeIsolated { $0.forget(ticket.id) } }
+    let ids = tickets.filter { runners[$0.runner] != nil }.map(\.id)
+    guard !ids.isEmpty, !isClosed else { return }
+    expiring += ids.count
+    // This may run inside an unrelated client's call. Clear the origin, so that the jobs' histories do not name that
+    // client as the one who ended them.
+    JobEvent.withoutCaller { _ = Task(executorPreference: loop) { await self.failExpired(ids) } }
+  }
+
+  private func failExpired(_ ids: [JobID]) async {
+    await ends.fail(ids, "it was not started in time (start_before)")
+    expiring -= ids.count
+    expiryEnds.resumeAll()
+  }
+}

@@ -1,0 +1,239 @@
+import JobModel
+
+/// The jobs of a backlog that are due and have no unmet dependencies. Picks the next one by priority, position, aging
+/// and per-key limits.
+struct ReadyJobs: Sendable {
+  typealias Ticket = Backlog.Ticket
+  private typealias Lane = Backlog.Lane
+
+  /// Tickets by position, in one lane per priority and executor, since a runner may be restricted to some executors.
+  private var lanes: [Lane: TicketLane] = [:]
+  /// The position of each ready job. A ticket in `lanes` that does not match an entry here is stale.
+  private var waiting: [JobID: Int64] = [:]
+  /// How many tickets have become stale since the lanes were last rebuilt.
+  private var staleCount = 0
+  private var limits: KeyedLimits
+  /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
+  private let aging: Int
+  /// How many starts in a row have overtaken the oldest job by priority.
+  private var priorityStreak = 0
+  /// The time of the last `takeFirst`.
+  private var lastAttempt: ContinuousClock.Instant?
+  /// Whether the last `takeFirst` needed a job that may be only in the store: the next one by priority and position
+  /// (`lacksFirst`), or the one with the lowest position, which aging starts (`lacksOldest`).
+  private(set) var (lacksFirst, lacksOldest) = (false, false)
+
+  init(aging: Int, perCaller: Int?) {
+    self.aging = aging
+    limits = KeyedLimits(perCaller: perCaller)
+  }
+
+  var count: Int { waiting.count }
+  var isEmpty: Bool { waiting.isEmpty }
+  /// Whether the last `takeFirst` needed jobs that are only in the store, so that another page must be read.
+  var needsPage: Bool { lacksFirst || lacksOldest }
+  /// When a key's rate limit next allows a start; `nil` if none holds a job back.
+  var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
+  /// The waiting job with the lowest position.
+  var first: JobID? {
+    lanes.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
+      .id
+  }
+
+  /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
+  /// not wait here, or if some of those are only in the store.
+  func count(before id: JobID, in window: BacklogWindow) -> Int? {
+    guard let position = waiting[id] else { return nil }
+    let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
+    guard window.gaps.isEmpty, window.coversAll(ahead: priority, position) else { return nil }
+    let before = lanes.reduce(0) { count, lane in
+      if lane.key.priority < priority { return count }
+      return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
+    }
+    return min(before, waiting.count - 1)
+  }
+
+  /// Returns the key whose concurrency or rate limit holds a job back, if any.
+  func blockingKey(of id: JobID) -> KeyedLimits.Key? { waiting[id].flatMap { limits.key(holding: id, at: $0) } }
+
+  /// Returns the ticket without its caller, unless there is a per-caller limit.
+  func prepared(_ ticket: Ticket) -> Ticket {
+    guard limits.perCaller == nil else { return ticket }
+    var ticket = ticket
+    ticket.caller = nil
+    return ticket
+  }
+
+  func position(of id: JobID) -> Int64? { waiting[id] }
+
+  mutating func insert(_ ticket: Ticket) {
+    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
+    waiting[ticket.id] = ticket.position
+  }
+
+  mutating func merge(_ tickets: [Ticket]) {
+    let new = tickets.sorted { $0.position < $1.position }
+    for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
+      lanes[lane, default: TicketLane()].merge(tickets)
+    }
+    waiting.reserveCapacity(waiting.count + new.count)
+    for ticket in new { waiting[ticket.id] = ticket.position }
+  }
+
+  /// Removes a job and returns whether it was present.
+  mutating func remove(_ id: JobID) -> Bool {
+    guard waiting.removeValue(forKey: id) != nil else { return false }
+    // Starts discard stale tickets too, but jobs may be stopped or expire for days while none starts.
+    staleCount += 1
+    if staleCount > waiting.count { restore(takeAll()) }
+    return true
+  }
+
+  /// Empties the lanes and what is set aside, and returns the tickets that are not stale. `restore` must follow.
+  ///
+  /// No ticket may be dropped without rebuilding both, because it may be the one whose turn would readmit others.
+  private mutating func takeAll() -> [Ticket] {
+    var seen = Set<JobID>()
+    let all = limits.takeAllAside() + exchange(&lanes, with: [:]).values.flatMap(\.all)
+    staleCount = 0
+    return all.filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted {
+      $0.position < $1.position
+    }
+  }
+
+  /// Puts tickets into their lanes, or aside if a limit held them back at the last attempt.
+  private mutating func restore(_ tickets: [Ticket]) {
+    guard let lastAttempt else { return merge(tickets) }
+    merge(tickets.filter { !limits.holdsBack($0, at: lastAttempt) })
+  }
+
+  /// Removes the evictable jobs beyond the first ones of each lane, and returns them.
+  /// - Parameter count: how many jobs to keep, shared among the lanes.
+  mutating func evict(keeping count: Int, where isEvictable: @escaping (Ticket) -> Bool) -> [Ticket] {
+    let share = BacklogPage.share(of: count, among: lanes.count)
+    var evicted: [Ticket] = []
+    // Keep a ticket in memory if jobs are set aside for one of its keys. Those jobs may be readmitted only when this
+    // ticket is skipped (`clearHeads`) or its job ends, and neither happens while it is evicted.
+    let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
+    for lane in Array(lanes.keys) {
+      for ticket in lanes[lane]!.removeAll(after: share, where: isRemoved) where waiting[ticket.id] == ticket.position {
+        waiting[ticket.id] = nil
+        evicted.append(ticket)
+      }
+    }
+    return evicted
+  }
+
+  /// Removes the evictable jobs beyond the first `count` of each group that is held back.
+  /// - Parameter isInDemand: whether a job with an executor could start at a time.
+  /// - Returns: their tickets, by the gap that they leave.
+  mutating func evictHeldBack(
+    keeping count: Int, where isEvictable: (Ticket) -> Bool,
+    isInDemand: (ExecutorName, ContinuousClock.Instant) -> Bool
+  ) -> [BacklogGaps.Gap: [Ticket]] {
+    guard let lastAttempt else { return [:] }
+    let unwanted = Set(lanes.keys.map(\.executor)).filter { !isInDemand($0, lastAttempt) }
+    guard limits.hasAside || !unwanted.isEmpty else { return [:] }
+    let all = takeAll()
+    var members: [BacklogGaps.Group: [Ticket]] = [:]
+    for ticket in all where isEvictable(ticket) {
+      if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
+        members[.limit(group), default: []].append(ticket)
+      } else if unwanted.contains(ticket.executor) {
+        members[.executor(ticket.executor), default: []].append(ticket)
+      }
+    }
+    var evicted: [BacklogGaps.Gap: [Ticket]] = [:]
+    for (group, tickets) in members where tickets.count > count {
+      let sequences = Dictionary(grouping: tickets) { BacklogGaps.Gap($0, in: group) }
+      let share = BacklogPage.share(of: count, among: sequences.count)
+      for (gap, tickets) in sequences where tickets.count > share { evicted[gap] = Array(tickets[share...]) }
+    }
+    for ticket in evicted.values.joined() { waiting[ticket.id] = nil }
+    restore(all.filter { waiting[$0.id] != nil })
+    return evicted
+  }
+
+  /// Whether a group's limit keeps its jobs from starting now.
+  mutating func holdsBack(_ group: KeyedLimits.Group, at now: ContinuousClock.Instant) -> Bool {
+    limits.holdsBack(group, at: now)
+  }
+
+  /// Clears `needsPage` until the next `takeFirst`.
+  mutating func resetNeedsPage() { (lacksFirst, lacksOldest) = (false, false) }
+
+  // MARK: Starts
+
+  /// Counts a job that is already running against the limits of its keys.
+  mutating func countRunning(_ ticket: Ticket, at now: ContinuousClock.Instant) {
+    limits.begin(prepared(ticket), at: now)
+  }
+
+  /// Refunds the rate limits of a job that could not start.
+  mutating func refundStart(_ ticket: Ticket) { limits.refundStart(ticket) }
+
+  /// Passes the per-key capacity of a job that no longer runs to the jobs that were held back.
+  mutating func releaseLimits(of id: JobID) { for key in limits.end(id) { readmit(key) } }
+
+  /// Reinserts the jobs whose key's rate limit allows a start again.
+  mutating func readmitDue(at now: ContinuousClock.Instant) {
+    while let key = limits.takeOpening(at: now) { readmit(key) }
+  }
+
+  /// Dequeues the next job that has an allowed executor and a position up to `limit`.
+  mutating func takeFirst(
+    upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
+    where isAllowed: (ExecutorName) -> Bool
+  ) -> Ticket? {
+    lastAttempt = now
+    clearHeads(at: now, where: isAllowed)
+    var (first, oldest): (Ticket?, Ticket?)
+    for (lane, tickets) in lanes where isAllowed(lane.executor) {
+      guard let head = tickets.first, head.position <= limit else { continue }
+      if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
+      guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }
+      if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
+    }
+    let hasMore = !window.coversAll(upTo: limit)
+    (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
+    guard let first else { return nil }
+    // The oldest job may be only in the store.
+    let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
+    priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
+    var taken = first
+    if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
+    lanes[Lane(taken)]!.removeFirst()
+    waiting[taken.id] = nil
+    limits.begin(taken, at: now)
+    return taken
+  }
+
+  /// Removes tickets that cannot start now from the head of each lane.
+  private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
+    var isDone = false
+    while !isDone {
+      isDone = true
+      for lane in Array(lanes.keys) where isAllowed(lane.executor) {
+        while let head = lanes[lane]!.first {
+          // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
+          let isWithdrawn = waiting[head.id] != head.position
+          // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
+          guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
+          lanes[lane]!.removeFirst()
+          // Readmit jobs set aside for its keys that have capacity, possibly into a lane that was already visited.
+          for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
+        }
+        if lanes[lane]!.first == nil { lanes[lane] = nil }
+      }
+    }
+  }
+
+  /// Reinserts the first job of every lane that was set aside for a key, since it is unknown which of them can start.
+  /// - Returns: whether any job was reinserted.
+  @discardableResult
+  private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
+    let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
+    for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
+    return !tickets.isEmpty
+  }
+}

@@ -1,0 +1,25 @@
+import DequeModule
+import JobModel
+
+/// The recent start times that are needed to enforce a `StartRate`.
+struct RecentStarts: Sendable {
+  private var starts = Deque<ContinuousClock.Instant>()
+  /// When all recorded starts will have left the window.
+  private(set) var end: ContinuousClock.Instant?
+
+  /// Returns when the next start is allowed, or `nil` if it is allowed now.
+  func opening(by rate: StartRate, at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
+    guard starts.count >= rate.starts else { return nil }
+    let opening = starts[starts.count - rate.starts] + rate.span
+    return opening > now ? opening : nil
+  }
+
+  /// Removes the last recorded start, which did not take place.
+  mutating func refundStart() { _ = starts.popLast() }
+
+  mutating func add(_ start: ContinuousClock.Instant, by rate: StartRate) {
+    starts.append(start)
+    if starts.count > rate.starts { starts.removeFirst(starts.count - rate.starts) }
+    end = max(end ?? start, start + rate.span)
+  }
+}

@@ -1,0 +1,43 @@
+extension RunnerRegistry {
+  /// The metrics of this node's jobs.
+  public nonisolated var measurements: JobMeasurements { context.measurements }
+
+  /// How many runners of the cluster are paused.
+  public nonisolated var pausedRunners: Int { context.overrides.all.values.count(where: \.isPaused) }
+
+  /// Returns the earliest creation time among the head jobs of this node's queues; `nil` if no job waits.
+  public func oldestQueuedJob() async -> Timestamp? {
+    var oldest: Timestamp?
+    for queue in await Array(local.queues.values) {
+      guard let time = await queue.waitingSince() else { continue }
+      oldest = min(oldest ?? time, time)
+    }
+    return oldest
+  }
+
+  /// Returns the last hour's job statistics of one node, or of the whole cluster if `target` is `nil`.
+  /// - Returns: an entry for each minute from the first with activity to the current one, and the unreachable nodes.
+  public func history(of target: NodeName?) async throws(SupervisorError) -> (
+    minutes: [JobMinute], unreachable: [NodeName]
+  ) {
+    let now = Timestamp.now
+    let answers: Router.Answers<[JobMinute]>
+    if let target {
+      try view.requirePresent(target)
+      answers = Router.Answers(values: [
+        try await router.ask(target, "history of node \(target)") { try await $0.history() }
+      ])
+    } else {
+      answers = await router.askAll([node] + view.ownership.peers) { try await $0.history() }
+    }
+    let last = HourlyJobStatistics.minute(of: now)
+    var minutes = (last - HourlyJobStatistics.minutes + 1...last).map { JobMinute($0) }
+    for minute in answers.values.joined() {
+      // The clock of another node may be a minute ahead.
+      let index = min(minute.minute, last) - minutes[0].minute
+      if minutes.indices.contains(index) { minutes[index] = minutes[index] + minute }
+    }
+    let leadingIdleMinutes = minutes.prefix { $0 == JobMinute($0.minute) }.count
+    return (Array(minutes.dropFirst(min(leadingIdleMinutes, minutes.count - 1))), answers.unreachable)
+  }
+}

@@ -1,0 +1,31 @@
+import ExactText
+
+extension RunnerContext {
+  /// Throws if a new job would exceed its caller's limit on waiting jobs or payload bytes.
+  func refuseExcess(_ job: Job) async throws(SupervisorError) {
+    guard settings.maxWaitingPerCaller != nil || settings.maxWaitingBytesPerCaller != nil else { return }
+    let limit = CallerLoad(
+      jobs: settings.maxWaitingPerCaller ?? .max, bytes: settings.maxWaitingBytesPerCaller ?? .max)
+    let (jobLoad, caller) = (CallerLoad(jobs: 1, bytes: job.payload.utf8.count), ExactText(job.callerID))
+    var verdict = callers.withLock { $0.add(jobLoad, of: caller, within: limit, at: .now) }
+    if verdict == .unknown {
+      let start = ContinuousClock.now
+      let load = try await mappingStoreErrors(await store.load(of: job.callerID, atMost: limit.jobs))
+      verdict = callers.withLock {
+        $0.cache(load, of: caller, before: jobLoad, within: limit, took: start.duration(to: .now), at: .now)
+        return $0.add(jobLoad, of: caller, within: limit, at: .now)
+      }
+    }
+    // A retry after a lost response adds no job, so an existing job passes.
+    guard verdict != .accepted, (try? await store.record(job.id)) == nil else { return }
+    guard jobLoad.bytes <= limit.bytes else {
+      throw .invalidJob(
+        field: "payload", reason: "must have at most \(limit.bytes) bytes (jobs.max_waiting_bytes_per_caller)")
+    }
+    let bounds = [
+      settings.maxWaitingPerCaller.map { "\($0) jobs (jobs.max_waiting_per_caller)" },
+      settings.maxWaitingBytesPerCaller.map { "\($0) bytes of payloads (jobs.max_waiting_bytes_per_caller)" },
+    ].compactMap(\.self).joined(separator: " and ")
+    throw .store(.unavailable("at most \(bounds) may wait per caller_id", retryAfterMilliseconds: 5000))
+  }
+}

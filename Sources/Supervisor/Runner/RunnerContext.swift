@@ -1,0 +1,82 @@
+import EventLoop
+import Logging
+
+/// The parts that a runner works with, put together once by the composition root.
+public final class RunnerContext: Sendable {
+  /// The event loop on which the runners execute.
+  public let loop: EventLoop
+  /// The job store, embedded or shared.
+  public let store: any JobStore
+  /// The executors available on this node.
+  public let executors: Executors
+  /// The node-wide job settings.
+  public let settings: JobSettings
+  /// Ensures that the processes of jobs do not outlive the node.
+  public let processes: ProcessGuard
+  /// The loop as the executor of a node's actors. Stored, because every call of one reads it.
+  let serialExecutor: UnownedSerialExecutor
+  let launcher: Launcher
+  /// The cgroups for jobs; `nil` if the node cannot create any.
+  let groups: ControlGroups?
+  let workspaces: Workspaces
+  /// The logger for runners, queues and jobs.
+  public let logger: Logger
+  /// Runner settings changed at run time.
+  public let overrides: RunnerDirectory
+  /// The schedules of the cluster.
+  public let schedules: ScheduleDirectory
+  /// The labels that nodes advertise.
+  public let labels: LabelDirectory
+  let lifecycle = NodeLifecycle()
+  /// Tasks that end when the node shuts down, before it leaves its cluster.
+  let tasks: BackgroundTasks
+  /// The jobs that this node's runners are responsible for; unrelated to a queue being on hold.
+  let held: HeldJobs
+  let dependencies: JobDependencies
+  let ends: JobEndRecorder
+  /// Decides which queues may start jobs and which are on hold.
+  let gate: StartGate
+  let measurements = JobMeasurements()
+  /// Tracks the waiting jobs of each caller, for the per-caller limits.
+  let callers = SharedCallerLoads()
+
+  /// Creates the context, and with it the state that a node's runners share.
+  /// - Parameter groups: the control groups for jobs; `nil` if the node cannot create any.
+  public init(
+    loop: EventLoop, store: any JobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
+    launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
+    overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
+    labels: LabelDirectory = LabelDirectory()
+  ) {
+    self.loop = loop
+    serialExecutor = loop.asUnownedSerialExecutor()
+    self.store = store
+    self.executors = executors
+    self.settings = settings
+    self.processes = processes
+    self.launcher = launcher
+    self.groups = groups
+    self.workspaces = workspaces
+    self.logger = logger
+    self.overrides = overrides
+    self.schedules = schedules
+    self.labels = labels
+    tasks = BackgroundTasks(on: loop)
+    held = HeldJobs(loop: loop)
+    dependencies = JobDependencies(loop: loop)
+    ends = JobEndRecorder(
+      node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
+    gate = StartGate(loop: loop, logger: logger)
+  }
+
+  var node: NodeName { settings.node }
+
+}
+
+extension JobQueue {
+  init(name: QueueName, context: RunnerContext) {
+    self.init(
+      name: name, settings: context.settings, store: context.store, dependencies: context.dependencies,
+      ends: context.ends, loop: context.loop, logger: context.logger)
+  }
+}
