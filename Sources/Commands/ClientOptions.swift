@@ -36,13 +36,19 @@ struct ClientOptions: ParsableArguments {
     completion: .file())
   var tlsKey: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "Use this profile's endpoints, CA and key. (default: $HERO_PROFILE, or the current profile)", valueName: "name"),
+    completion: .profileName)
+  var profile: String?
+
   @Flag(help: "Print JSON.")
   var json = false
 
   /// The default API address, used when no endpoint is given and the data directory shows no sign of a node.
   private static let defaultEndpoint = "\(HostPort.defaultAPI)"
 
-  private func namedEndpoints(_ environment: [String: String]) -> [String] {
+  func namedEndpoints(_ environment: [String: String]) -> [String] {
     if !endpoint.isEmpty { return endpoint }
     return (environment["HERO_ENDPOINTS"] ?? "").split(separator: ",").map { trimmed($0) }.filter { !$0.isEmpty }
   }
@@ -58,14 +64,16 @@ struct ClientOptions: ParsableArguments {
     return [isLocal ? "unix:\(socket)" : Self.defaultEndpoint]
   }
 
-  /// Returns the API key to send, if any: the one that the user gave, or else the local node's `admin.secret`.
+  /// Returns the API key to send, if any: the user's, the profile's, or else the local node's `admin.secret`.
   ///
   /// Throws rather than send the user's key to the default address when the user named no endpoint, because any local
   /// user could listen there.
   /// - Parameter isNodeVerified: whether every endpoint is a Unix socket whose directory has the same owner as
   ///   `admin.secret`. Only then is `admin.secret` used.
-  func secret(_ environment: [String: String], isNodeVerified: Bool) throws(CommandFailure) -> Secret? {
-    guard let secret = try givenSecret(environment) else {
+  func secret(_ environment: [String: String], isNodeVerified: Bool, profile: ClientProfile? = nil)
+    throws(CommandFailure) -> Secret?
+  {
+    guard let secret = try givenSecret(environment) ?? profile?.key else {
       return isNodeVerified ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil
     }
     guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.defaultEndpoint] else {
@@ -80,7 +88,7 @@ struct ClientOptions: ParsableArguments {
     return secret
   }
 
-  private func givenSecret(_ environment: [String: String]) throws(CommandFailure) -> Secret? {
+  func givenSecret(_ environment: [String: String]) throws(CommandFailure) -> Secret? {
     guard secretFile != nil || environment["HERO_SECRET"]?.isEmpty == false else { return nil }
     let reference = secretFile.map { SecretReference.file($0) } ?? .environment("HERO_SECRET")
     do throws(SecretReference.Failure) {

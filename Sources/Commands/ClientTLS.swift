@@ -6,12 +6,17 @@ import Terminal
 /// TLS settings for `https://` endpoints: the trusted authorities and the client certificate.
 extension ClientOptions {
   /// - Returns: `nil` if no endpoint uses TLS, or if neither authorities nor a certificate were given.
-  func tls(_ environment: [String: String], _ endpoints: [Endpoint]) throws(CommandFailure) -> TLSContext? {
+  func tls(_ environment: [String: String], _ endpoints: [Endpoint], profile: ClientProfile? = nil)
+    throws(CommandFailure) -> TLSContext?
+  {
     guard endpoints.contains(where: \.isSecure) else { return nil }
-    let authorities = try NamedFile(caFile, option: "--ca-file", variable: "HERO_CA_FILE", environment)
+    let authorities =
+      try NamedFile(caFile, option: "--ca-file", variable: "HERO_CA_FILE", environment)
+      ?? profile?.authorities.map { NamedFile(profilePEM: $0) }
     let certificate = try NamedFile(
-      tlsCertificate, option: "--tls-certificate", variable: "HERO_TLS_CERTIFICATE", environment)
-    let key = try NamedFile(tlsKey, option: "--tls-key", variable: "HERO_TLS_KEY", environment)
+      tlsCertificate, option: "--tls-certificate", variable: "HERO_TLS_CERTIFICATE", environment,
+      saved: profile?.tlsCertificate)
+    let key = try NamedFile(tlsKey, option: "--tls-key", variable: "HERO_TLS_KEY", environment, saved: profile?.tlsKey)
     guard (certificate == nil) == (key == nil) else {
       throw .usage("--tls-certificate and --tls-key must be used together")
     }
@@ -33,17 +38,21 @@ extension ClientOptions {
     }
   }
 
-  /// A file that was named by a flag or a variable.
-  private struct NamedFile {
+  /// A file that was named by a flag, a variable or a profile.
+  struct NamedFile {
     let bytes: [UInt8]
     /// The prefix for error messages, e.g. `--ca-file: PATH`.
     let errorPrefix: String
 
+    init(profilePEM: String) { (bytes, errorPrefix) = (Array(profilePEM.utf8), "the profile's CA") }
+
     init?(
-      _ optionValue: String?, option: String, variable: String, _ environment: [String: String]
+      _ optionValue: String?, option: String, variable: String, _ environment: [String: String], saved: String? = nil
     ) throws(CommandFailure) {
-      guard let path = optionValue ?? environment[variable], !path.isEmpty else { return nil }
-      errorPrefix = "\(optionValue == nil ? variable : option): \(path)"
+      let given = optionValue ?? environment[variable].flatMap { $0.isEmpty ? nil : $0 }
+      guard let path = given ?? saved, !path.isEmpty else { return nil }
+      let source = given == nil ? "the profile" : optionValue == nil ? variable : option
+      errorPrefix = "\(source): \(path)"
       do throws(FileBytes.Failure) { bytes = try FileBytes.read(path, limit: 1 << 20).bytes } catch {
         throw .usage("\(errorPrefix): \(error.reason)")
       }

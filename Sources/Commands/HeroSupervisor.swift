@@ -9,7 +9,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
     discussion: """
       `hero-supervisor node` starts a node. The other commands call a running node,
       except `store export`, `store import`, `config`, `cluster keygen`, `cluster
-      certs` and `version`.
+      certs`, `profile` and `version`.
 
       EXAMPLES
         hero-supervisor node
@@ -27,6 +27,10 @@ package struct HeroSupervisor: AsyncParsableCommand {
       API KEY
       Pass --secret-file, or set HERO_SECRET. Over a Unix socket, the default is
       admin.secret in the data directory.
+
+      PROFILES
+      `profile add` saves endpoints, CA and key under a name. Select it with
+      `profile use`, --profile or HERO_PROFILE.
 
       DURATIONS AND TIMES
       A duration is a number of seconds, or has units: 500ms, 30sec, 5min, "1h 30m",
@@ -51,7 +55,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
     subcommands: [
       NodeCommand.self, WorkerCommand.self, RunnerCommand.self, JobCommand.self, ScheduleCommand.self,
       EventsCommand.self, WebhookCommand.self, KeyCommand.self, ClusterCommand.self, StoreCommand.self,
-      ConfigCommand.self, RPCCommand.self, VersionCommand.self, ManualCommand.self,
+      ProfileCommand.self, ConfigCommand.self, RPCCommand.self, VersionCommand.self, ManualCommand.self,
     ])
 
   package init() {}

@@ -17,7 +17,10 @@ struct NodeConnection: Sendable {
 
   /// Prepares the connection; nothing is sent before the first call.
   static func open(_ options: ClientOptions) throws(CommandFailure) -> NodeConnection {
-    let environment = processEnvironment()
+    var environment = processEnvironment()
+    let profile = try options.selectProfile(&environment)
+    var options = options
+    if let profile { options.endpoint = profile.endpoints }
     var endpoints: [Endpoint] = []
     for text in options.endpoints(environment) {
       do throws(EndpointError) { endpoints.append(try Endpoint(parsing: text)) } catch { throw .usage("\(error)") }
@@ -26,8 +29,8 @@ struct NodeConnection: Sendable {
     let isNodeVerified = endpoints.allSatisfy { endpoint in
       endpoint.socket.map { sharesOwnerWithKey($0, in: directory) } ?? false
     }
-    let secret = try options.secret(environment, isNodeVerified: isNodeVerified)
-    let tls = try options.tls(environment, endpoints)
+    let secret = try options.secret(environment, isNodeVerified: isNodeVerified, profile: profile)
+    let tls = try options.tls(environment, endpoints, profile: profile)
     let loop: EventLoop
     do throws(UVError) { loop = try EventLoop(name: "hero-client") } catch {
       throw .failed("cannot create an event loop: \(error.message)")

@@ -69,6 +69,16 @@ class Endpoint:
         return f"{'https://' if self.is_secure else ''}{self.authority}"
 
 
+def named_endpoints(named: Union[str, Sequence[str], None], environment: Mapping[str, str]) -> list[str]:
+    """The endpoints in the argument, or else those in HERO_ENDPOINTS."""
+    if named is None:
+        return [text.strip() for text in environment.get("HERO_ENDPOINTS", "").split(",") if text.strip()]
+    texts = [named] if isinstance(named, str) else list(named)
+    if not texts:
+        raise ValueError("the endpoint list is empty")
+    return texts
+
+
 def find(
     named: Union[str, Sequence[str], None], key: Optional[str], environment: Mapping[str, str] = os.environ
 ) -> tuple[list[Endpoint], Optional[str]]:
@@ -78,11 +88,7 @@ def find(
     HERO_SECRET, then to the admin key in that directory. The admin key is sent only to sockets in directories of its
     owner, and no key is sent to the default TCP address unless that was given explicitly.
     """
-    texts = [named] if isinstance(named, str) else list(named or [])
-    if named is None:
-        texts = [text.strip() for text in environment.get("HERO_ENDPOINTS", "").split(",") if text.strip()]
-    elif not texts:
-        raise ValueError("the endpoint list is empty")
+    texts = named_endpoints(named, environment)
     directory = _data_directory(environment)
     key_file = os.path.join(directory, "admin.secret")
     if key:
@@ -142,6 +148,7 @@ def tls_context(
     certificate: Optional[str],
     key: Optional[str],
     environment: Mapping[str, str] = os.environ,
+    profile_ca: Optional[str] = None,
 ) -> ssl.SSLContext:
     """Builds the TLS context from the trusted authorities and the optional client certificate."""
     certificate = certificate or environment.get("HERO_TLS_CERTIFICATE") or None
@@ -150,9 +157,9 @@ def tls_context(
         raise ValueError("a client certificate needs its key: pass both tls_certificate and tls_key")
     ca_file = ca_file or environment.get("HERO_CA_FILE") or None
     try:
-        context = ssl.create_default_context(cafile=ca_file)
+        context = ssl.create_default_context(cafile=ca_file, cadata=None if ca_file else profile_ca)
     except OSError as error:
-        raise ValueError(f"cannot read certificates from {ca_file}: {error}") from error
+        raise ValueError(f"cannot read certificates from {ca_file or 'the profile'}: {error}") from error
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(["http/1.1"])
     if certificate:

@@ -8,7 +8,7 @@ from datetime import datetime
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import endpoints
+from .. import _profiles, endpoints
 from ..errors import WrongState
 from ..types import (
     ENDED,
@@ -51,6 +51,8 @@ class AsyncClient:
     :param ca_file: a PEM file of trusted certificate authorities. Defaults to HERO_CA_FILE, then to the system's.
     :param tls_certificate: a PEM file with the client certificate. Defaults to HERO_TLS_CERTIFICATE.
     :param tls_key: a PEM file with its private key. Defaults to HERO_TLS_KEY.
+    :param profile: a profile saved by `hero-supervisor profile add`, which supplies what the arguments and variables
+        leave open. Defaults to HERO_PROFILE, then to the current profile. Its key goes only to its own endpoints.
     """
 
     def __init__(
@@ -62,10 +64,13 @@ class AsyncClient:
         tls_certificate: Optional[str] = None,
         tls_key: Optional[str] = None,
         patience: float = 5,
+        profile: Optional[str] = None,
     ) -> None:
-        found, key = endpoints.find(endpoint, key)
+        environment, saved = _profiles.apply(profile, endpoint)
+        found, key = endpoints.find(saved.endpoints if saved else endpoint, key, environment)
         is_secure = any(endpoint.is_secure for endpoint in found)
-        tls = endpoints.tls_context(ca_file, tls_certificate, tls_key) if is_secure else None
+        ca = saved.ca if saved else None
+        tls = endpoints.tls_context(ca_file, tls_certificate, tls_key, environment, ca) if is_secure else None
         self._calls = AsyncCalls(AsyncTransport(found, key, tls, patience))
 
     async def __aenter__(self) -> "AsyncClient":
