@@ -1,7 +1,7 @@
 """Runs the parts one after another, each with clusters of its own, and leaves no process behind.
 
-Nothing here passes or fails, unless --strict: it prints. With --against the parts forwarding and idle measure the earlier
-build as well. Only what makes a figure meaningless ends it: a node that is not ready, a wrong
+Nothing here passes or fails, unless --strict: it prints. With --against the parts shell, submission, forwarding and idle
+measure the earlier build as well. Only what makes a figure meaningless ends it: a node that is not ready, a wrong
 answer, a live node called failed.
 """
 import argparse
@@ -14,10 +14,13 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import detection, dns, failover, forwarding, idle, many_runners, members, watching
+from . import capacity, detection, dns, failover, forwarding, idle, many_runners, members, shell, submission, watching
 from .hosts import Hosts
 
 PARTS = {
+    "capacity": capacity.measure,
+    "shell": shell.measure,
+    "submission": submission.measure,
     "forwarding": forwarding.measure,
     "idle": idle.measure,
     "runners": many_runners.measure,

@@ -17,11 +17,11 @@ def key_setting(binary, home):
 
 
 class Cluster:
-    """Nodes that know each other. The first two are the seeds."""
+    """Nodes that know each other. The first two are the seeds. `slots` has each node's `jobs.slots`."""
 
-    def __init__(self, binary, home, hosts, stack, runners=()):
+    def __init__(self, binary, home, hosts, stack, runners=(), slots=()):
         self.binary, self.nodes = binary, []
-        self._stack, self._runners = stack, list(runners)
+        self._stack, self._runners, self._slots = stack, list(runners), slots
         endpoints = [f"{host.address}:{free_port()}" for host in hosts]
         self.settings = {"name": "benchmark", "keys": key_setting(binary, home), "seeds": endpoints[:2]}
         for host, endpoint in zip(hosts, endpoints):
@@ -38,6 +38,8 @@ class Cluster:
             "auth": {"admin_secrets": [SECRET], "open_methods": True},
             "runners": self._runners,
         }
+        if self._slots:
+            settings["jobs"] = {"slots": self._slots[len(self.nodes)]}
         node = Node(self.binary, settings, f"n{len(self.nodes) + 1}", host, processes.DIES_WITH_PARENT)
         self.nodes.append(node)
         self._stack.callback(node.discard)
