@@ -19,11 +19,21 @@ struct Admission: Sendable {
         isForLoopback = try hosts.check(authority) && isForLoopback
       }
     } catch {
-      return error
+      guard Self.isProbeByAddress(head) else { return error }
     }
     if case .other = head.method { return .methodNotAllowed }
     if head.expectation == .unknown { return Refusal(417, "the only supported expectation is 100-continue") }
     return nil
+  }
+
+  /// Whether this is a health check addressed to an IP address. Orchestrators probe addresses that nobody can list in
+  /// advance, and DNS rebinding needs a name.
+  private static func isProbeByAddress(_ head: RequestHead) -> Bool {
+    let path = head.target.utf8.prefix { $0 != .questionMark }
+    guard head.method == .get || head.method == .head, let range = head.host,
+      path.elementsEqual("/health".utf8) || path.elementsEqual("/ready".utf8)
+    else { return false }
+    return HostAuthority(String(decoding: head.headers.block[range], as: UTF8.self))?.isAddress ?? false
   }
 
   /// Checks that the host is served, and returns whether it is a loopback name.

@@ -38,6 +38,12 @@ public struct HostAuthority: Hashable, Sendable {
     port = number
   }
 
+  /// Whether the host is an IP address.
+  var isAddress: Bool {
+    var address = in_addr()
+    return name.rawValue.utf8.contains(.colon) || inet_pton(AF_INET, name.rawValue, &address) == 1
+  }
+
   var withoutPort: HostAuthority {
     var copy = self
     copy.port = nil
