@@ -92,7 +92,9 @@ extension Params {
   private func zone(_ name: String, in field: String) throws(JSONRPCError) -> String {
     if let zone = Schedule.spelling(ofZone: name) { return zone }
     throw rejection(
-      field, "unknown time zone \"\(name.shortened(toBytes: 64))\"; use a name such as Europe/Berlin or UTC",
+      field,
+      "unknown time zone \"\(name.shortened(toBytes: 64))\"; use a name such as Europe/Berlin or UTC"
+        + " (former names such as Asia/Calcutta need the package tzdata-legacy on every node)",
       expected: "a zone of the tz database, such as Europe/Berlin")
   }
 
