@@ -26,7 +26,7 @@ enum ClusterKeyFile {
     let separator = existing.bytes.isEmpty || existing.bytes.last == UInt8(ascii: "\n") ? "" : "\n"
     try write("\(separator)\(key.revealHexadecimal())\n", to: path, flags: O_APPEND, previousSize: existing.bytes.count)
     if existing.isReadableByOthers {
-      StandardStreams.error("warning: \(path) is readable by other users; run `chmod 600 \(path)`\n")
+      StandardStreams.error("warning: \(path) is readable by other users; \(existing.remedy(at: path))\n")
     }
     return count + 1
   }

@@ -6,7 +6,8 @@ import Terminal
 struct NodeOptions: ParsableArguments {
   @Option(
     name: .customLong("config"),
-    help: ArgumentHelp("The configuration file. (default: $HERO_CONFIG, or none)", valueName: "file"),
+    help: ArgumentHelp(
+      "The configuration file. (default: $HERO_CONFIG, or node.json in the data directory)", valueName: "file"),
     completion: .file(extensions: ["json"]))
   var file: String?
 
@@ -66,17 +67,32 @@ struct NodeOptions: ParsableArguments {
 }
 
 extension ConfigurationLoader {
-  /// Loads a configuration in this process's environment. `file` defaults to `HERO_CONFIG`.
+  /// Loads a configuration in this process's environment. `file` defaults to `HERO_CONFIG`, then to the data
+  /// directory's own.
   static func load(
     file: String?, unreadableVariables: Set<String> = ProgramArguments.unreadableVariables(), flags: [FlagSetting] = [],
     nodeName: String? = nil, dataDirectory: String?, missingSecrets: MissingSecrets
   ) throws(CommandFailure) -> Loaded {
     let environment = processEnvironment()
+    let directory = DataDirectory.chosen(dataDirectory, environment: environment)
+    var file = file ?? environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
+    var tightened: String?
+    do throws(FileBytes.Failure) {
+      // The configuration may refer to key files in the directory.
+      if DataDirectory.holdsState(directory) { tightened = try DataDirectory.tighten(directory) }
+    } catch {
+      throw .usage("cannot use the data directory \(error.path): \(error.reason)")
+    }
+    let own = DataDirectory.configuration(in: directory)
+    if file == nil, DataDirectory.exists(own) { file = own }
     let loader = ConfigurationLoader(
-      file: file ?? environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }, environment: environment,
+      file: file, environment: environment,
       unreadableVariables: unreadableVariables, flags: flags, nodeName: nodeName, dataDirectory: dataDirectory,
       missingSecrets: missingSecrets)
-    do throws(ConfigurationError) { return try loader.load() } catch { throw CommandFailure(error) }
+    var loaded: Loaded
+    do throws(ConfigurationError) { loaded = try loader.load() } catch { throw CommandFailure(error) }
+    if let tightened { loaded.warn(tightened) }
+    return loaded
   }
 }
 

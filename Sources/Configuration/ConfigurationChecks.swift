@@ -57,7 +57,7 @@ enum ConfigurationChecks {
     for (setting, references) in reading.keySettings {
       let source = findings.source(of: setting)
       guard case .file(let path) = source, let index = references.firstIndex(where: \.isLiteral) else { continue }
-      let remedy = "(mode \(file.permissions)); run `chmod 600 \(path)`, or use a file: or env: reference"
+      let remedy = "(mode \(file.permissions)); \(file.remedy(at: path)), or use a file: or env: reference"
       if file.isWritableByOthers {
         findings.problem("\(setting)[\(index)]", "is in a file writable by other users \(remedy)", source)
       } else {

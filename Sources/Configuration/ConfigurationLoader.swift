@@ -68,6 +68,11 @@ package struct ConfigurationLoader {
     package var warnings: [ConfigurationProblem]
     /// The effective value of every setting, in schema order.
     var effective: [EffectiveSetting]
+
+    /// Adds a warning that concerns no single setting.
+    package mutating func warn(_ message: String) {
+      warnings.append(ConfigurationProblem(path: "", message: message, source: .builtIn))
+    }
   }
 
   /// Reads, merges and validates all layers.
@@ -79,7 +84,7 @@ package struct ConfigurationLoader {
     if appliesEnvironment { applyEnvironment(to: &tree, findings) }
     for flag in flags where !flag.values.isEmpty { apply(flag, to: &tree) }
 
-    let directory = DataDirectory.absolute(dataDirectory ?? DataDirectory.standard(environment: environment))
+    let directory = DataDirectory.chosen(dataDirectory, environment: environment)
     let (name, nameProblem) = resolveNodeName()
     let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
     ConfigurationChecks.run(reading, findings)

@@ -8,6 +8,10 @@ package enum DataDirectory {
   /// `$XDG_STATE_HOME/hero-supervisor` or `~/.local/state/hero-supervisor` (XDG Base Directory Specification). Without
   /// a home directory, it is `/tmp/hero-supervisor-UID`.
   package static func standard(environment: [String: String], isRoot: Bool = geteuid() == 0) -> String {
+    onVolume(named(by: environment, isRoot: isRoot))
+  }
+
+  private static func named(by environment: [String: String], isRoot: Bool) -> String {
     if let chosen = environment["HERO_DATA_DIR"], !chosen.isEmpty { return absolute(chosen) }
     if isRoot { return "/var/lib/hero-supervisor" }
     if let state = environment["XDG_STATE_HOME"], state.hasPrefix("/") { return "\(state)/hero-supervisor" }
@@ -17,6 +21,9 @@ package enum DataDirectory {
 
   /// Returns the path of the socket on which the node serves the local command line (unix(7)).
   package static func socket(in directory: String) -> String { "\(directory)/api.sock" }
+
+  /// Returns the path of the configuration file that applies when no other is named.
+  package static func configuration(in directory: String) -> String { "\(directory)/node.json" }
 
   /// Resolves `path` against the working directory.
   package static func absolute(_ path: String) -> String { absolutePath(path, relativeTo: workingDirectory) }
@@ -28,12 +35,13 @@ package enum DataDirectory {
     return String(cString: path)
   }
 
-  /// Creates the directory if it is missing, and checks its owner and mode. Anyone with write access could replace the
+  /// Creates the directory if it is missing, and checks and tightens it. Anyone with write access could replace the
   /// store or the key, or plant symbolic links.
-  /// - Throws: if the owner is neither the node's user nor root, or if group or others have write access; the reason
+  /// - Throws: if the owner is neither the node's user nor root, or if group or others keep write access; the reason
   ///   includes the remedy.
   package static func prepare(_ path: String) throws(FileBytes.Failure) {
     try create(path)
+    try tighten(path)
     var status = stat()
     guard stat(path, &status) == 0 else { throw FileBytes.Failure(path: path, code: errno) }
     guard status.st_uid == geteuid() || status.st_uid == 0 else {
@@ -43,11 +51,12 @@ package enum DataDirectory {
           "belongs to uid \(status.st_uid), not to the node's user (uid \(geteuid())) or root; change it with `chown`",
         code: EPERM)
     }
-    guard status.st_mode & mode_t(S_IWGRP | S_IWOTH) == 0 else {
+    guard status.st_mode & sharedWriting == 0 else {
       throw FileBytes.Failure(
         path: path,
         reason: "is writable by group or others (mode \(String(status.st_mode & 0o7777, radix: 8))); "
-          + "run `chmod go-w \(path)`", code: EPERM)
+          + "move the node's files to \(path)/\(volumeSubdirectory), or make the directory private to the node's user",
+        code: EPERM)
     }
   }
 

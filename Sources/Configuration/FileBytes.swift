@@ -7,9 +7,14 @@ package struct FileBytes {
   package var bytes: [UInt8]
   /// `st_mode` of the file.
   package var mode: mode_t
+  /// What decides the file's mode.
+  private let control: Control
 
-  /// Whether users other than the owner may read it.
-  package var isReadableByOthers: Bool { grants(mode_t(S_IRGRP | S_IROTH)) }
+  private enum Control { case thisUser, anotherUser, readOnlyMount }
+
+  /// Whether more users than necessary may read it. The group does not count for a mounted secret or another user's
+  /// file, since that is how this user is given access.
+  package var isReadableByOthers: Bool { grants(mode_t(control == .thisUser ? S_IRGRP | S_IROTH : S_IROTH)) }
 
   /// Whether users other than the owner may write it.
   package var isWritableByOthers: Bool { grants(mode_t(S_IWGRP | S_IWOTH)) }
@@ -23,7 +28,16 @@ package struct FileBytes {
   /// Returns a warning if other users can read this secret file.
   func permissionWarning(at path: String) -> String? {
     guard isReadableByOthers else { return nil }
-    return "\(path) is readable by other users (mode \(permissions)); run `chmod 600 \(path)`"
+    return "\(path) is readable by other users (mode \(permissions)); \(remedy(at: path))"
+  }
+
+  /// Says how to make the file private without locking this user out.
+  package func remedy(at path: String) -> String {
+    switch control {
+    case .thisUser: "run `chmod 600 \(path)`"
+    case .anotherUser: "as root, run `chgrp \(getegid()) \(path) && chmod 640 \(path)`"
+    case .readOnlyMount: "it is mounted read-only here, so give its source mode 0440 and group \(getegid())"
+    }
   }
 
   /// A failed file operation.
@@ -51,7 +65,11 @@ package struct FileBytes {
     defer { close(descriptor) }
     var status = stat()
     guard fstat(descriptor, &status) == 0 else { throw Failure(path: path, code: errno) }
-    return FileBytes(bytes: try readAll(descriptor, named: path, limit: limit), mode: status.st_mode)
+    var volume = statvfs()
+    let isReadOnly = fstatvfs(descriptor, &volume) == 0 && volume.f_flag & UInt(ST_RDONLY) != 0
+    let control: Control =
+      isReadOnly ? .readOnlyMount : [0, status.st_uid].contains(geteuid()) ? .thisUser : .anotherUser
+    return FileBytes(bytes: try readAll(descriptor, named: path, limit: limit), mode: status.st_mode, control: control)
   }
 
   /// Reads an open descriptor, such as standard input, to its end. `path` only names it in errors.

@@ -138,7 +138,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
       }
       guard !file.isWritableByOthers else {
         throw Failure(
-          reason: "\(path) is writable by other users (mode \(file.permissions)); run `chmod 600 \(path)`",
+          reason: "\(path) is writable by other users (mode \(file.permissions)); \(file.remedy(at: path))",
           isMissing: false)
       }
       return (text, file.permissionWarning(at: path))

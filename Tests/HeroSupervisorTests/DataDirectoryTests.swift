@@ -47,13 +47,15 @@ struct DataDirectoryTests {
     #expect(outcome.status == 2 && outcome.error.contains("/work belongs to uid 65534"), "\(outcome)")
   }
 
-  @Test("is refused when group or others may write it", arguments: [mode_t(0o770), 0o702, 0o1777])
-  func writable(mode: mode_t) async throws {
+  @Test("is refused when it holds data and is shared on purpose")
+  func writable() async throws {
     let directory = TemporaryDirectory()
-    chmod(directory.path, mode)
+    directory.write("", to: "jobs.db")
+    chmod(directory.path, 0o1777)
     let outcome = try await refusal(of: directory.path)
-    #expect(outcome.status == 2 && outcome.error.contains("chmod go-w \(directory.path)"), "\(outcome)")
-    #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [], "nothing was made in it")
+    #expect(outcome.status == 2 && outcome.error.contains("is writable by group or others"), "\(outcome)")
+    #expect(
+      try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["jobs.db"], "nothing was made in it")
   }
 
   @Test("is refused when it belongs to another user", .enabled(if: geteuid() == 0, "only root may chown"))

@@ -114,6 +114,13 @@ def find(
 
 
 def _data_directory(environment: Mapping[str, str]) -> str:
+    """The local node's directory. On a volume that it cannot make private, a node uses a subdirectory."""
+    named = _named_directory(environment)
+    inner = os.path.join(named, "hero-data")
+    return inner if os.path.isdir(inner) and not os.path.exists(os.path.join(named, "records")) else named
+
+
+def _named_directory(environment: Mapping[str, str]) -> str:
     if environment.get("HERO_DATA_DIR"):
         return os.path.abspath(environment["HERO_DATA_DIR"])
     if os.geteuid() == 0:
