@@ -29,8 +29,11 @@ extension ClusterNode {
     do { try await publish(subject, body: body) } catch { throw .unwritable(error.reason) }
   }
 
+  /// Returns the current version of a record.
+  package func record(_ subject: Record.Subject) async -> Record? { await gossip?.membership.records[subject] }
+
   /// Announces a new version of a record, after persisting it if this node has a `RecordKeeper`.
-  func publish(_ subject: Record.Subject, body: [UInt8], isRemoved: Bool = false)
+  package func publish(_ subject: Record.Subject, body: [UInt8], isRemoved: Bool = false)
     async throws(RecordsUnwritable)
   {
     guard let records else {

@@ -45,6 +45,7 @@ public actor ClusterNode {
   private(set) var monitor: LinkMonitor?
   private var snapshots: SnapshotWriter?
   private var discovery: Discovery?
+  package private(set) var membershipKeeper: MembershipKeeper?
 
   /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
@@ -125,6 +126,7 @@ public actor ClusterNode {
     (self.identity, self.pushPull, self.snapshots) = (identity, pushPull, snapshots)
     discovery = Discovery(context, identity, pushPull, snapshots)
     monitor = LinkMonitor(context)
+    membershipKeeper = MembershipKeeper(context)
   }
 
   /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
@@ -300,7 +302,9 @@ public actor ClusterNode {
     switch directive {
     case .send: break
     case .changed(let member): memberChanged(member)
-    case .claimed(let claim): onEvent(.claim(claim))
+    case .claimed(let claim):
+      membershipKeeper?.changes.signal()
+      onEvent(.claim(claim))
     case .forgotten(let peer): memberForgotten(peer)
     case .counterRejected(let counter):
       guard let omitted = counterLogThrottle.admit(at: MonotonicClock.now) else { return }
@@ -343,11 +347,13 @@ public actor ClusterNode {
     case .left: links?.assumeIsolated { $0.retire(member.name) }
     }
     onEvent(.member(member))
+    membershipKeeper?.changes.signal()
     snapshots?.assumeIsolated { $0.schedule() }
   }
 
   private func memberForgotten(_ peer: MemberName) {
     logger.notice("member forgotten", metadata: ["member": "\(peer)"])
+    membershipKeeper?.changes.signal()
     tasks.start(on: self) { node in
       // Emit a member event so that observers refresh their member lists.
       if let me = await node.member(node.name) { node.onEvent(.member(me)) }
@@ -391,6 +397,18 @@ public actor ClusterNode {
     guard let gossip, !isClosed else { return }
     await gossip.perform { $0.leave(at: $1) }
     await pushOwnState()
+  }
+
+  /// Leaves, and makes the peers forget this node.
+  package func leaveForGood() async {
+    guard let gossip, !isClosed else { return }
+    await gossip.perform { $0.leave(at: $1) }
+    let swim = await gossip.membership
+    guard let (subject, body) = swim.makeForgetRecord(name) else { return }
+    let version = max(GossipNode.date, (swim.records[subject]?.version ?? 0) + 1)
+    let record = Record(kind: subject.kind, name: subject.name, version: version, author: name, body: body)
+    // One message, because a peer retires the link as soon as it learns of the departure.
+    await pushPull?.push(MembershipState(updates: swim.state.updates.filter { $0.name == name }, records: [record]))
   }
 
   private func pushOwnState() async {

@@ -355,7 +355,7 @@ public struct SWIM: Sendable {
     guard let incarnation = record.forgottenIncarnation else { return }
     let subject = MemberName(record.name.rawValue)
     if subject == name {
-      guard me.incarnation <= incarnation, incarnation.rawValue < highestCounter else { return }
+      guard !hasLeft, me.incarnation <= incarnation, incarnation.rawValue < highestCounter else { return }
       raiseIncarnation(above: incarnation)
     } else if let member = self[subject] {
       dropIfForgotten(member)

@@ -46,6 +46,8 @@ final class ClusterView: Sendable {
   }
   /// Sets the members that report that no peer can call them.
   func setIsolated(_ members: Set<MemberName>) { state.withLock { $0.ownership.isolated = members } }
+  /// Sets the peers of the previous run, which count as absent while the node joins.
+  func setExpected(_ members: [MemberName]) { state.withLock { $0.ownership.expected = members } }
 
   /// Forgets all members except these, which the cluster still knows.
   func keep(_ members: [Member]) { state.withLock { $0.ownership.keep(members) } }

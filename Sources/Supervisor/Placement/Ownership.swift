@@ -23,6 +23,8 @@ struct Ownership: Sendable {
   private static let unknownOwnerTimeout = Duration.seconds(10)
   /// Members that report that no peer can call them.
   var isolated: Set<MemberName> = []
+  /// The peers of this node's previous run, until it has joined.
+  var expected: [MemberName] = []
   /// The cache of `names`; `nil` after a claim has changed.
   private var sortedNames: [RunnerName]?
   /// Node labels, and the runners' constraints on them.
@@ -105,7 +107,8 @@ struct Ownership: Sendable {
 
   /// Members that failed or left, and whose jobs therefore cannot be queried.
   var absent: [NodeName] {
-    members.values.filter { !$0.isPresent && $0.name != me }.map(\.nodeName).sorted()
+    let gone = members.values.filter { !$0.isPresent }.map(\.name) + expected.filter { members[$0] == nil }
+    return gone.filter { $0 != me }.map(\.nodeName).sorted()
   }
 
   /// The live members other than this node.
@@ -193,6 +196,19 @@ struct Ownership: Sendable {
     let candidates = suitable.isEmpty ? all : suitable
     if let preferred = preferences[queue], candidates.contains(preferred.member) { return preferred }
     return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue))?.nodeName
+  }
+
+  /// The queues and where each may live: on its configured node, or else on one that
+  /// fits its labels best. Queues that are changing their owner anyway are left out.
+  var spread: QueueSpread {
+    let nodes = eligible.sorted()
+    let queues = runnerCounts.compactMap { queue, owners -> QueueSpread.Queue? in
+      guard owners.count == 1, let owner = owners.keys.first, nodes.contains(owner) else { return nil }
+      var allowed = fitting(nodes, queue)
+      if let pin = preferences[queue]?.member, allowed.contains(pin) { allowed = [pin] }
+      return QueueSpread.Queue(name: queue, owner: owner, allowed: allowed.isEmpty ? [owner] : allowed)
+    }
+    return QueueSpread(queues, among: nodes)
   }
 
   /// Narrows the candidates to one zone by rendezvous hashing. Every zone gets an equal share of queues regardless of

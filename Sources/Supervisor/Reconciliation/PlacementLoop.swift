@@ -64,6 +64,10 @@ actor PlacementLoop: NodeActor {
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   func join(_ cluster: ClusterNode) async {
     view.attach(cluster)
+    // A shared store knows all runners itself.
+    var keeper: MembershipKeeper?
+    if case .embedded = context.store.kind { keeper = await cluster.membershipKeeper }
+    view.setExpected(await keeper?.load() ?? [])
     await cluster.join()
     // Starting alone beside live members of another version would make two clusters.
     while await cluster.versionConflict != nil, await !cluster.isClosed {
@@ -73,7 +77,14 @@ actor PlacementLoop: NodeActor {
     guard await !cluster.hasToStop, await !cluster.isClosed else { return }
     let members = await cluster.members
     for member in members { view.learn(member) }
-    membersAtJoin = Set(members.map(\.name))
+    // After a restart of all nodes, the suspects are those that have yet to start.
+    membersAtJoin = Set(members.filter { $0.state != .suspect }.map(\.name))
+    await keeper?.restore { [configured = local.configured] claim in
+      // The configuration decides which of its runners exist, and in which queue.
+      guard let settings = claim.runnerName.flatMap({ configured[$0] }) else { return true }
+      return claim.state != .removed && claim.queueName == settings.queue
+    }
+    view.setExpected([])
     await hosting.reclaim()
     guard context.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
@@ -152,7 +163,7 @@ actor PlacementLoop: NodeActor {
     // members that join after it. Later, runners stay with their owner. Newcomers are recognized by not having been
     // members at the join, because start times from different clocks cannot be compared.
     if startedAt.duration(to: .now) < Self.rebalanceWindow {
-      state.newcomers = Set(view.ownership.members.keys).subtracting(membersAtJoin)
+      state.newcomers = Set(view.ownership.members.filter { $0.value.state == .alive }.keys).subtracting(membersAtJoin)
       state.pinned = await hosting.pinned
     }
     if !unplaced.isEmpty { state.candidates = await ownership.candidates() }
