@@ -7,40 +7,29 @@ import Logging
 /// has meanwhile ended is dropped when it is dequeued.
 public actor JobQueue {
   nonisolated let loop: EventLoop
-  let logger: Logger
-  let ends: JobEndRecorder
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   /// The name by which runners share this queue.
   public nonisolated let name: QueueName
 
-  var backlog: Backlog
-  private(set) var runners: [RunnerName: any QueueConsumer] = [:]
+  private let live: LiveBacklog
+  private var backlog: Backlog {
+    // Unlike `get` and `set`, these do not copy it.
+    _read { yield live.backlog }
+    _modify { yield &live.backlog }
+  }
+  private var runners: [RunnerName: any QueueConsumer] = [:]
   /// Reports when the dependencies of waiting jobs have ended.
-  let dependencies: JobDependencies
-  /// What became of dependencies and is not stored yet, and the task that stores it.
-  var outcomes = DependencyOutcomes()
-  var outcomeWriting: Task<Void, Never>?
-  /// For each runner with parked jobs, the task that looks after them; `parkedWork` wakes those tasks.
-  package var examiners: [RunnerName: Task<Void, Never>] = [:]
-  let parkedWork: ChangeSignal
-  /// A runner near the limit may begin and cease to park jobs often, so only the first time is logged.
-  var runnersLoggedAsParking: Set<RunnerName> = []
-  /// The store from which a long backlog is paged in.
-  let store: any JobStore
-  /// The page read in flight.
-  private var pageReading: Task<Void, Never>?
-  /// How many expired jobs are being failed in the store; `expiryEnds` resumes when that number falls.
-  private var expiring = 0
-  private let expiryEnds: Waiters
-  /// Whether the last read of the store failed.
-  var isUnreadable = false
-  /// Wakes the queue to check for due and expired jobs.
-  private let dueAlarm: Alarm<Timestamp>
+  private let dependencies: JobDependencies
+  private let store: any JobStore
+  private let pager: BacklogPager
+  private let deadlines: DeadlineWatcher
+  private let outcomes: OutcomeWriter
+  private let examiner: ParkedJobExaminer
   /// Wakes the queue when a rate limit allows another start.
   private let rateAlarm: Alarm<ContinuousClock.Instant>
   /// Called by `close` to tell the `StartGate`, which has put this queue on hold, that the queue starts no more jobs.
   private var onClose: (@Sendable () -> Void)?
-  package private(set) var isClosed = false
+  package var isClosed: Bool { live.isClosed }
   /// Caches the creation time of the head job, so that its record is read only once.
   private var head: (id: JobID, createdAt: Timestamp)?
   /// The highest epoch of its runners so far (`QueuePosition`).
@@ -70,16 +59,15 @@ public actor JobQueue {
     self.name = name
     self.store = store
     self.dependencies = dependencies
-    self.ends = ends
     self.loop = loop
-    self.logger = logger
-    expiryEnds = Waiters(on: loop)
-    parkedWork = ChangeSignal(on: loop)
-    dueAlarm = Alarm(on: loop)
     rateAlarm = Alarm(on: loop)
-    backlog = Backlog(
-      aging: settings.priorityAging, window: Self.page,
-      perCaller: settings.maxRunningPerCaller)
+    let backlog = Backlog(aging: settings.priorityAging, window: Self.page, perCaller: settings.maxRunningPerCaller)
+    live = LiveBacklog(backlog, of: name, loop: loop, logger: logger)
+    deadlines = DeadlineWatcher(live, store: store, dependencies: dependencies, ends: ends)
+    pager = BacklogPager(live, store: store, deadlines: deadlines)
+    outcomes = OutcomeWriter(live, store: store, dependencies: dependencies, ends: ends)
+    examiner = ParkedJobExaminer(live, store: store, dependencies: dependencies, outcomes: outcomes, logger: logger)
+    live.changed = handler { $0.pump() }
   }
 
   /// How many jobs are read from the store at a time. Even very short jobs need a tenth of a second to use up a page,
@@ -99,25 +87,22 @@ public actor JobQueue {
 
   /// Returns when the ready job with the lowest position was created; `nil` if no job is ready to start.
   package func waitingSince() async -> Timestamp? {
-    guard let id = backlog.first else { return nil }
+    guard let id = backlog.waiting.first else { return nil }
     if let head, head.id == id { return head.createdAt }
     guard let record = try? await store.record(id) else { return nil }
     head = (id, record.createdAt)
     return record.createdAt
   }
 
-  /// Reads the backlog in place. A plain call of one of its members first copies it, at about 2,000 instructions.
-  @inline(__always)
-  func inspectBacklog<Value>(_ body: (inout Backlog) -> Value) -> Value { body(&backlog) }
-
   package var hasRunners: Bool { !runners.isEmpty }
+  package var runnersWithParkedJobs: Int { examiner.assumeIsolated { $0.runnerCount } }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   package var unloadedRunners: [RunnerName] { backlog.unloadedRunners }
   /// Jobs that run elsewhere and take slots here.
   package var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
 
   /// Whether a job submitted now would start immediately on this runner.
-  package func isFree(for runner: RunnerName) -> Bool { inspectBacklog { $0.isFree(for: runner) } }
+  package func isFree(for runner: RunnerName) -> Bool { live.inspect { $0.isFree(for: runner) } }
 
   /// Adds a job at the position that the store assigned.
   package func enqueue(_ ticket: Backlog.Ticket) {
@@ -182,11 +167,13 @@ public actor JobQueue {
   @discardableResult
   package func withdraw(_ id: JobID) -> Bool {
     dependencies.assumeIsolated { $0.forget(id) }
-    defer {
-      readNextPageIfNeeded()
-      examineParkedJobsIfNeeded()
-    }
+    defer { refill() }
     return backlog.withdraw(id)
+  }
+
+  /// Withdraws a blocked job that has ended. A read may have brought it into memory while its end was being written.
+  package func withdrawBlocked(_ record: JobRecord) {
+    if let ticket = backlog.waiting.dependent(record.job.id), ticket.position == record.position { withdraw(ticket.id) }
   }
 
   /// The most jobs that the store counts to find a job's place in the queue.
@@ -195,7 +182,7 @@ public actor JobQueue {
   /// Returns the number of jobs ahead of a waiting job; `nil` if it does not wait here. A result of
   /// `maximumCounted` means at least that many.
   package func count(before record: JobRecord) async -> Int? {
-    if let count = backlog.count(before: record.job.id) { return count }
+    if let count = backlog.waiting.count(before: record.job.id) { return count }
     guard !backlog.isWhole else { return nil }
     return try? await store.countWaiting(
       of: backlog.runners, before: record.position ?? .max, priority: record.job.options?.priority ?? 0,
@@ -204,7 +191,7 @@ public actor JobQueue {
 
   /// Returns the key whose concurrency or rate limit holds a job back, if any.
   package func blockingKey(of record: JobRecord) -> KeyedLimits.Key? {
-    backlog.blockingKey(of: record.job.id) ?? Backlog.Ticket(record).flatMap(backlog.gapKey)
+    backlog.waiting.blockingKey(of: record.job.id) ?? Backlog.Ticket(record).flatMap(backlog.waiting.gapKey)
   }
 
   /// Whether a job waits here, or is held by a runner of this queue.
@@ -252,7 +239,7 @@ public actor JobQueue {
   package func remove(_ runner: RunnerName) {
     runners[runner] = nil
     leasing.remove(runner)
-    runnersLoggedAsParking.remove(runner)
+    examiner.assumeIsolated { $0.forget(runner) }
     backlog.remove(runner)
     if misplaced.remove(runner) != nil, misplaced.isEmpty { for other in runners.values { setSlots(of: other) } }
     for fetch in fetches.values where fetch.runner == runner { fetch.signal.signal() }
@@ -282,15 +269,14 @@ public actor JobQueue {
 
   /// Permanently stops starting jobs.
   package func close() {
-    isClosed = true
+    live.isClosed = true
     backlog.starts = .none
     // A stopping node must leave no task waiting on the loop.
-    dueAlarm.clear()
     rateAlarm.clear()
-    pageReading?.cancel()
-    outcomeWriting?.cancel()
-    for task in examiners.values { task.cancel() }
-    dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
+    deadlines.assumeIsolated { $0.close() }
+    pager.assumeIsolated { $0.close() }
+    outcomes.assumeIsolated { $0.close() }
+    examiner.assumeIsolated { $0.close() }
     onClose?()
     onClose = nil
     for fetch in fetches.values { fetch.signal.signal() }
@@ -360,19 +346,21 @@ public actor JobQueue {
 
   // MARK: Transfers
 
-  // See the methods of `Backlog` with the same names.
+  // See the methods of `AwaitedTransfers` with the same names.
 
-  package func begin(_ transfer: Backlog.Transfer) { backlog.begin(transfer) }
+  package func begin(_ transfer: Backlog.Transfer) { backlog.transfers.begin(transfer) }
 
-  package func expect(_ position: Int64, of transfer: Backlog.Transfer) { backlog.expect(position, of: transfer) }
+  package func expect(_ position: Int64, of transfer: Backlog.Transfer) {
+    backlog.transfers.expect(position, of: transfer)
+  }
 
   package func advance(_ transfer: Backlog.Transfer, to position: Int64) {
-    backlog.advance(transfer, to: position)
+    backlog.transfers.advance(transfer, to: position)
     pump()
   }
 
   package func end(_ transfer: Backlog.Transfer) {
-    backlog.end(transfer)
+    backlog.transfers.end(transfer)
     pump()
   }
 
@@ -385,56 +373,10 @@ public actor JobQueue {
   // MARK: Paging
 
   /// Reads the backlog of a runner from its beginning; returns when the first page is here.
-  package func read(_ runner: RunnerName) async {
-    backlog.restart(runner)
-    while backlog.awaitsFirstPage(runner), !isClosed, !Task.isCancelled {
-      readNextPageIfNeeded()
-      await pageReading?.value
-    }
-  }
+  package func read(_ runner: RunnerName) async { await pager.read(runner) }
 
   /// Loads the first pages of runners' backlogs at node startup.
-  package func take(_ pages: [RunnerName: BacklogPage]) {
-    // A read that is under way is superseded, and is begun again afterwards.
-    backlog.cancelPages()
-    backlog.restart(pages.keys)
-    let now = store.time.now
-    _ = backlog.beginPages(at: now)
-    backlog.takePages(pages, at: now)
-    pump()
-  }
-
-  /// Reads more of the backlog, if little of it is left in memory.
-  private func readNextPageIfNeeded() {
-    guard pageReading == nil, !isClosed, inspectBacklog({ $0.wantsMore }) else { return }
-    let (queries, limit) = backlog.beginPages(at: store.time.now)
-    pageReading = Task(executorPreference: loop) { await self.read(queries, limit: limit) }
-  }
-
-  private func read(_ queries: [RunnerName: BacklogQuery], limit: Int) async {
-    // Any page may have expired jobs, so read none faster than they can be failed.
-    await expiryEnds.waitUnlessCancelled(while: { expiring >= Self.page / 2 })
-    do throws(JobStoreError) {
-      let pages = try await store.backlog(queries, limit: limit)
-      expire(backlog.takePages(pages, at: store.time.now))
-      isUnreadable = false
-    } catch {
-      backlog.cancelPages()
-      await pause(after: error)
-    }
-    pageReading = nil
-    pump()
-  }
-
-  /// Logs the first of a series of failed reads, and waits before the next attempt.
-  func pause(after error: JobStoreError) async {
-    if !isUnreadable {
-      logger.warning(
-        "cannot read the jobs of a queue, trying again", metadata: ["queue": "\(name)", "reason": "\(error)"])
-    }
-    isUnreadable = true
-    try? await loop.sleep(for: .milliseconds(200))
-  }
+  package func take(_ pages: [RunnerName: BacklogPage]) { pager.assumeIsolated { $0.take(pages) } }
 
   // MARK: Reading a shared store
 
@@ -463,11 +405,10 @@ public actor JobQueue {
   /// - Returns: the last job started.
   @discardableResult
   func pump() -> JobID? {
-    for ticket in backlog.takeDependent() where !isClosed {
-      let handler = eventHandler { $0.handle($1) }
-      dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
+    for ticket in backlog.waiting.takeDependent() where !isClosed {
+      outcomes.assumeIsolated { $0.watch(ticket) }
     }
-    if inspectBacklog({ $0.due }) != nil { handleDueJobs() }
+    if live.inspect({ $0.waiting.due }) != nil { deadlines.assumeIsolated { $0.handleDueJobs() } }
     var last: JobID?
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
@@ -481,39 +422,15 @@ public actor JobQueue {
         runner.handle(.dequeued(start.ticket))
       }
     }
-    let opening = isClosed ? nil : inspectBacklog { $0.opening(at: now) }
-    rateAlarm.set(to: opening, delay: { $0 - now }, handler { $0.pump() })
-    readNextPageIfNeeded()
-    examineParkedJobsIfNeeded()
+    let opening = isClosed ? nil : live.inspect { $0.opening(at: now) }
+    rateAlarm.set(to: opening, delay: { $0 - now }, live.changed)
+    refill()
     return last
   }
 
-  // MARK: Time
-
-  /// Caps each sleep, because the wall clock may jump while a job waits.
-  private static var longestSleep: Duration { .seconds(60) }
-
-  private func handleDueJobs() {
-    guard !isClosed else { return }
-    let now = store.time.now
-    expire(backlog.elapsed(at: now))
-    dueAlarm.set(to: backlog.due, delay: { min(now.duration(to: $0), Self.longestSleep) }, handler { $0.pump() })
-  }
-
-  /// Fails jobs that have missed their start deadline and are no longer in the backlog.
-  private func expire(_ tickets: [Backlog.Ticket]) {
-    for ticket in tickets { dependencies.assumeIsolated { $0.forget(ticket.id) } }
-    let ids = tickets.filter { runners[$0.runner] != nil }.map(\.id)
-    guard !ids.isEmpty, !isClosed else { return }
-    expiring += ids.count
-    // This may run inside an unrelated client's call. Clear the origin, so that the jobs' histories do not name that
-    // client as the one who ended them.
-    JobEvent.withoutCaller { _ = Task(executorPreference: loop) { await self.failExpired(ids) } }
-  }
-
-  private func failExpired(_ ids: [JobID]) async {
-    await ends.fail(ids, "it was not started in time (start_before)")
-    expiring -= ids.count
-    expiryEnds.resumeAll()
+  /// Has more jobs read from the store, if there is room for them.
+  private func refill() {
+    if live.inspect({ $0.waiting.wantsMore }) { pager.assumeIsolated { $0.readNextPageIfNeeded() } }
+    examiner.assumeIsolated { $0.examineParkedJobsIfNeeded() }
   }
 }

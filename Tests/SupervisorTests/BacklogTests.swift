@@ -118,7 +118,7 @@ struct BacklogTests {
       for (position, priority) in [(1, -5), (2, -5), (3, 0), (4, 0), (5, 9), (6, 9), (7, 9), (8, 9)] {
         backlog.insert(ticket(Int64(position), priority: priority))
       }
-      #expect(backlog.count(before: id(3)) == 4 && backlog.count(before: id(2)) == 7)
+      #expect(backlog.waiting.count(before: id(3)) == 4 && backlog.waiting.count(before: id(2)) == 7)
       #expect(drained(&backlog) == order, "aging \(aging)")
     }
   }
@@ -208,8 +208,8 @@ struct BacklogTests {
     backlog.insert(limited(6, "b"))
     backlog.insert(ticket(7))
     #expect(
-      starts(&backlog, at: start) == [1, 2, 6, 7] && backlog.blockingKey(of: id(3)) == .named(ExactText("a"))
-        && backlog.blockingKey(of: id(1)) == nil)
+      starts(&backlog, at: start) == [1, 2, 6, 7] && backlog.waiting.blockingKey(of: id(3)) == .named(ExactText("a"))
+        && backlog.waiting.blockingKey(of: id(1)) == nil)
     #expect(backlog.opening(at: start) == start + .seconds(1))
     backlog.insert(limited(8, "a"))
     #expect(starts(&backlog, at: start + .milliseconds(999)) == [])
@@ -231,18 +231,18 @@ struct BacklogTests {
     backlog.insert(ticket(2, priority: 0, from: 50, until: 60))
     backlog.insert(ticket(3, priority: 0, until: 40))
     backlog.insert(ticket(4, priority: 0, from: 70))
-    #expect(backlog.count == 4 && backlog.due == at(40))
-    #expect(backlog.elapsed(at: at(39)).isEmpty)
-    #expect(backlog.elapsed(at: at(40)).map(\.id) == [id(3)])
-    #expect(backlog.next() == nil && backlog.due == at(50))
-    #expect(backlog.elapsed(at: at(55)).isEmpty)
+    #expect(backlog.count == 4 && backlog.waiting.due == at(40))
+    #expect(backlog.waiting.elapsed(at: at(39)).isEmpty)
+    #expect(backlog.waiting.elapsed(at: at(40)).map(\.id) == [id(3)])
+    #expect(backlog.next() == nil && backlog.waiting.due == at(50))
+    #expect(backlog.waiting.elapsed(at: at(55)).isEmpty)
     #expect(backlog.next()?.ticket.id == id(2))
     // It has started in time.
-    #expect(backlog.elapsed(at: at(80)).isEmpty)
+    #expect(backlog.waiting.elapsed(at: at(80)).isEmpty)
     backlog.drop(id(2))
     backlog.endDelay(ticket(1, priority: 0))
     #expect(drained(&backlog) == [1, 4])
-    #expect(backlog.elapsed(at: at(200)).isEmpty && backlog.isEmpty && backlog.due == nil)
+    #expect(backlog.waiting.elapsed(at: at(200)).isEmpty && backlog.isEmpty && backlog.waiting.due == nil)
   }
 
   @Test("a job that was admitted beyond the window is not made to wait again by a snapshot from before")
@@ -252,12 +252,12 @@ struct BacklogTests {
     for position in Int64(1)...10 { backlog.insert(ticket(position)) }
     let dependent = sampleTicket(11) { $0.after = [id(0)] }
     backlog.insert(dependent)
-    #expect(backlog.takeDependent() == [dependent])
+    #expect(backlog.waiting.takeDependent() == [dependent])
     let reading = backlog.beginReading()
     backlog.admit(dependent.id, isStored: true)
     #expect(!backlog.knows(dependent.id))
     backlog.apply(Backlog.Snapshot(waiting: [dependent]), of: [r], since: reading)
-    #expect(backlog.takeDependent().isEmpty)
+    #expect(backlog.waiting.takeDependent().isEmpty)
   }
 
   @Test("a job that is put back, or queued again, starts before those that were queued later")
@@ -464,24 +464,24 @@ struct BacklogTests {
     let transfer = Backlog.Transfer(runner: r, giver: NodeName(trusted: "n"))
     var backlog = backlog(concurrency: 2)
     backlog.insert(ticket(100))
-    backlog.begin(transfer)
+    backlog.transfers.begin(transfer)
     #expect(backlog.next() == nil)
     #expect(!backlog.isFree(for: r))
-    backlog.expect(5, of: transfer)
+    backlog.transfers.expect(5, of: transfer)
     backlog.insert(ticket(5))
     #expect(backlog.next() == nil)
-    backlog.advance(transfer, to: 5)
+    backlog.transfers.advance(transfer, to: 5)
     #expect(backlog.next()?.ticket == ticket(5))
     #expect(backlog.next() == nil)
     // One before it was queued again there.
-    backlog.expect(3, of: transfer)
+    backlog.transfers.expect(3, of: transfer)
     backlog.insert(ticket(5))
     backlog.insert(ticket(3))
-    backlog.advance(transfer, to: 3)
+    backlog.transfers.advance(transfer, to: 3)
     #expect(backlog.next()?.ticket == ticket(3))
     #expect(backlog.next() == nil)
     backlog.drop(id(3))
-    backlog.end(transfer)
+    backlog.transfers.end(transfer)
     #expect(backlog.next()?.ticket == ticket(100))
   }
 

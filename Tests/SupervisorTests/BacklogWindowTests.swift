@@ -155,7 +155,7 @@ private struct WindowModel {
       backlog.adjust(
         runner, concurrency: concurrency, executors: allowed[runner], isPaused: false,
         workers: hasWorkers ? .both : .local)
-      backlog.restart(runner)
+      backlog.waiting.restart(runner)
     }
   }
 
@@ -210,8 +210,8 @@ private struct WindowModel {
   /// Reads all that the backlog asks for, without starting a job. No job may wait past its deadline then.
   private mutating func checkExpiry() {
     for _ in 0..<rows.count * 20 {
-      expire(backlog.elapsed(at: now))
-      guard asked != nil || backlog.wantsMore else { break }
+      expire(backlog.waiting.elapsed(at: now))
+      guard asked != nil || backlog.waiting.wantsMore else { break }
       read()
     }
     for row in rows where row.status == .queued && row.isTold && row.ticket.startBefore.map({ $0 <= now }) == true {
@@ -231,7 +231,7 @@ private struct WindowModel {
   }
 
   mutating func start() {
-    expire(backlog.elapsed(at: now))
+    expire(backlog.waiting.elapsed(at: now))
     while let start = backlog.next(at: .now) {
       let place = Int(start.ticket.id.rawValue)!
       guard rows[place].status == .queued else {
@@ -293,7 +293,7 @@ private struct WindowModel {
     case 82:
       create(at: Int64.random(in: 0...lastPosition, using: &random))
       rows[rows.count - 1].isSilent = true
-      backlog.restart(rows.last!.ticket.runner)
+      backlog.waiting.restart(rows.last!.ticket.runner)
     case 83: if Int.random(in: 0..<4, using: &random) == 0 { restart() }
     case 84..<89:
       // The clock mostly advances, and sometimes leaps back.
@@ -373,18 +373,18 @@ private struct WindowModel {
   mutating func read() {
     if let answer {
       expire(backlog.takePages(answer, at: now))
-      for runner in runners where !backlog.awaitsFirstPage(runner) { backlog.markLoaded(runner) }
+      for runner in runners where !backlog.waiting.awaitsFirstPage(runner) { backlog.markLoaded(runner) }
       (self.asked, self.answer) = (nil, nil)
     } else if let asked {
       if Int.random(in: 0..<10, using: &random) == 0 {
-        backlog.cancelPages()
+        backlog.waiting.cancelPages()
         self.asked = nil
       } else {
         let waiting = Dictionary(grouping: rows.filter { $0.status == .queued }.map(\.ticket), by: \.runner)
         answer = Dictionary(
           uniqueKeysWithValues: asked.queries.map { ($0, page($1, of: waiting[$0] ?? [], limit: asked.limit)) })
       }
-    } else if backlog.wantsMore {
+    } else if backlog.waiting.wantsMore {
       asked = backlog.beginPages(at: now)
     }
   }
@@ -443,11 +443,11 @@ struct BacklogWindowTests {
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     backlog.insert(delayed)
     let reading = backlog.beginReading()
-    _ = backlog.elapsed(at: Timestamp(milliseconds: 70))
+    _ = backlog.waiting.elapsed(at: Timestamp(milliseconds: 70))
     let start = backlog.next(at: .now)
     let ticket = try #require(start).ticket
     // It is put back while the backlog is read anew, after the clock has leapt back.
-    backlog.restart(runner)
+    backlog.waiting.restart(runner)
     backlog.putBack(ticket)
     let now = Timestamp(milliseconds: 50)
     let (queries, limit) = backlog.beginPages(at: now)
@@ -465,7 +465,7 @@ struct BacklogWindowTests {
     at now: Timestamp = Timestamp(milliseconds: 0)
   ) -> Int {
     var count = 0
-    while backlog.wantsMore {
+    while backlog.waiting.wantsMore {
       let (queries, limit) = backlog.beginPages(at: now)
       let pages = queries.mapValues { page($0, of: waiting(), limit: limit) }
       backlog.takePages(pages, at: now)
@@ -511,7 +511,7 @@ struct BacklogWindowTests {
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let tickets = plain(20_000)
     for ticket in tickets { backlog.insert(ticket) }
-    #expect(backlog.count < 2100 && !backlog.isWhole && !backlog.wantsMore && !backlog.isFree(for: runner))
+    #expect(backlog.count < 2100 && !backlog.isWhole && !backlog.waiting.wantsMore && !backlog.isFree(for: runner))
     var most = 0
     for position in tickets.indices {
       guard let start = backlog.next(at: .now), start.ticket.position == position else {
@@ -544,10 +544,10 @@ struct BacklogWindowTests {
       waiting[place].timing = Rare(JobTiming(options, notBefore: nil))
     }
     for ticket in waiting { backlog.insert(ticket) }
-    #expect(backlog.count <= 21 && backlog.due == Timestamp(milliseconds: 5) && !backlog.wantsMore)
+    #expect(backlog.count <= 21 && backlog.waiting.due == Timestamp(milliseconds: 5) && !backlog.waiting.wantsMore)
     for (time, left) in [(Int64(5), 500), (9, 100)] {
       let now = Timestamp(milliseconds: time)
-      for _ in 0..<100 where backlog.elapsed(at: now).isEmpty && backlog.wantsMore {
+      for _ in 0..<100 where backlog.waiting.elapsed(at: now).isEmpty && backlog.waiting.wantsMore {
         let (queries, limit) = backlog.beginPages(at: now)
         let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
         waiting.removeAll { expired.map(\.id).contains($0.id) }
@@ -555,7 +555,7 @@ struct BacklogWindowTests {
       }
       #expect(waiting.count == left)
     }
-    #expect(backlog.due == nil && !backlog.wantsMore)
+    #expect(backlog.waiting.due == nil && !backlog.waiting.wantsMore)
   }
 
   @Test func `a job that was evicted still expires`() {
@@ -566,7 +566,7 @@ struct BacklogWindowTests {
     options.startBefore = now
     waiting[15].timing = Rare(JobTiming(options, notBefore: nil))
     for ticket in waiting { backlog.insert(ticket) }
-    #expect(backlog.elapsed(at: now).isEmpty && backlog.wantsMore)
+    #expect(backlog.waiting.elapsed(at: now).isEmpty && backlog.waiting.wantsMore)
     let (queries, limit) = backlog.beginPages(at: now)
     let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
     #expect(expired.map(\.id) == [waiting[15].id])
@@ -600,7 +600,7 @@ struct BacklogWindowTests {
     var waiting = (0..<count).map { sampleTicket($0) { $0.limit = limit } } + [sampleTicket(count)]
     var backlog = Backlog(window: size)
     backlog.add(runner, concurrency: 4, executors: nil, isOpen: true, isLoaded: true)
-    backlog.restart(runner)
+    backlog.waiting.restart(runner)
     var (order, most, read, now) = ([Int64](), 0, 0, ContinuousClock.now)
     for _ in 0...count {
       var started: [Backlog.Ticket] = []
@@ -611,8 +611,8 @@ struct BacklogWindowTests {
           waiting.removeAll { $0.id == start.ticket.id }
         }
         most = max(most, backlog.count)
-      } while backlog.wantsMore
-      if order.isEmpty { #expect(backlog.gapKey(of: waiting.last!) == .named("k")) }
+      } while backlog.waiting.wantsMore
+      if order.isEmpty { #expect(backlog.waiting.gapKey(of: waiting.last!) == .named("k")) }
       order += started.map(\.position)
       for ticket in started { backlog.drop(ticket.id) }
       now += .seconds(1)
@@ -635,7 +635,7 @@ struct BacklogWindowTests {
         backlog.drop(ticket.id)
       }
       most = max(most, backlog.count)
-    } while backlog.wantsMore
+    } while backlog.waiting.wantsMore
     return (order, most, read)
   }
 
@@ -645,7 +645,7 @@ struct BacklogWindowTests {
     var backlog = Backlog(window: size)
     backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
     backlog.adjust(runner, concurrency: 2, executors: [.echo], isPaused: false, workers: .both)
-    backlog.restart(runner)
+    backlog.waiting.restart(runner)
     var runs = [runAll(&backlog, &waiting)]
     // More such jobs arrive while the local slots are idle.
     for ticket in plain(2 * count).suffix(Int(count) - 1) {
@@ -666,7 +666,7 @@ struct BacklogWindowTests {
     var waiting = plain(600)
     var backlog = Backlog(window: 10)
     backlog.add(runner, concurrency: 1, executors: [.echo], isOpen: true, isLoaded: true)
-    backlog.restart(runner)
+    backlog.waiting.restart(runner)
     #expect(runAll(&backlog, &waiting).read >= 600)
     for burst in Int64(1)...3 {
       waiting += (0..<100).map { sampleTicket(1000 * burst + $0) }
@@ -689,7 +689,7 @@ struct BacklogWindowTests {
       backlog.insert(ticket)
       _ = backlog.next(at: .now)
     }
-    #expect(backlog.elapsed(at: now).isEmpty && backlog.wantsMore)
+    #expect(backlog.waiting.elapsed(at: now).isEmpty && backlog.waiting.wantsMore)
     let (queries, limit) = backlog.beginPages(at: now)
     let expired = backlog.takePages(queries.mapValues { page($0, of: waiting, limit: limit) }, at: now)
     #expect(expired.map(\.id) == [waiting[15].id])
@@ -705,7 +705,7 @@ struct BacklogWindowTests {
     }
     var backlog = Backlog(window: 10, perCaller: 1)
     backlog.add(runner, concurrency: 4, executors: nil, isOpen: true, isLoaded: true)
-    backlog.restart(runner)
+    backlog.waiting.restart(runner)
     var now = ContinuousClock.now
     /// Starts all jobs that can start, and ends those of other callers. Returns how many were read for that.
     func startAll() -> Int {
@@ -716,7 +716,7 @@ struct BacklogWindowTests {
           waiting.removeAll { $0.id == ticket.id }
           if ticket.caller != "busy" { backlog.drop(ticket.id) }
         }
-      } while backlog.wantsMore
+      } while backlog.waiting.wantsMore
       return read
     }
     #expect(startAll() >= 1000)
@@ -738,10 +738,10 @@ struct BacklogWindowTests {
     var backlog = Backlog(window: 10)
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let transfer = Backlog.Transfer(runner: runner, giver: NodeName(trusted: "n"))
-    backlog.begin(transfer)
+    backlog.transfers.begin(transfer)
     var waiting = (1000..<1500).map { ticket($0, priority: 5) } + plain(100)
     for ticket in waiting { backlog.insert(ticket) }
-    backlog.advance(transfer, to: 99)
+    backlog.transfers.advance(transfer, to: 99)
     var (order, most) = ([Int64](), 0)
     for _ in 0..<200 {
       if let start = backlog.next(at: .now) {
@@ -792,11 +792,11 @@ struct BacklogWindowTests {
     // One job starts in each millisecond.
     for step in 1...Int64(2 * count) where !waiting.isEmpty {
       let now = Timestamp(milliseconds: step)
-      _ = backlog.elapsed(at: now)
+      _ = backlog.waiting.elapsed(at: now)
       // A slot is free while the page is read.
-      if backlog.wantsMore, let start = backlog.next(at: .now) { finish(start) }
+      if backlog.waiting.wantsMore, let start = backlog.next(at: .now) { finish(start) }
       read += readOn(&backlog, Array(waiting.values), at: now)
-      _ = backlog.elapsed(at: now)
+      _ = backlog.waiting.elapsed(at: now)
       most = max(most, backlog.count)
       if let start = backlog.next(at: .now) { finish(start) }
     }

@@ -20,9 +20,9 @@ struct JobDeadlinesTests {
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     for number in Int64(1)...1000 {
       backlog.insert(sampleTicket(number) { $0.startBefore = Timestamp(milliseconds: number) })
-      _ = backlog.elapsed(at: Timestamp(milliseconds: 0))
+      _ = backlog.waiting.elapsed(at: Timestamp(milliseconds: 0))
       if let start = backlog.next(at: .now) { backlog.drop(start.ticket.id) }
     }
-    #expect(backlog.isEmpty && backlog.due! > Timestamp(milliseconds: 900))
+    #expect(backlog.isEmpty && backlog.waiting.due! > Timestamp(milliseconds: 900))
   }
 }

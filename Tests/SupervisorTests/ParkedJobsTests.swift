@@ -86,7 +86,9 @@ private struct ParkingModel {
   private mutating func chance(_ oneIn: Int) -> Bool { Int.random(in: 0..<oneIn, using: &random) == 0 }
   private func index(_ id: JobID) -> Int { Int(id.rawValue)! }
   private var waiting: [Backlog.Ticket] { rows.filter { $0.status == .queued }.map(\.ticket) }
-  private func isCurrent(_ ticket: Backlog.Ticket) -> Bool { backlog.dependent(ticket.id)?.position == ticket.position }
+  private func isCurrent(_ ticket: Backlog.Ticket) -> Bool {
+    backlog.waiting.dependent(ticket.id)?.position == ticket.position
+  }
 
   private func isMet(_ dependency: JobID, for row: Row) -> Bool {
     ends[dependency].map { $0 || row.options.onFailure == .run } ?? false
@@ -97,7 +99,7 @@ private struct ParkingModel {
     (watched, examiner, unwritten, written, pageRead) = ([], .idle, [], [], nil)
     for index in rows.indices { rows[index].wasExamined = false }
     backlog.add(Self.runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
-    backlog.restart(Self.runner)
+    backlog.waiting.restart(Self.runner)
   }
 
   private mutating func create() {
@@ -115,7 +117,7 @@ private struct ParkingModel {
   private mutating func end(_ dependency: JobID, isSuccess: Bool) {
     guard ends[dependency] != true else { return }
     ends[dependency] = isSuccess
-    if Self.dependencies.prefix(6).contains(dependency) { backlog.noteEnded(dependency, isSuccess: isSuccess) }
+    if Self.dependencies.prefix(6).contains(dependency) { backlog.waiting.noteEnded(dependency, isSuccess: isSuccess) }
   }
 
   private mutating func withdraw(_ id: JobID, as status: JobStatus) {
@@ -130,16 +132,16 @@ private struct ParkingModel {
   private mutating func examine() -> Bool {
     switch examiner {
     case .idle:
-      switch backlog.nextStep(for: Self.runner, at: instant) {
+      switch backlog.waiting.nextStep(for: Self.runner, at: instant) {
       case .read(let query, let limit): examiner = .asking(query, limit: limit)
       case .examine(let ids):
-        let tickets = ids.compactMap { backlog.dependent($0) }
+        let tickets = ids.compactMap { backlog.waiting.dependent($0) }
         visits += tickets.count
         examiner = .lookingUp(tickets, left: Set(tickets.flatMap(\.dependencies)).sorted(), statuses: [:])
       case .wait, nil: return false
       }
     case .asking where chance(10):
-      backlog.cancelBlocked(of: Self.runner)
+      backlog.waiting.cancelBlocked(of: Self.runner)
       examiner = .idle
     case .asking(let query, let limit): examiner = .answered(query.answer(from: waiting, limit: limit))
     case .answered(let jobs):
@@ -153,12 +155,12 @@ private struct ParkingModel {
       }
       for ticket in tickets where isCurrent(ticket) {
         rows[index(ticket.id)].wasExamined = true
-        if let outcome = backlog.outcome(for: ticket, given: found) { unwritten.append((ticket, outcome)) }
+        if let outcome = backlog.waiting.outcome(for: ticket, given: found) { unwritten.append((ticket, outcome)) }
       }
       examiner = .storing
     case .storing:
       guard unwritten.isEmpty, written.isEmpty else { return store() }
-      let parked = backlog.endExamination(of: Self.runner)
+      let parked = backlog.waiting.endExamination(of: Self.runner)
       watched.removeAll { parked.contains($0.id) }
       examiner = .idle
     }
@@ -214,7 +216,7 @@ private struct ParkingModel {
     } else if let (queries, limit, _) = pageRead {
       pageRead!.pages = queries.mapValues { [waiting] in BacklogPage($0, of: waiting, limit: limit) }
     } else {
-      guard backlog.wantsMore else { return false }
+      guard backlog.waiting.wantsMore else { return false }
       let (queries, limit) = backlog.beginPages(at: now)
       pageRead = (queries, limit, nil)
     }
@@ -229,8 +231,8 @@ private struct ParkingModel {
 
   /// Does what `JobQueue.pump` does. Jobs end as soon as they start.
   private mutating func pump() {
-    watched += backlog.takeDependent()
-    for ticket in backlog.elapsed(at: now) { expire(ticket) }
+    watched += backlog.waiting.takeDependent()
+    for ticket in backlog.waiting.elapsed(at: now) { expire(ticket) }
     while let start = backlog.next(at: instant) {
       let row = rows[index(start.ticket.id)]
       if row.status != .queued { violations.append("\(row.id) is \(row.status), and was to start") }
@@ -271,7 +273,7 @@ private struct ParkingModel {
       lastPosition += 1
       rows[index(row.id)] = Row(id: row.id, position: lastPosition, options: row.options)
       backlog.insertAgain(rows[index(row.id)].ticket)
-    case 50: if chance(2) { restart() } else { backlog.restart(Self.runner) }
+    case 50: if chance(2) { restart() } else { backlog.waiting.restart(Self.runner) }
     case 51..<55: now = now + .milliseconds(3)
     case 55..<58: instant += .seconds(1)
     case 58..<60: settle()
@@ -338,7 +340,7 @@ struct ParkedJobsTests {
     }
     queue(0..<16, after: JobID(trusted: "never"))
     queue(16..<50, after: deleted)
-    backlog.noteEnded(deleted, isSuccess: true)
+    backlog.waiting.noteEnded(deleted, isSuccess: true)
     queue(50..<60, after: deleted)
     // There is room for a refill, and other jobs end all the time.
     for ticket in waiting.prefix(16) { backlog.withdraw(ticket.id) }
@@ -346,18 +348,18 @@ struct ParkedJobsTests {
     let instant = ContinuousClock.now
     var released: [Int64] = []
     for step in 0..<200 {
-      backlog.noteEnded(JobID(trusted: "other\(step)"), isSuccess: true)
-      switch backlog.nextStep(for: runner, at: instant) {
+      backlog.waiting.noteEnded(JobID(trusted: "other\(step)"), isSuccess: true)
+      switch backlog.waiting.nextStep(for: runner, at: instant) {
       case .read(let query, let limit):
         backlog.takeBlocked(query.answer(from: waiting, limit: limit), of: runner, at: .now)
       case .examine(let ids):
-        for ticket in ids.compactMap({ backlog.dependent($0) })
-        where backlog.outcome(for: ticket, given: [:]) == .met(ticket.id) {
+        for ticket in ids.compactMap({ backlog.waiting.dependent($0) })
+        where backlog.waiting.outcome(for: ticket, given: [:]) == .met(ticket.id) {
           released.append(ticket.position)
           waiting.removeAll { $0.id == ticket.id }
           backlog.admit(ticket.id, isStored: true)
         }
-        _ = backlog.endExamination(of: runner)
+        _ = backlog.waiting.endExamination(of: runner)
       case .wait, nil: break
       }
     }
@@ -379,9 +381,9 @@ struct ParkedJobsTests {
     backlog.add(tickets[0].runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     for ticket in tickets { backlog.insert(ticket) }
     let statuses = [JobID(trusted: "x"): JobStatus.completed]
-    #expect(backlog.outcome(for: tickets[8], given: statuses) == .met(tickets[8].id))
-    backlog.noteEnded(JobID(trusted: "x"), isSuccess: true)
-    #expect(backlog.outcome(for: tickets[8], given: statuses) == nil)
+    #expect(backlog.waiting.outcome(for: tickets[8], given: statuses) == .met(tickets[8].id))
+    backlog.waiting.noteEnded(JobID(trusted: "x"), isSuccess: true)
+    #expect(backlog.waiting.outcome(for: tickets[8], given: statuses) == nil)
   }
 
   @Test func `an end that is reported again holds back neither its release nor a sweep`() {
@@ -401,7 +403,7 @@ struct ParkedJobsTests {
     var backlog = Backlog(window: 1000)
     backlog.add(sampleTicket(0).runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     for number in 0..<5000 { backlog.insert(sampleTicket(Int64(number)) { $0.after = [JobID(trusted: "x")] }) }
-    let watched = backlog.takeDependent()
+    let watched = backlog.waiting.takeDependent()
     #expect(watched.count == 2000 && backlog.count == 2250 && !backlog.isWhole)
   }
 }

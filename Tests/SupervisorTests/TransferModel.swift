@@ -314,7 +314,7 @@ struct TransferModel {
   private mutating func gone(_ other: Int, for node: Int) {
     guard nodes[node].pulls.removeValue(forKey: other) != nil else { return }
     note("n\(other) is gone for n\(node)")
-    nodes[node].backlog.end(transfer(from: other))
+    nodes[node].backlog.transfers.end(transfer(from: other))
     nodes[node].backlog.setRunning([], at: transfer(from: other))
   }
 
@@ -402,7 +402,7 @@ struct TransferModel {
   private mutating func begin(_ giver: Int, at node: Int) {
     guard nodes[node].pulls[giver] == nil else { return }
     nodes[node].pulls[giver] = Pull()
-    if fault != .startsBeforeAllCame { nodes[node].backlog.begin(transfer(from: giver)) }
+    if fault != .startsBeforeAllCame { nodes[node].backlog.transfers.begin(transfer(from: giver)) }
   }
 
   /// A pull goes on, or does again what had no answer.
@@ -441,13 +441,13 @@ struct TransferModel {
     pull.batch = offers.map(\.transfer)
     let transfer = transfer(from: giver)
     if waits, fault != .startsBeforeAllCame {
-      nodes[node].backlog.begin(transfer)
+      nodes[node].backlog.transfers.begin(transfer)
       if let first = offers.first?.record.position, fault != .forgetsRequeued {
-        nodes[node].backlog.expect(first, of: transfer)
+        nodes[node].backlog.transfers.expect(first, of: transfer)
       }
     }
     if fault != .startsBesideFormer { nodes[node].backlog.setRunning(running, at: transfer) }
-    if !waits { nodes[node].backlog.end(transfer) }
+    if !waits { nodes[node].backlog.transfers.end(transfer) }
     if offers.isEmpty {
       pull.state = .idle
     } else {
@@ -484,7 +484,7 @@ struct TransferModel {
         pull.moved.insert(id)
       }
       if pull.batch.allSatisfy({ nodes[node].incoming[$0] == nil }) {
-        nodes[node].backlog.advance(transfer(from: giver), to: pull.lastPosition)
+        nodes[node].backlog.transfers.advance(transfer(from: giver), to: pull.lastPosition)
         pull.state = .idle
       }
       nodes[node].pulls[giver] = pull
@@ -654,7 +654,7 @@ struct TransferModel {
     guard var pull = nodes[node].pulls[giver], case .ending = pull.state,
       pull.batch.allSatisfy({ nodes[node].incoming[$0] == nil })
     else { return }
-    nodes[node].backlog.advance(transfer(from: giver), to: pull.lastPosition)
+    nodes[node].backlog.transfers.advance(transfer(from: giver), to: pull.lastPosition)
     pull.state = .idle
     nodes[node].pulls[giver] = pull
   }

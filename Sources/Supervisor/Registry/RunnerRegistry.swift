@@ -166,7 +166,7 @@ public actor RunnerRegistry {
 
   /// The number of this node's runners that have more blocked jobs than they watch (docs/internals/decisions/0022).
   public var runnersWithParkedJobs: Int {
-    local.assumeIsolated { $0.queues.values.reduce(0) { $0 + $1.assumeIsolated { $0.examiners.count } } }
+    local.assumeIsolated { $0.queues.values.reduce(0) { $0 + $1.assumeIsolated { $0.runnersWithParkedJobs } } }
   }
 
   /// Which queues of this node may start jobs, and which are on hold.
