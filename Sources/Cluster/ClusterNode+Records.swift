@@ -6,9 +6,17 @@ import Logging
 extension ClusterNode {
   /// Publishes records by gossip and pushes them to linked peers, waiting up to a second for acknowledgements.
   public func announce(_ records: [Record]) async {
-    await gossip?.perform { swim, now in records.flatMap { swim.record($0, at: now) } }
+    await spread(records)
     await pushPull?.push(MembershipState(records: records))
   }
+
+  /// Publishes records by gossip only.
+  func spread(_ records: [Record]) async {
+    await gossip?.perform { swim, now in records.flatMap { swim.record($0, at: now) } }
+  }
+
+  /// See `RecordKeeper.confirmDatabase`.
+  package func confirmDatabase() async { await records?.confirmDatabase() }
 
   /// How many gossiped items were rejected for an implausibly high incarnation, epoch, revision or version.
   public var refusedCounterJumps: Int {

@@ -103,13 +103,13 @@ public actor ClusterNode {
       name: name, profile: hello.profile, incarnation: snapshot.incarnation, settings: configuration.settings,
       maximumPacketBytes: Self.maximumDatagramBytes - Keyring.overhead, records: records?.rules ?? RecordRules(),
       seed: UInt64.random(in: .min ... .max), now: GossipNode.now, date: GossipNode.date)
-    swim.restore(await records?.records ?? [])
+    swim.restore(await records?.confirmedRecords ?? [])
     let gossip = GossipNode(swim, keyring: keyring, on: loop, onDirective: eventHandler { $0.handle($1) })
     let context = ClusterContext(
       configuration: configuration, loop: loop, logger: logger, tasks: tasks, gossip: gossip, links: links)
     makeParts(context, hello, snapshot)
     // `records` may have changed while this function was suspended after `swim.restore`, so pass them to gossip again.
-    for record in await records?.records ?? [] { await gossip.perform { $0.record(record, at: $1) } }
+    for record in await records?.confirmedRecords ?? [] { await gossip.perform { $0.record(record, at: $1) } }
     await gossip.start(socket)
     tasks.start(on: self) { await $0.watchLinks() }
     await snapshots?.write()
@@ -409,6 +409,12 @@ public actor ClusterNode {
     let record = Record(kind: subject.kind, name: subject.name, version: version, author: name, body: body)
     // One message, because a peer retires the link as soon as it learns of the departure.
     await pushPull?.push(MembershipState(updates: swim.state.updates.filter { $0.name == name }, records: [record]))
+  }
+
+  /// Leaves the cluster and makes the node shut down, because it cannot be a member.
+  package func resign(because reason: String) async {
+    await leave()
+    onEvent(.mustStop(reason))
   }
 
   private func pushOwnState() async {

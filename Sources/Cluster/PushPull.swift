@@ -8,6 +8,8 @@ private enum Mode {
   static let pushPull: UInt8 = 1
   /// A push only: the receiver merges the updates and sends an empty response.
   static let push: UInt8 = 2
+  /// A comparison of large records (`LargeRecordSync`).
+  static let largeRecords: UInt8 = 3
 }
 
 enum PushPullResult: Sendable {
@@ -53,7 +55,7 @@ actor PushPull {
       // run a second push-pull so that the peer receives the refutation.
       for _ in 0..<2 {
         let incarnationBefore = await node.gossip.membership.me.incarnation
-        let message = [Mode.pushPull] + (await node.gossip.membership.state.encoded())
+        let message = [Mode.pushPull] + (await smallState())
         let answer: [UInt8]
         do throws(ClusterError) {
           answer = try await link.request(.pushPull, message, until: MonotonicClock.now + .seconds(10))
@@ -66,8 +68,28 @@ actor PushPull {
         await node.gossip.perform { $0.merge(theirs, at: $1) }
         if await node.gossip.membership.me.incarnation == incarnationBefore { break }
       }
+      do { try await syncLargeRecords(link) } catch { return .failed("\(address): \(error)") }
       return .done
     }
+  }
+
+  /// Returns the encoded state without its large records.
+  private func smallState() async -> [UInt8] {
+    var state = await node.gossip.membership.state
+    state.records.removeAll { $0.largeID != nil }
+    return state.encoded()
+  }
+
+  private func syncLargeRecords(_ link: PeerLink) async throws {
+    guard link.version >= LargeRecordSync.version else { return }
+    let own = LargeRecordSync(await node.gossip.membership.records.all)
+    let deadline = MonotonicClock.now + .seconds(60)
+    let response = try LargeRecordSync.Response(
+      wireBytes: try await link.request(.pushPull, [Mode.largeRecords] + own.ids.wireBytes, until: deadline))
+    await node.gossip.perform { swim, now in response.records.flatMap { swim.record($0, at: now) } }
+    guard !response.wanted.isEmpty else { return }
+    let wanted = MembershipState(records: own.records(Set(response.wanted)))
+    _ = try await link.request(.pushPull, [Mode.push] + wanted.encoded(), until: deadline)
   }
 
   /// Checks whether a member already has this node's name, before this node announces itself.
@@ -111,12 +133,16 @@ actor PushPull {
 
   /// - Parameter message: the channel byte, the `Mode` byte, then the encoded state.
   func respond(_ message: [UInt8]) async -> [UInt8] {
+    if message.count > 1, message[1] == Mode.largeRecords {
+      guard let ids = try? [String](wireBytes: Array(message[2...])) else { return [] }
+      return LargeRecordSync(await node.gossip.membership.records.all).response(to: ids).wireBytes
+    }
     guard message.count > 1, let state = try? MembershipState(decoding: Array(message[2...])) else {
       return []
     }
     // Check for a name conflict before joining, even if the peer started the push-pull.
     if await identity.hello.standing != .member, await resolveNameConflicts(state.updates) != nil { return [] }
     await node.gossip.perform { $0.merge(state, at: $1) }
-    return message[1] == Mode.pushPull ? await node.gossip.membership.state.encoded() : []
+    return message[1] == Mode.pushPull ? await smallState() : []
   }
 }

@@ -6,7 +6,7 @@ import Logging
 /// Persists and changes a node's records, with or without a cluster.
 ///
 /// A local change is on disk and pushed to reachable peers before it returns. Changes from peers are written in the
-/// background.
+/// background. With a `RecordDatabase`, a change is in the database before it returns, and the disk is a cache.
 public actor RecordKeeper {
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -23,6 +23,11 @@ public actor RecordKeeper {
   /// The rollback candidates of each subject (a record's kind and name) that is being written: its previous record, and
   /// any that peers have sent since. If the write fails, the one that wins by the conflict rule is restored.
   private var fallbacks: [Record.Subject: [Record]] = [:]
+  private var database: DatabaseRecords?
+  /// The subjects that are being changed in the database.
+  private var changing: Set<Record.Subject> = []
+  /// Until `confirmDatabase`, the records from all other sources.
+  private var withoutDatabase: RecordMap?
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
   private var changeCount: UInt64 = 0
@@ -62,6 +67,9 @@ public actor RecordKeeper {
   /// All records, including tombstones, sorted by kind and name.
   public var records: [Record] { map.all }
 
+  /// The records to gossip and to write to disk.
+  var confirmedRecords: [Record] { (withoutDatabase ?? map).all }
+
   /// A date that disables expiry in `merge`. Only `dropExpired` expires records, because the clock may be wrong.
   private static let noExpiryDate: UInt64 = 0
 
@@ -73,7 +81,8 @@ public actor RecordKeeper {
   }
 
   /// Changes a record, persists it and announces it to peers.
-  /// - Parameter decide: receives the current record and all records; returns the change, or `nil` for none.
+  /// - Parameter decide: receives the current record and all records; returns the change, or `nil` for none. With a
+  ///   database, it is called again if another node has changed the record meanwhile.
   /// - Returns: the new record, `nil` if nothing changed, or the error that `decide` threw.
   /// - Throws: `RecordsUnwritable`. If the disk write failed, a new value is rolled back to the previous record, or to
   ///   a tombstone if there was none. A removal still takes effect, in memory and at the peers, and is written once the
@@ -82,6 +91,7 @@ public actor RecordKeeper {
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
+    if let database, database.holds(subject.kind) { return try await change(subject, in: database, decide) }
     // Wait while an earlier change of this subject is being written. It may still be rolled back, so `decide` must not
     // see it yet.
     await writeWaiters.wait(while: { fallbacks[subject] != nil })
@@ -92,11 +102,7 @@ public actor RecordKeeper {
       try await write()
       return .success(nil)
     }
-    let record: Record
-    switch change {
-    case .set(let body): record = nextVersion(subject, body, isRemoved: false)
-    case .remove(let body): record = nextVersion(subject, body, isRemoved: true)
-    }
+    let record = try nextVersion(subject, change)
     do throws(RecordsUnwritable) { try await commit(record) } catch {
       // A removal is not rolled back when the write fails. It stays in effect, so the peers must learn of it too.
       if map[subject] == record { await cluster?.announce([record]) }
@@ -114,12 +120,7 @@ public actor RecordKeeper {
       fallbacks[subject] = nil
       writeWaiters.resumeAll()
     }
-    guard merge(record) else {
-      // `merge` rejects a new subject if the limit on the number of records is reached, and a known subject if its
-      // existing record wins by the conflict rule of its kind.
-      throw RecordsUnwritable(
-        reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
-    }
+    merge(record)
     do throws(RecordsUnwritable) { try await write() } catch {
       if !record.isRemoved, map[subject] == record { rollBack(record) }
       scheduleWrite()
@@ -135,13 +136,105 @@ public actor RecordKeeper {
     var former = fallbacks[record.subject] ?? []
     if former.isEmpty { former = [nextVersion(record.subject, record.body, isRemoved: true)] }
     map.remove(record.subject)
+    withoutDatabase?.remove(record.subject)
     for candidate in former { merge(candidate) }
+  }
+
+  private func nextVersion(_ subject: Record.Subject, _ change: Change) throws(RecordsUnwritable) -> Record {
+    let record =
+      switch change {
+      case .set(let body): nextVersion(subject, body, isRemoved: false)
+      case .remove(let body): nextVersion(subject, body, isRemoved: true)
+      }
+    guard map.accepts(record) else {
+      throw RecordsUnwritable(
+        reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
+    }
+    return record
   }
 
   private func nextVersion(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
     Record(
       kind: subject.kind, name: subject.name, version: max(date(), (map[subject]?.version ?? 0) + 1),
       author: author, isRemoved: isRemoved, body: body)
+  }
+
+  // MARK: The database
+
+  /// Applies the records of a database, and writes later changes there.
+  ///
+  /// It may be another cluster's database. Until `confirmDatabase`, its records therefore reach neither the disk nor
+  /// the peers, and theirs do not reach it.
+  /// - Parameter excluded: the kinds that stay out of the database.
+  package func use(_ store: any RecordDatabase, except excluded: Set<RecordKind>) async throws(RecordsUnwritable) {
+    let database = DatabaseRecords(store, except: excluded, rules: rules, on: loop, logger: logger) { [weak self] in
+      await self?.read($0)
+    }
+    (self.database, withoutDatabase) = (database, map)
+    try await database.refresh()
+    for record in map.all { await database.note(record) }
+  }
+
+  /// Merges the database's records with those of the disk and the peers, from now on. Does nothing without a database.
+  package func confirmDatabase() async {
+    guard withoutDatabase.take() != nil else { return }
+    changeCount += 1
+    scheduleWrite()
+    await cluster?.spread(map.all)
+    await database?.start()
+  }
+
+  private func read(_ records: [Record]) async {
+    let new = records.filter { apply($0) }
+    guard !new.isEmpty, withoutDatabase == nil else { return }
+    scheduleWrite()
+    await cluster?.spread(new)
+  }
+
+  /// Changes a record by compare-and-swap, so that concurrent changes at different nodes build on each other.
+  private func change<Refusal: Error>(
+    _ subject: Record.Subject, in database: DatabaseRecords,
+    _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
+    await writeWaiters.wait(while: { changing.contains(subject) })
+    changing.insert(subject)
+    defer {
+      changing.remove(subject)
+      writeWaiters.resumeAll()
+    }
+    for _ in 0..<DatabaseRecords.maximumAttempts {
+      let known = map[subject]
+      switch Result(catching: { () throws(Refusal) in try decide(known, map) }) {
+      case .failure(let refusal):
+        try? await database.refresh()
+        if map[subject] == known { return .failure(refusal) }
+      case .success(nil):
+        try await database.refresh()
+        if let known { try await database.save([known]) }
+        if map[subject] == known { return .success(nil) }
+      case .success(let change?):
+        let record = try nextVersion(subject, change)
+        if record.isRemoved {
+          try await remove(record, in: database)
+          if map[subject]?.isRemoved != false { return .success(record) }
+        } else if try await database.replace(known, with: record) {
+          await cluster?.announce([record])
+          return .success(record)
+        }
+      }
+    }
+    throw DatabaseRecords.contention
+  }
+
+  /// Applies a removal here and at the peers first, so that a key is revoked even while the database is down.
+  private func remove(_ record: Record, in database: DatabaseRecords) async throws(RecordsUnwritable) {
+    // A failed write of the cache is logged and repeated in the background.
+    try? await commit(record)
+    await cluster?.announce([record])
+    do throws(RecordsUnwritable) { try await database.save([record]) } catch {
+      throw RecordsUnwritable(
+        reason: "\(error.reason); it is in effect on the reachable nodes, which save it when the database is back")
+    }
   }
 
   // MARK: The cluster
@@ -155,9 +248,17 @@ public actor RecordKeeper {
     if merge(record) { scheduleWrite() }
   }
 
-  /// Merges a record into memory and, if it wins, calls `onChange` and returns true.
+  /// Like `apply`, for a record that does not come from the database.
   @discardableResult
   private func merge(_ record: Record) -> Bool {
+    _ = withoutDatabase?.merge(record, date: Self.noExpiryDate)
+    guard apply(record) else { return false }
+    database?.assumeIsolated { $0.note(record) }
+    return true
+  }
+
+  /// Merges a record into memory and, if it wins, calls `onChange` and returns true.
+  private func apply(_ record: Record) -> Bool {
     guard map.merge(record, date: Self.noExpiryDate) else { return false }
     changeCount += 1
     onChange(record)
@@ -186,6 +287,7 @@ public actor RecordKeeper {
 
   /// Stops background writes and flushes pending changes. Logs a failure.
   public func close() async {
+    await database?.close()
     isClosed = true
     writer?.cancel()
     await writer?.value
@@ -197,7 +299,10 @@ public actor RecordKeeper {
   /// Drops the records that have expired by the `TrustedDate`, so that a clock that is ahead deletes nothing early.
   private func dropExpired() {
     let date = trusted.advance(to: date(), at: MonotonicClock.now)
-    for record in map.reap(date: date, keepingNewest: true) { onForget(record) }
+    for record in map.reap(date: date, keepingNewest: true) {
+      onForget(record)
+      database?.assumeIsolated { $0.forget(record) }
+    }
   }
 
   /// Returns when all changes up to now are on the disk.
@@ -210,7 +315,7 @@ public actor RecordKeeper {
       }
       isWriting = true
       dropExpired()
-      let (records, upTo) = (map.all, changeCount)
+      let (records, upTo) = (confirmedRecords, changeCount)
       defer {
         isWriting = false
         writeWaiters.resumeAll()

@@ -14,7 +14,9 @@ struct Dissemination: Sendable {
   /// Enqueues an item, replacing any pending item about the same subject.
   mutating func add(_ item: MemberUpdate) { updates.add(item) }
   mutating func add(_ item: RunnerClaim) { claims.add(item) }
-  mutating func add(_ item: Record) { records.add(item) }
+  mutating func add(_ item: Record) {
+    if item.largeID == nil { records.add(item) } else { records.remove(item.subject) }
+  }
   mutating func remove(_ member: MemberName) { updates.remove(member) }
   mutating func dropUpdates() { updates = BroadcastQueue() }
 

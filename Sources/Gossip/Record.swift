@@ -14,8 +14,10 @@ public struct RecordKind: RawRepresentable, Hashable, Sendable {
 public struct Record: Hashable, Sendable {
   /// Longest name, in bytes.
   public static let maximumNameBytes = 128
-  /// Longest body, in bytes; chosen so that any record fits into one packet.
+  /// Longest body that travels in a packet, in bytes.
   public static let maximumBodyBytes = 1024
+  /// Longest body, in bytes. A record above `maximumBodyBytes` is large: it travels by peer link, from protocol 6 on.
+  package static let maximumLargeBodyBytes = 32_768
 
   /// Determines the body's format and the `RecordRule` that applies.
   public let kind: RecordKind
@@ -28,22 +30,28 @@ public struct Record: Hashable, Sendable {
   public let author: MemberName
   /// Whether this is a tombstone, which is kept so that an older version cannot restore the fact.
   public let isRemoved: Bool
-  /// At most 1 KiB, in a form that the kind defines.
+  /// At most 32 KiB, in a form that the kind defines.
   public let body: [UInt8]
+  /// Identifies this version of a large record, and is a valid file name; `nil` if the record is not large.
+  package private(set) var largeID: String?
 
   /// Creates a record without publishing it.
-  /// - Precondition: the name has 1 to 128 bytes and the body at most 1 KiB.
+  /// - Precondition: the name has 1 to 128 bytes and the body at most 32 KiB.
   public init(
     kind: RecordKind, name: ExactText, version: UInt64, author: MemberName, isRemoved: Bool = false, body: [UInt8]
   ) {
     precondition((1...Self.maximumNameBytes).contains(name.rawValue.utf8.count), "a record name is empty or too long")
-    precondition(body.count <= Self.maximumBodyBytes, "a record body exceeds 1 KiB")
+    precondition(body.count <= Self.maximumLargeBodyBytes, "a record body exceeds 32 KiB")
     self.kind = kind
     self.name = name
     self.version = version
     self.author = author
     self.isRemoved = isRemoved
     self.body = body
+    guard body.count > Self.maximumBodyBytes else { return }
+    var hash = StableHash()
+    hash.add(Self.encoded([self]))
+    largeID = "\(version)-\(String(hash.value, radix: 16))"
   }
 
   /// What a record is about: of two records with the same subject one wins.
@@ -111,6 +119,11 @@ public struct RecordRules: Sendable {
   }
 
   subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? defaultRule }
+
+  /// Whether `record` would replace `other`, which has the same subject or is absent.
+  package func prefers(_ record: Record, to other: Record?) -> Bool {
+    other.map { record != $0 && self[record.kind].overrides(record, $0) } ?? true
+  }
 
   /// Whether a rule is registered for the kind.
   func knows(_ kind: RecordKind) -> Bool { rules[kind] != nil }

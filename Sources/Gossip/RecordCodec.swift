@@ -28,7 +28,7 @@ extension Record: GossipItem {
     let name = try reader.nonEmptyString(atMost: Self.maximumNameBytes)
     let author = try reader.name()
     let count = Int(try reader.integer() as UInt16)
-    guard count <= Self.maximumBodyBytes else { throw MalformedPacket("a body is too long") }
+    guard count <= Self.maximumLargeBodyBytes else { throw MalformedPacket("a body is too long") }
     self.init(
       kind: kind, name: ExactText(name), version: version, author: author, isRemoved: isRemoved,
       body: try reader.raw(count))

@@ -28,6 +28,11 @@ public struct RecordMap: Sendable {
   /// Returns the records of one kind, including tombstones, sorted by name.
   public func all(of kind: RecordKind) -> [Record] { all.filter { $0.kind == kind } }
 
+  /// Whether `merge` would store a record that has not expired.
+  package func accepts(_ record: Record) -> Bool {
+    entries[record.subject].map { rules.prefers(record, to: $0) } ?? hasCapacity(for: record.kind)
+  }
+
   /// Stores a record if it overrides the stored one, or is new and within the limit of its kind.
   /// - Parameter date: the current time, in milliseconds since 1970. Records that have expired by then are ignored.
   /// - Returns: whether the record was stored.

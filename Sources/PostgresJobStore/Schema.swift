@@ -237,6 +237,35 @@ enum Schema {
         """,
         "DROP INDEX IF EXISTS hero_jobs_by_priority", "DROP INDEX IF EXISTS hero_jobs_blocked",
       ], allowsOlderWriters: true),
+    // The store's identity, the replicated records, and how far each webhook has got in each node's log. `session` is
+    // the process that delivers from that log.
+    Migration(
+      statements: [
+        "CREATE TABLE IF NOT EXISTS hero_store (id BIGINT PRIMARY KEY, identity TEXT NOT NULL, revision BIGINT NOT NULL)",
+        "INSERT INTO hero_store VALUES (1, CAST(gen_random_uuid() AS TEXT), 0) ON CONFLICT (id) DO NOTHING",
+        """
+        CREATE TABLE IF NOT EXISTS hero_records (
+          kind BIGINT NOT NULL,
+          name BYTEA NOT NULL,
+          version BIGINT NOT NULL,
+          author TEXT NOT NULL,
+          is_removed BOOLEAN NOT NULL,
+          body BYTEA NOT NULL,
+          revision BIGINT NOT NULL,
+          PRIMARY KEY (kind, name)
+        )
+        """,
+        "CREATE INDEX IF NOT EXISTS hero_records_by_revision ON hero_records (revision)",
+        """
+        CREATE TABLE IF NOT EXISTS hero_webhooks (
+          node TEXT NOT NULL,
+          webhook TEXT NOT NULL,
+          position BIGINT NOT NULL,
+          session BIGINT NOT NULL,
+          PRIMARY KEY (node, webhook)
+        )
+        """,
+      ], allowsOlderWriters: true),
   ]
 
   // Indexed expressions. Changing one needs a migration.
