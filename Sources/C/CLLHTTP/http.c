@@ -1,3 +1,5 @@
 /* Compiles a part of llhttp from the sources that Debian's package node-llhttp installs. */
-#define LLHTTP_STRICT_MODE 1
+#include "llhttp.h"
+#ifdef HERO_LLHTTP_SOURCES
 #include "/usr/share/llhttp/http.c"
+#endif
