@@ -55,7 +55,8 @@ package struct HeroSupervisor: AsyncParsableCommand {
     subcommands: [
       NodeCommand.self, WorkerCommand.self, RunnerCommand.self, JobCommand.self, ScheduleCommand.self,
       EventsCommand.self, WebhookCommand.self, KeyCommand.self, ClusterCommand.self, StoreCommand.self,
-      ProfileCommand.self, ConfigCommand.self, RPCCommand.self, VersionCommand.self, ManualCommand.self,
+      ProfileCommand.self, ConfigCommand.self, HealthCommand.self, RPCCommand.self, VersionCommand.self,
+      ManualCommand.self,
     ])
 
   package init() {}

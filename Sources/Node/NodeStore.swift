@@ -32,6 +32,7 @@ enum NodeStore: Sendable {
       options.instance = instance.identity
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
+      options.waitsForDatabase = true
       options.retention = configuration.retention
       do {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)

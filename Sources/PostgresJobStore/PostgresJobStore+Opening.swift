@@ -67,11 +67,12 @@ extension PostgresJobStore {
   }
 
   /// Opens a startup connection. Transient errors (server starting, failing over or out of connections) are retried for
-  /// 10 seconds; permanent ones are thrown at once.
+  /// 10 seconds, or indefinitely with `waitsForDatabase`; permanent ones are thrown at once.
   private static func connect(
     _ options: Options, on loop: EventLoop, logger: Logger
   ) async throws(PostgresError) -> PostgresConnection {
-    let deadline = ContinuousClock.now + .seconds(10)
+    let patience = Duration.seconds(10)
+    var deadline = ContinuousClock.now + patience
     var last: PostgresError?
     while true {
       do throws(PostgresError) {
@@ -81,8 +82,14 @@ extension PostgresJobStore {
         // "ertificate" matches the word with or without a capital.
         let permanent = [
           "connection string", "does not exist", "authentication failed", "pg_hba.conf", "ertificate", "SSL",
+          "no password supplied", "permission denied for", "not permitted to log in", "libpq",
         ]
-        guard ContinuousClock.now < deadline, !permanent.contains(where: "\(error)".contains) else { throw error }
+        guard !permanent.contains(where: "\(error)".contains) else { throw error }
+        if ContinuousClock.now >= deadline {
+          guard options.waitsForDatabase else { throw error }
+          // Repeat the warning.
+          (deadline, last) = (.now + patience, nil)
+        }
         if last != error { logger.warning("waiting for the database", metadata: ["reason": "\(error)"]) }
         last = error
         try? await loop.sleep(for: .milliseconds(200))

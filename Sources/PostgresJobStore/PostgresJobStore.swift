@@ -36,6 +36,8 @@ public actor PostgresJobStore: SharedJobStore {
     public var skipsOwnerCheck = false
     /// Whether opening fails if the schema is too new to be written to; otherwise the store then only reads.
     public var requiresWritableSchema = false
+    /// Whether opening waits without a limit for a database that is down.
+    package var waitsForDatabase = false
     /// Whether to store the timestamps that callers pass, as an import needs. Otherwise the database's clock sets them.
     public var keepsTimes = false
     /// Whether opening leaves the database untouched, as an export must. Do not call `begin` on such a store.

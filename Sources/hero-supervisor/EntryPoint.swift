@@ -9,6 +9,7 @@ import Terminal
 @main
 enum EntryPoint {
   static func main() async {
+    honorStopSignalsAsInit()
     openStandardStreams()
     do {
       let arguments = try ProgramArguments.read()
@@ -25,6 +26,13 @@ enum EntryPoint {
     } catch {
       end(error)
     }
+  }
+
+  /// The kernel drops a signal to PID 1 that has no handler (pid_namespaces(7)), so a container could not be stopped
+  /// until a command installs its own. The exit status is the one that a shell reports for the signal.
+  private nonisolated static func honorStopSignalsAsInit() {
+    guard getpid() == 1 else { return }
+    for number in [SIGTERM, SIGINT] { _ = signal(number) { _exit(128 + $0) } }
   }
 
   /// Opens `/dev/null` for each standard stream that the parent closed. Otherwise the next file or pipe would reuse the
