@@ -1,0 +1,104 @@
+{{- $repository := required "set image.repository to the image that you built from deploy/Dockerfile" .Values.image.repository }}
+{{- $secret := required "set existingSecret to a Secret with admin-key, cluster-key and postgres-url" .Values.existingSecret }}
+{{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ .Release.Name | quote }}
+  labels: {{- include "hero.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels: {{- include "hero.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "hero.labels" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "hero.config" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      # Jobs could read the token.
+      automountServiceAccountToken: false
+      # A service named hero would add HERO_* variables, which the node reads as settings.
+      enableServiceLinks: false
+      # The margin covers the preStop hook, the last commits and leaving the cluster.
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.killGraceSeconds 25 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "hero.selector" . | nindent 14 }}
+      containers:
+        - name: node
+          image: "{{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [node]
+          env:
+            - {name: HERO_CONFIG, value: /etc/hero-supervisor/config/hero.json}
+            - {name: HERO_DATA_DIR, value: /var/lib/hero-supervisor/data}
+            - name: HERO_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: HERO_CLUSTER_ADVERTISE, value: "$(POD_IP):7946"}
+            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - {name: api, containerPort: 8082}
+            - {name: peers, containerPort: 7946, protocol: TCP}
+            - {name: gossip, containerPort: 7946, protocol: UDP}
+          # A node listens only after it has reached and migrated the database.
+          startupProbe:
+            httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /ready, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 2
+          lifecycle:
+            # Lets the service stop sending new connections. SIGTERM then drains the node.
+            preStop:
+              exec: {command: [sleep, "5"]}
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/hero-supervisor}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/hero-supervisor/config, readOnly: true}
+            - {name: secrets, mountPath: /etc/hero-supervisor/secrets, readOnly: true}
+            {{- if .Values.tlsSecret }}
+            - {name: tls, mountPath: /etc/hero-supervisor/tls, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: data, emptyDir: {}}
+        - {name: tmp, emptyDir: {}}
+        - name: config
+          configMap: {name: {{ .Release.Name | quote }}}
+        - name: secrets
+          secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
+        {{- with .Values.tlsSecret }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
