@@ -1,11 +1,14 @@
 # The commands of the README are `make run`, `make check`, `make test` and `make test-long`; `make help` lists the rest.
 BUILD ?= .build
 NODES ?= 1
-PACKAGES = libuv1-dev node-llhttp libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
+# BINARIES=directory packages or installs binaries that are already built.
+PROGRAMS = $(or $(BINARIES),$(BUILD)/release)
+LLHTTP = $(if $(shell grep -sE '^(12|bookworm)' /etc/debian_version),node-llhttp,libllhttp-dev)
+PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
 PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
-.PHONY: help run cluster check test test-long test-upgrade reference build release simulator deps lint format bench bench-cluster bench-store bench-all python install clean
+.PHONY: help run cluster check test test-long test-upgrade reference build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
 
 help:  ## List the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
@@ -89,12 +92,20 @@ python:  ## Build the Python client's wheel in .build/python
 	@rm -r $(BUILD)/python/source
 	@ls $(BUILD)/python/*.whl
 
-install: release  ## Install the binaries, man pages and systemd unit under DESTDIR
-	install -D -m 755 $(BUILD)/release/hero-supervisor $(DESTDIR)/usr/local/bin/hero-supervisor
-	install -D -m 755 $(BUILD)/release/hero-launcher $(DESTDIR)/usr/local/bin/hero-launcher
+dist: deps $(if $(BINARIES),,release) python  ## Build the Debian package, tarball and wheel in .build/dist
+	@scripts/dist $(PROGRAMS) $(BUILD)/python/*.whl $(BUILD)/dist
+
+test-dist: dist  ## Test the packages and deploy/ with real parts (needs root; ONLY=part selects parts)
+	@Tests/Dist/check $(ONLY)
+
+install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and systemd unit under DESTDIR
+	install -D -m 755 $(PROGRAMS)/hero-supervisor $(DESTDIR)/usr/local/bin/hero-supervisor
+	install -D -m 755 $(PROGRAMS)/hero-launcher $(DESTDIR)/usr/local/bin/hero-launcher
 	install -d $(DESTDIR)/usr/local/share/man/man1
-	$(BUILD)/release/hero-supervisor manual $(DESTDIR)/usr/local/share/man/man1
+	$(PROGRAMS)/hero-supervisor manual $(DESTDIR)/usr/local/share/man/man1
 	install -D -m 644 deploy/hero-supervisor.service $(DESTDIR)/etc/systemd/system/hero-supervisor.service
+	install -D -m 644 deploy/hero-supervisor.sysusers $(DESTDIR)/usr/local/lib/sysusers.d/hero-supervisor.conf
+	$(if $(DESTDIR),,deploy/create-user)
 	install -D -m 644 cluster.example.json $(DESTDIR)/etc/hero-supervisor/cluster.example.json
 
 clean:  ## Remove build products and test results

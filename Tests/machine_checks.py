@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """A node as a service of a real machine: under systemd, by its unit, with control groups that have controllers.
 
-It starts, kills and reconfigures the service, so scripts/machine runs it in a virtual machine. Each check prints what it
+It starts, kills and reconfigures the service, so make test-dist runs it in a virtual machine. Each check prints what it
 saw; the last line sums up.
 """
 
@@ -348,9 +347,9 @@ CHECKS = [
 ]
 
 
-def main():
+def main(checks):
     failed = 0
-    for check in CHECKS:
+    for check in checks:
         print(f"A node as a service {check.__doc__}", flush=True)
         try:
             print("  ✔ " + check().replace("\n", "\n    "), flush=True)
@@ -359,8 +358,5 @@ def main():
             print("  ✘ " + f"{type(error).__name__}: {error}".replace("\n", "\n    "), flush=True)
     if failed:
         print(run("journalctl", "--no-pager", "-u", UNIT, "-n", "200")[1])
-    print(f"{len(CHECKS) - failed} passed, {failed} failed, 0 skipped", flush=True)
+    print(f"{len(checks) - failed} passed, {failed} failed, 0 skipped", flush=True)
     return 1 if failed else 0
-
-
-sys.exit(main())

@@ -1,0 +1,72 @@
+"""The Debian package and the tarball, on minimal Debian systems without Swift."""
+
+import pytest
+from containers import BINARIES, DIST, ROOT, SUITES, artifact, debian, derive, install, run
+from live_nodes import wait_for
+
+
+def start_node(host, user, data):
+    run("podman", "exec", "--detach", "--user", user, host.name, "sh", "-c",
+        'echo $$ >/tmp/pid; exec hero-supervisor node --data-dir "$0" 2>/tmp/log', data)
+    wait_for(
+        lambda: host.run("cat", "/tmp/log"),
+        lambda: host.attempt("hero-supervisor", "health", "--ready").returncode == 0,
+    )
+
+
+def test_checksums_cover_every_file():
+    checked = run("sha256sum", "--check", "SHA256SUMS", cwd=DIST).splitlines()
+    assert sorted(checked) == sorted(f"{artifact(kind).name}: OK" for kind in ("*.deb", "*.tar.gz", "*.whl"))
+
+
+def test_binaries_are_stripped(binary):
+    for program in (binary, binary.with_name("hero-launcher")):
+        sections = run("readelf", "--sections", "--wide", program)
+        assert ".symtab" not in sections and ".debug_info" not in sections
+
+
+def test_lintian():
+    run("lintian", "--fail-on", "error,warning", artifact("*.deb"))
+
+
+def test_make_install(tmp_path):
+    run("make", "-C", ROOT, "install", f"BINARIES={BINARIES}", f"DESTDIR={tmp_path}")
+    assert (tmp_path / "usr/local/lib/sysusers.d/hero-supervisor.conf").exists()
+    unit = (tmp_path / "etc/systemd/system/hero-supervisor.service").read_text()
+    program = unit.split("ExecStart=/")[1].split()[0]
+    assert run(tmp_path / program, "--version") in artifact("*.deb").name
+
+
+@pytest.mark.parametrize("suite", SUITES)
+def test_package_runs_a_job_and_keeps_it(engine, suite):
+    image = derive(debian(suite), "COPY *.deb /hero.deb", install("/hero.deb"), files=[artifact("*.deb")])
+    host = engine.start(image, "sleep", "infinity")
+    host.shell("""
+        cd /usr/share
+        ls man/man1/hero-supervisor.1.gz zsh/vendor-completions/_hero-supervisor fish/*/hero-supervisor.fish
+        . bash-completion/completions/hero-supervisor && complete -p hero-supervisor
+        for name in Swift swift-log swift-collections swift-argument-parser musl llhttp libcctz libsimdjson; do
+          grep "^======== $name" doc/hero-supervisor/THIRD-PARTY-NOTICES
+        done""")
+    node = (host, "hero-supervisor", "/var/lib/hero-supervisor")
+    start_node(*node)
+    host.hero("runner", "register", "demo")
+    assert host.hero("job", "run", "--runner", "demo", "--id", "kept", "id -un") == "hero-supervisor"
+    for removal in ("--remove", "--purge"):
+        host.shell("kill $(cat /tmp/pid); while [ -e /proc/$(cat /tmp/pid) ]; do sleep 0.1; done")
+        host.shell(f"dpkg {removal} hero-supervisor; test ! -e /usr/bin/hero-supervisor; dpkg -i /hero.deb")
+        start_node(*node)
+        assert host.hero("job", "result", "kept") == "hero-supervisor"
+
+
+@pytest.mark.parametrize("suite", SUITES)
+def test_tarball_runs_from_any_directory(engine, suite):
+    image = derive(debian(suite), install("libssl3"))
+    host = engine.start(f"-v={DIST}:/dist:ro", "--env=HERO_DATA_DIR=/tmp/data", image, "sleep", "infinity")
+    host.shell("""
+        tar -C /tmp -xf /dist/*.tar.gz
+        mv /tmp/hero-supervisor-* '/opt/any where'
+        ln -s '/opt/any where/bin/hero-supervisor' /usr/local/bin""")
+    start_node(host, "nobody", "/tmp/data")
+    host.hero("runner", "register", "demo")
+    assert host.hero("job", "run", "--runner", "demo", "id -un") == "nobody"
