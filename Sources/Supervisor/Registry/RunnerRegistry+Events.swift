@@ -72,13 +72,18 @@ extension RunnerRegistry {
   private func read(_ request: LogRequest, _ positions: ClusterCursor, isFirstPage: Bool) async -> EventPage {
     let (present, absent) = ([node] + view.ownership.peers, view.ownership.absent)
     var positions = positions
-    if positions.start == nil { positions.start = .now }
+    if positions.start == nil { positions.start = context.store.time.now }
     // Each pair is the node to ask and the node whose log it reads.
     var requests = present.map { ($0, $0) }
     // With a shared store, this node can read the logs of the nodes that are gone.
     if routing.storeHasAllJobs { requests += absent.map { (node, $0) } }
     var events: [LoggedEvent] = []
     var missing = routing.storeHasAllJobs ? [] : absent
+    do {
+      requests += try await formerMembers(besides: present + absent, &positions).map { (node, $0) }
+    } catch {
+      missing = Array(Set(positions.nodes).subtracting(present + absent))
+    }
     var (oldest, isTruncated) = (positions, false)
     let asked = requests.map { reader, node in
       var part = request
@@ -100,6 +105,20 @@ extension RunnerRegistry {
       .map(\.element)
     return EventPage(
       events: events, positions: positions, missing: missing.sorted(), oldest: isTruncated ? oldest.text : nil)
+  }
+
+  /// Returns the nodes that are no longer members, but have unread events in a shared store. Removes from the cursor
+  /// those whose logs were read to the end and have expired since, so that it does not grow with each replaced node.
+  private func formerMembers(
+    besides members: [NodeName], _ positions: inout ClusterCursor
+  ) async throws(JobStoreError) -> [NodeName] {
+    guard case .shared(let shared) = context.store.kind, let store = shared as? any ClusterStore else { return [] }
+    var unread: [NodeName] = []
+    for (node, end) in try await store.logEnds() where !members.contains(node) {
+      let isRead = positions[node] == nil ? end.isEmpty : positions.position(in: node) == end.position
+      if !isRead { unread.append(node) } else if end.isEmpty { positions[node] = nil }
+    }
+    return unread
   }
 
   /// Asks `reader` for a page of a log. If that fails and the store is shared, reads it on this node.

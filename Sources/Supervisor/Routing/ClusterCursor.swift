@@ -37,6 +37,9 @@ struct ClusterCursor: Sendable {
     return fields.wireBytes.hexadecimal
   }
 
+  /// The nodes that have a position.
+  var nodes: [NodeName] { Array(positions.keys) }
+
   subscript(node: NodeName) -> String? {
     get { positions[node] }
     set { positions[node] = newValue }
