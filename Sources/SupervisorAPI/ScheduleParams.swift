@@ -22,11 +22,14 @@ extension Schedule {
   /// - Throws: -32602 (invalid params) if the schedule and its job do not fit in a record.
   func checkedBody() throws(JSONRPCError) -> [UInt8] {
     let body = body
-    guard body.count <= Record.maximumBodyBytes else {
+    for (size, limit, what) in [
+      (job.payload.utf8.count, Self.maximumPayloadBytes, "of payload"),
+      (body.count, Self.maximumBodyBytes, "with its schedule"),
+    ] where size > limit {
       throw .invalidParams(
         field: "job",
-        expected: "a job of at most \(Record.maximumBodyBytes) bytes with its schedule, not \(body.count); "
-          + "put a long script into a file, or into an executor")
+        expected:
+          "a job of at most \(limit) bytes \(what), not \(size); put a long script into a file, or into an executor")
     }
     return body
   }

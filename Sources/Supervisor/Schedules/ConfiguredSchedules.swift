@@ -39,7 +39,7 @@ package struct ConfiguredSchedules {
   private func store(_ configured: Schedule) async throws {
     let name = configured.name
     let schedule = configured.created(at: registry.scheduleTime)
-    try await registry.requireSupport(for: schedule)
+    try await registry.requireSupport(for: schedule.following(registry.schedules[name]?.schedule))
     let subject = Record.Subject(kind: Schedule.kind, name: ExactText(name.rawValue))
     _ = try await records.change(subject) { (known, _) throws(Never) in
       let present = known.flatMap { $0.isRemoved ? nil : Schedule(name: name, body: $0.body) }

@@ -11,6 +11,9 @@ extension RunnerRegistry {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
+    if schedule.body.count > Record.maximumBodyBytes {
+      try await requireProtocol(6, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
+    }
     guard case .cron(let cron, _) = schedule.timing, cron.isExtended else { return }
     try await requireProtocol(6, for: "the cron expression \"\(cron.text)\"")
   }
@@ -75,17 +78,25 @@ extension RunnerRegistry {
     return unfinished
   }
 
-  /// Returns whether the job of the firing at `time` exists and has not ended. A job that is stored on an unreachable
-  /// node counts as ended; otherwise the schedule would stall until that node returns.
+  /// Whether one of these nodes has a working link, so that it was only slow to respond.
+  private func isLinked(_ nodes: [NodeName]) async -> Bool {
+    let linked = await view.cluster?.linked ?? []
+    return nodes.contains { linked.contains($0.member) }
+  }
+
+  /// Returns whether the job of the firing at `time` exists and has not ended. A job that is stored on a node that
+  /// is down counts as ended; otherwise the schedule would stall until that node returns.
   func isUnfinished(at time: Int64, _ schedule: Schedule) async throws(SupervisorError) -> Bool {
     do {
       let job = try await summary(Schedule.id(of: schedule.name, at: time))
       return job.runner == schedule.job.runner && !job.status.isFinal
     } catch {
       switch error {
-      case .store(.unavailable), .moving: throw error
-      default: return false
+      case .ownerUnreachable(let nodes, _): if await isLinked(nodes) { throw error }
+      case .nodeNotReached(let node, _), .callLost(let node, _): if await isLinked([node]) { throw error }
+      default: if error.isTransient { throw error }
       }
+      return false
     }
   }
 }

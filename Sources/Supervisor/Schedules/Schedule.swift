@@ -155,6 +155,10 @@ extension Schedule {
   /// in milliseconds since 1970.
   public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
 
+  package static let maximumPayloadBytes = 16_384
+  /// Leaves 1 KiB beside the longest payload for the other fields.
+  package static let maximumBodyBytes = maximumPayloadBytes + 1024
+
   /// The version of the record body's encoding.
   private static let format: UInt8 = 1
 
@@ -178,8 +182,8 @@ extension Schedule {
     writer.addInteger(createdAt)
     writer.add(job)
     // Version 0.1.0 says "queue" for `allow`, and ignores what follows the job: here, whether the jobs wait. Its default
-    // stays without that byte, as does a default that has no room for it.
-    let isFormerDefault = hasDefaultOverlap && (overlap == .allow || writer.bytes.count == Record.maximumBodyBytes)
+    // stays without that byte.
+    let isFormerDefault = hasDefaultOverlap && overlap == .allow
     if overlap == .queue || overlap == .allow, !isFormerDefault { writer.add(overlap == .queue) }
     return writer.bytes
   }

@@ -6,7 +6,7 @@ import Logging
 
 /// Creates the jobs of the schedules whose runner this node owns.
 ///
-/// Before it creates a job, it announces the firing in a record that is persisted locally and sent to all reachable
+/// Before it creates a job, it announces the firing in a record that is persisted and sent to all reachable
 /// peers, so a node that takes over the runner does not repeat it. The job's id derives from the firing time, so a
 /// shared store never holds it twice. If the node dies between the two steps, later firing records list the job as
 /// owed, and the node creates it when it returns (docs/internals/decisions/0019).
@@ -74,23 +74,25 @@ public actor Scheduler {
       let schedule = entry.schedule
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // Whether this node may complete a firing that was announced but is not done. The node that announced it may.
-      // With a shared store the runner's owner may too, because the store rejects a second job with the same id.
-      let mayFinish = entry.author == registry.node.member || isOwner && isStoreShared
+      // The runner's owner may too if it can find that node's job, because a second job with the same id is rejected.
+      let mayFinish =
+        entry.author == registry.node.member
+        || isOwner && (isStoreShared || entry.author.map(registry.view.isPresent) == true)
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         fireOwed(owed, schedule)
       } else if let last = entry.last, !last.isDone, mayFinish {
-        fire([last.time], schedule, makesJobs: true)
+        fire([last.time], entry, makesJobs: true)
       } else if !isOwner {
         continue
       } else if let last = entry.last, last.time > second + Self.toleratedLead, second >= schedule.createdAt {
         // A wrong clock recorded the last firing in the future. Reset it to now, or nothing would fire until then.
         // If now is before the schedule's creation, it is this clock that is wrong, as after a boot in 1970.
-        fire([second], schedule, makesJobs: false)
+        fire([second], entry, makesJobs: false)
       } else if let known = former[schedule.name], second < known.until, known.entry == entry {
         nextDue[schedule.name] = known
         next = min(next, known.until)
       } else if let due = schedule.due(after: entry.last, at: second) {
-        fire(due.firings.isEmpty ? [due.last] : due.firings, schedule, makesJobs: !due.firings.isEmpty)
+        fire(due.firings.isEmpty ? [due.last] : due.firings, entry, makesJobs: !due.firings.isEmpty)
       } else if !schedule.isPaused, let time = schedule.next(after: max(entry.last?.time ?? 0, schedule.createdAt)) {
         nextDue[schedule.name] = (entry, time)
         next = min(next, time)
@@ -103,13 +105,16 @@ public actor Scheduler {
 
   /// Starts a task that fires a schedule for each of these times in order, and stops at the first failure.
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
-  private func fire(_ firings: [Int64], _ schedule: Schedule, makesJobs: Bool) {
+  private func fire(_ firings: [Int64], _ entry: ScheduleDirectory.Entry, makesJobs: Bool) {
+    let schedule = entry.schedule
     firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
-      var isCatchingUp = false
+      var (before, isCatchingUp) = (entry.last, false)
       for time in firings {
-        guard let outcome = await self.fire(time, schedule, makesJob: makesJobs, isCatchingUp: isCatchingUp),
-          self.directory[schedule.name]?.schedule == schedule
+        let outcome = await self.fire(time, schedule, after: before, makesJob: makesJobs, isCatchingUp: isCatchingUp)
+        guard let outcome, let now = self.directory[schedule.name], now.schedule == schedule, now.last?.time == time,
+          self.registry.isOwner(of: schedule.job.runner)
         else { break }
+        before = now.last
         if outcome == .fired, schedule.catchUp == .all { isCatchingUp = true }
       }
       await self.firingEnded(schedule.name)
@@ -120,17 +125,19 @@ public actor Scheduler {
   private func fireOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
     firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
       do {
-        _ = try await self.submit(at: owed.time, schedule, isRepeat: true)
-        try await self.updateLastFiring(schedule.name) { (known, _) in
-          var firing = known
-          firing?.owed.removeAll { $0 == owed }
-          return firing
-        }
+        if try await !self.isSuperseded(schedule) { _ = try await self.submit(at: owed.time, schedule, isRepeat: true) }
+        try await self.publish(.settle(owed), schedule.name)
       } catch {
         try? await self.registry.context.loop.sleep(for: .seconds(1))
       }
       await self.firingEnded(schedule.name)
     }
+  }
+
+  /// Whether a later run is unfinished, beside which the overlap policy allows no job of an earlier firing.
+  private func isSuperseded(_ schedule: Schedule) async throws -> Bool {
+    guard schedule.overlap == .skip || schedule.overlap == .replace else { return false }
+    return try await !registry.unfinishedRuns(of: schedule, including: directory[schedule.name]?.last?.jobTime).isEmpty
   }
 
   private func firingEnded(_ name: ScheduleName) {
@@ -141,9 +148,10 @@ public actor Scheduler {
   /// Carries out one firing: announces it, creates its job, and records it as done.
   /// - Parameter isCatchingUp: whether the previous job belongs to the same catch-up, and so is no reason to skip.
   /// - Returns: `nil` if the firing is not done, and has to be retried.
-  private func fire(_ time: Int64, _ schedule: Schedule, makesJob: Bool, isCatchingUp: Bool) async -> FiringOutcome? {
+  private func fire(_ time: Int64, _ schedule: Schedule, after before: Firing?, makesJob: Bool, isCatchingUp: Bool)
+    async -> FiringOutcome?
+  {
     do {
-      let before = directory[schedule.name]?.last
       let isAnnounced = before?.time == time && before?.isDone == false
       let overlap = schedule.overlap == .skip && isCatchingUp ? .queue : schedule.overlap
       var formerTime = before?.jobTime ?? Firing.noJob
@@ -159,15 +167,17 @@ public actor Scheduler {
       }
       // Announce the firing, unless that was done already. A firing without a job needs no announcement, because a
       // crash cannot leave its job missing.
-      if makesJob, !isAnnounced {
-        try await publish(Firing(time: time, isDone: false, formerJobTime: formerTime), schedule.name)
+      if !isAnnounced {
+        let firing = Firing(time: time, isDone: !makesJob, formerJobTime: formerTime)
+        guard try await publish(.begin(firing, after: before), schedule.name) else { return nil }
       }
       var outcome = makesJob ? FiringOutcome.skipped : .missed
       if makesJob, try await apply(overlap, at: time, schedule, after: formerTime) {
         outcome = try await submit(at: time, schedule, isRepeat: isAnnounced)
       }
       let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : formerTime)
-      try await publish(done, schedule.name)
+      // Another node may have completed and counted the firing.
+      if makesJob, try await !publish(.complete(done), schedule.name) { return outcome }
       registry.measurements.firings.add(outcome)
       if outcome != .refused { directory.setFiringError(nil, of: schedule.name) }
       return outcome
@@ -209,7 +219,10 @@ public actor Scheduler {
           metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
         return false
       }
-      try? await registry.stop(former, of: JobScope(runners: [schedule.job.runner]))
+      do { try await registry.stop(former, of: JobScope(runners: [schedule.job.runner])) } catch {
+        // The job may be between two owners. Other errors mean that it has ended.
+        if error.isTransient { throw error }
+      }
     }
     return true
   }
@@ -234,20 +247,17 @@ public actor Scheduler {
     return .refused
   }
 
-  private func publish(_ firing: Firing, _ name: ScheduleName) async throws {
-    let node = registry.node.member
-    try await updateLastFiring(name) { (known, author) in firing.following(known.map { ($0, author ?? node) }, at: node)
+  /// Changes the record of the last firing. Returns `false` if the step is out of date.
+  @discardableResult
+  private func publish(_ step: FiringStep, _ name: ScheduleName) async throws -> Bool {
+    let (subject, node) = (
+      Record.Subject(kind: Schedule.firingKind, name: ExactText(name.rawValue)), registry.node.member
+    )
+    let written = try await records.change(subject) { (record, _) throws(Never) in
+      var known: (firing: Firing, author: MemberName)?
+      if let record, !record.isRemoved, let firing = Firing(body: record.body) { known = (firing, record.author) }
+      return step.applied(to: known, at: node).map { .set(body: $0.body) }
     }
-  }
-
-  /// Changes the record of the last firing.
-  private func updateLastFiring(
-    _ name: ScheduleName, _ decide: @escaping @Sendable (Firing?, MemberName?) -> Firing?
-  ) async throws {
-    let subject = Record.Subject(kind: Schedule.firingKind, name: ExactText(name.rawValue))
-    _ = try await records.change(subject) { (known, _) throws(Never) in
-      let present = known?.isRemoved == false ? known.flatMap { Firing(body: $0.body) } : nil
-      return decide(present, known?.author).map { .set(body: $0.body) }
-    }
+    return written.get() != nil
   }
 }
