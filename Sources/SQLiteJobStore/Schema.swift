@@ -231,6 +231,22 @@ enum Schema {
     """,
     // Listings without a filter merge the statuses of `jobs_by_status`, which spares each new job an index.
     "DROP INDEX IF EXISTS jobs_by_time",
+    // Undelivered webhook messages whose events are in no log of this store (`WebhookOutbox`).
+    """
+    CREATE TABLE IF NOT EXISTS webhook_outbox (
+      seq INTEGER PRIMARY KEY AUTOINCREMENT,
+      webhook TEXT NOT NULL,
+      node TEXT NOT NULL,
+      position INTEGER NOT NULL,
+      at INTEGER NOT NULL,
+      job TEXT NOT NULL,
+      runner TEXT NOT NULL,
+      caller_id TEXT NOT NULL,
+      events TEXT NOT NULL,
+      trace TEXT,
+      UNIQUE (webhook, node, position, at)
+    );
+    """,
   ]
 
   /// Brings a file to the current version, or refuses it. All migrations share one transaction.

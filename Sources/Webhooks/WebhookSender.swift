@@ -6,21 +6,29 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// Delivers the job-end events in this node's log to one webhook.
+/// Delivers the job-end events in this node's log, and the messages in its outbox, to one webhook.
 ///
 /// Each message is retried until the server returns a 2xx status, up to `maximumAttempts`. The caller persists a
 /// checkpoint; messages after it are sent again following a restart.
 actor WebhookSender {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let hook: Webhook
+  nonisolated let hook: Webhook
   private let store: any JobStore
+  private let outbox: (any WebhookOutbox)?
   private let node: NodeName
   private let logger: Logger
   /// Receives the checkpoint: the log position up to which no delivery is pending.
   private let onCheckpoint: @Sendable (Int64) async -> Void
 
+  /// Where a message is stored: at a position of the log, or under a key of the outbox.
+  private enum Source: Hashable, Comparable {
+    case log(Int64)
+    case outbox(Int64)
+  }
+
   private struct Delivery: Sendable {
+    let source: Source
     let event: LoggedEvent
     let message: WebhookMessage
     var attempts = 0
@@ -28,12 +36,13 @@ actor WebhookSender {
 
   /// The last log position read.
   private var position: Int64 = 0
-  /// The log positions of undelivered events.
-  private var undelivered: Set<Int64> = []
+  private var undelivered: [Source: PendingWebhook] = [:]
+  /// Signal it after adding to the outbox.
+  nonisolated let outboxSignal: ChangeSignal
   /// Deliveries waiting for a free request slot.
   private var ready = Deque<Delivery>()
-  /// Deliveries in flight or in backoff, by log position.
-  private var tasks: [Int64: Task<Void, Never>] = [:]
+  /// Deliveries in flight or in backoff.
+  private var tasks: [Source: Task<Void, Never>] = [:]
   private var requestsInFlight = 0
   private var isStopping = false
   /// Whether the receiver has returned 410. Messages then stay undelivered, for the node's next start.
@@ -61,6 +70,8 @@ actor WebhookSender {
   ) {
     self.hook = hook
     self.store = store
+    outbox = store as? any WebhookOutbox
+    outboxSignal = ChangeSignal(on: loop)
     self.node = node
     self.loop = loop
     self.onCheckpoint = onCheckpoint
@@ -99,7 +110,9 @@ actor WebhookSender {
           "events were deleted before their delivery to a webhook; raise retention.events")
         position = oldest
       } else {
-        if place != .end { for event in page.events where hook.filter.matches(event) { enqueueDelivery(event) } }
+        for event in page.events where place != .end && hook.filter.matches(event) {
+          enqueue(PendingWebhook(webhook: hook.name, node: node, event: event), from: .log(event.position))
+        }
         position = page.last
       }
       place = .after(position)
@@ -107,6 +120,39 @@ actor WebhookSender {
       if !page.isFull, page.oldest == nil {
         await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60))
       }
+    }
+  }
+
+  /// Reads the outbox and sends, until it is cancelled.
+  func runOutbox() async {
+    var last: Int64 = 0
+    while let outbox, !Task.isCancelled {
+      let seen = outboxSignal.count
+      guard let page = try? await outbox.outbox(of: hook.name, after: last, limit: Self.pageSize) else {
+        try? await loop.sleep(for: .seconds(1))
+        continue
+      }
+      for (key, message) in page { enqueue(message, from: .outbox(key)) }
+      if let key = page.last?.key { last = key } else { await outboxSignal.wait(after: seen) }
+      await deliveryEnded.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
+    }
+  }
+
+  /// See `WebhookHandover.handOver`.
+  func handOver(to receiver: WebhookHandover.Receiver) async throws(SupervisorError) -> Bool {
+    // A message that is in flight would arrive twice.
+    await deliveryEnded.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
+    let batch = undelivered.sorted { $0.key < $1.key }
+    if !batch.isEmpty {
+      try await receiver(batch.map(\.value))
+      await settle(batch.map(\.key))
+    }
+    do throws(JobStoreError) {
+      let end = try await store.log(of: node, from: .end, limit: 1).last
+      let rest = try await outbox?.outbox(of: hook.name, after: 0, limit: 1) ?? []
+      return undelivered.isEmpty && position >= end && rest.isEmpty
+    } catch {
+      throw .store(error)
     }
   }
 
@@ -119,14 +165,15 @@ actor WebhookSender {
     for task in remainingTasks { await task.value }
   }
 
-  private func enqueueDelivery(_ event: LoggedEvent) {
+  private func enqueue(_ pending: PendingWebhook, from source: Source) {
+    let event = pending.event
     let data = JSON.event(event)
     let body: JSON = ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
     // The id includes the time because positions restart at 1 in a recreated log.
     let message = WebhookMessage(
-      id: "\(node):\(event.position):\(event.event.at.milliseconds)", body: Array(body.text.utf8))
-    undelivered.insert(event.position)
-    ready.append(Delivery(event: event, message: message))
+      id: "\(pending.node):\(event.position):\(event.event.at.milliseconds)", body: Array(body.text.utf8))
+    undelivered[source] = pending
+    ready.append(Delivery(source: source, event: event, message: message))
     sendNext()
   }
 
@@ -134,12 +181,21 @@ actor WebhookSender {
     while requestsInFlight < (heldUntil == nil ? Self.maximumRequests : 1), !isStopping, !isDisabled,
       let next = ready.popFirst()
     {
+      tasks[next.source] = nil
+      // It may have been handed over.
+      guard undelivered[next.source] != nil else { continue }
       requestsInFlight += 1
-      tasks[next.event.position] = Task(executorPreference: loop) { await self.attempt(next) }
+      tasks[next.source] = Task(executorPreference: loop) { await self.attempt(next) }
     }
   }
 
-  private func reportCheckpoint() async { await onCheckpoint(undelivered.min().map { $0 - 1 } ?? position) }
+  private func reportCheckpoint() async {
+    if case .log(let first) = undelivered.keys.min() {
+      await onCheckpoint(first - 1)
+    } else {
+      await onCheckpoint(position)
+    }
+  }
 
   private func attempt(_ delivery: Delivery) async {
     while let heldUntil, heldUntil > .now {
@@ -156,7 +212,7 @@ actor WebhookSender {
         logger.info("webhook delivery recovered")
         self.problem = nil
       }
-      return await finish(event)
+      return await finish(delivery.source)
     }
     failures += 1
     if isDisabled { return }
@@ -172,7 +228,7 @@ actor WebhookSender {
       givenUp += 1
       logger.error(
         "webhook delivery abandoned after the last attempt", metadata: ["job": "\(event.job)", "reason": "\(problem)"])
-      return await finish(event)
+      return await finish(delivery.source)
     }
     let pause = Backoff().pause(after: next.attempts, fraction: .random(in: 0..<1))
     guard (try? await loop.sleep(for: pause)) != nil else { return }
@@ -190,9 +246,19 @@ actor WebhookSender {
     logger.error("webhook disabled until the node restarts, because the receiver returned 410 Gone")
   }
 
-  private func finish(_ event: LoggedEvent) async {
-    undelivered.remove(event.position)
-    tasks[event.position] = nil
+  private func finish(_ source: Source) async {
+    await settle([source])
+    tasks[source] = nil
+  }
+
+  /// Records that this node need not send these messages any more.
+  private func settle(_ sources: [Source]) async {
+    var keys: [Int64] = []
+    for case .outbox(let key) in sources { keys.append(key) }
+    while !keys.isEmpty, (try? await outbox?.removeFromOutbox(keys)) == nil {
+      guard (try? await loop.sleep(for: .seconds(1))) != nil else { return }
+    }
+    for source in sources { undelivered[source] = nil }
     deliveryEnded.resumeAll()
     await reportCheckpoint()
   }

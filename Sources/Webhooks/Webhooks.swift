@@ -21,6 +21,7 @@ public actor Webhooks {
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
   private var checkpoints: JSONObject = [:]
   private var pendingSave: Task<Void, Never>?
+  private var outbox: (any WebhookOutbox)?
 
   /// Creates the service, which is idle until `start`.
   /// - Parameter path: the checkpoint file.
@@ -38,6 +39,7 @@ public actor Webhooks {
     guard hero_post_prepare(&error, error.count) == 0 else {
       throw Unavailable(reason: Self.text(error))
     }
+    outbox = store as? any WebhookOutbox
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
     let savedCheckpoints = Self.read(path)
     for hook in hooks {
@@ -54,7 +56,12 @@ public actor Webhooks {
         start = page.last
       }
       if let start { checkpoints[hook.name] = .int(start) }
-      senders.append((sender, Task(executorPreference: loop) { [start] in await sender.run(from: start) }))
+      let task = Task(executorPreference: loop) { [start] in
+        async let inherited: Void = sender.runOutbox()
+        await sender.run(from: start)
+        await inherited
+      }
+      senders.append((sender, task))
     }
     // Save before any job can end. If the node crashed while a new webhook had no checkpoint on disk, the webhook would
     // start at the end of the log again and skip the jobs that had ended meanwhile.
@@ -144,5 +151,26 @@ public actor Webhooks {
     var bytes = [UInt8](repeating: 0, count: 1 << 16)
     let count = fread(&bytes, 1, bytes.count, file)
     return (try? JSON.parse(Array(bytes[..<count])))?.objectValue ?? [:]
+  }
+}
+
+extension Webhooks: WebhookHandover {
+  package var pendingCount: Int {
+    get async { await statuses.reduce(0) { $0 + $1.waiting } }
+  }
+
+  package func handOver(to receiver: Receiver) async throws(SupervisorError) -> Bool {
+    var isComplete = true
+    for (sender, _) in senders {
+      if try await !sender.handOver(to: receiver) { isComplete = false }
+    }
+    return isComplete
+  }
+
+  package func adopt(_ messages: [PendingWebhook]) async throws(JobStoreError) -> Bool {
+    guard let outbox, Set(senders.map(\.sender.hook.name)).isSuperset(of: messages.map(\.webhook)) else { return false }
+    try await outbox.addToOutbox(messages)
+    for (sender, _) in senders { sender.outboxSignal.signal() }
+    return true
   }
 }
