@@ -106,6 +106,9 @@ import Testing
     let job = Job(
       id: id, callerID: "me", contextID: "c", payload: "p", runner: runner, executor: .shell, timeoutSeconds: 2.5,
       environment: ["A": "b"], options: options)
+    try await peer.returning(StoreView(identity: "s", hasCaller: true, isJoining: false)) {
+      try await node.storeView(3)
+    }
     let time = Timestamp(milliseconds: 1)
     let record = JobRecord(
       job: job, status: .queued, attempt: 2, createdAt: time, position: 7, notBefore: Timestamp(milliseconds: 3),

@@ -10,6 +10,7 @@ actor PlacementLoop: NodeActor {
   nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
   private let hosting: RunnerHosting
+  nonisolated let storeCheck: StoreCheck
   private var task: Task<Void, Never>?
   private let startedAt = ContinuousClock.now
   /// The members that this node knew right after joining.
@@ -23,6 +24,7 @@ actor PlacementLoop: NodeActor {
     self.services = services
     self.ownership = ownership
     self.hosting = hosting
+    storeCheck = StoreCheck(services)
   }
 
   /// How long unplaced configured runners may delay the node's readiness.
@@ -85,6 +87,7 @@ actor PlacementLoop: NodeActor {
       return claim.state != .removed && claim.queueName == settings.queue
     }
     view.setExpected([])
+    guard await storeCheck.admit(to: cluster), await !cluster.isClosed else { return }
     await hosting.reclaim()
     guard context.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")

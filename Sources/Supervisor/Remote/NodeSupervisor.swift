@@ -39,6 +39,11 @@ public distributed actor NodeSupervisor {
 
   static func id(at node: NodeName) -> ClusterActorID { ClusterActorID(node: node.member, kind: "\(Self.self)") }
 
+  /// Describes this node's store to the process with this session in its own.
+  distributed func storeView(_ session: Int) async throws -> StoreView {
+    try await placement.storeCheck.storeView(for: Int64(session))
+  }
+
   // MARK: Runners
 
   /// Registers a runner on a queue that this node hosts or is about to host.

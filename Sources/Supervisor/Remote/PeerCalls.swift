@@ -136,6 +136,7 @@ enum PeerCalls {
     query(
       "output(_:of:_:)", "$s10Supervisor04NodeA0C6output_2of_AA10OutputPartVAA5JobIDV_AA0G5ScopeVAA0E7RequestVtYaKFTE"
     ) { try await $0.output($1.value(), of: $1.value(), $1.value()) },
+    query("storeView(_:)", "store.view") { try await $0.storeView($1.value()) },
   ]
 
   /// A call that returns a value.
