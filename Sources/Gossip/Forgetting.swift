@@ -7,7 +7,7 @@ import ExactText
 extension RecordKind {
   /// A member that is to be forgotten. The record has the member's name; its body is the member's last incarnation, in
   /// eight bytes.
-  static let forgottenMember = RecordKind(rawValue: 1)
+  package static let forgottenMember = RecordKind(rawValue: 1)
 }
 
 extension RecordRule {

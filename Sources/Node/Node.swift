@@ -5,6 +5,7 @@ import Glibc
 import HTTPServer
 import JSONRPC
 import Logging
+import PostgresJobStore
 import Supervisor
 import SupervisorAPI
 import TLS
@@ -96,6 +97,7 @@ package actor Node {
     do {
       let records = try NodeRecords(configuration, createdKeys: createdKeys, on: loop, logger: logger)
       keeper = records.keeper
+      try await records.use(store)
       try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
@@ -125,7 +127,10 @@ package actor Node {
       do throws(UVError) { try await processes.start() } catch {
         throw CommandFailure.failed("cannot start the guard process: \(error)")
       }
-      if system == nil { await registry.open() }
+      if system == nil {
+        await records.keeper.confirmDatabase()
+        await registry.open()
+      }
       let (server, address) = try await listen(registry, store, records.keeper, auth)
       try watchSignals()
       if let cluster, let system {
@@ -134,10 +139,13 @@ package actor Node {
           registry, system, records: records.keeper, api: api, mustStop: eventHandler { $0.mustStop($1) })
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
-      await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
-      await scheduler.start()
-      announceReady(address)
-      await store.nodeBecameReady()
+      if failure == nil {
+        await webhooks?.deliverForOtherNodes()
+        await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
+        await scheduler.start()
+        announceReady(address)
+        await store.nodeBecameReady()
+      }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
       await scheduler.stop()
       await stop(server, registry)
@@ -177,7 +185,11 @@ package actor Node {
 
   /// Starts delivering the configured webhooks for finished jobs.
   private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
-    guard !configuration.webhooks.isEmpty else { return }
+    guard !configuration.webhooks.isEmpty else {
+      // Peers would otherwise continue from the checkpoints of removed webhooks, once this node stops.
+      if case .postgres(let shared, _) = store { _ = try? await shared.claimWebhooks([], known: [:]) }
+      return
+    }
     let hooks = configuration.webhooks.map { hook in
       var options = hook.options
       options.secrets = hook.secrets.map { $0.reveal() }
@@ -185,6 +197,13 @@ package actor Node {
       return options
     }
     let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
+    do throws(JobStoreError) {
+      if case .postgres(let shared, _) = store {
+        try await webhooks.use(shared, for: hooks, node: configuration.nodeName)
+      }
+    } catch {
+      throw .failed("cannot read the webhook checkpoints from the database: \(error)")
+    }
     do throws(Webhooks.Unavailable) {
       try await webhooks.start(hooks, store.jobs, node: configuration.nodeName)
     } catch {
@@ -373,8 +392,8 @@ package actor Node {
   }
 
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
-    // `failure` means that another node has the same name and keeps it. Close the cluster layer first, so that this
-    // node neither announces a leave nor transfers runners under that name.
+    // `failure` means that this node's name is taken or its store is not its peers'. Close the cluster layer first, so
+    // that it neither announces a leave under that name nor transfers runners.
     if failure != nil { await cluster?.node?.close() }
     let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])

@@ -4,6 +4,7 @@ import EventLoop
 import ExactText
 import Gossip
 import Logging
+import PostgresJobStore
 import Supervisor
 import SupervisorAPI
 import Terminal
@@ -42,6 +43,18 @@ struct NodeRecords {
           "restore the file, or copy it from another node",
           "if you delete it, this node lacks the keys, schedules and settings made at run time until a peer sends them",
         ])
+    }
+  }
+
+  /// The kinds that describe members. They stay out of a shared store: they must work while it is down, and must not
+  /// outlive the members.
+  private static let memberKinds: Set<RecordKind> = [.forgottenMember, .isolatedMember, LabelDirectory.kind]
+
+  /// Loads the records of a shared store, and keeps later changes there.
+  func use(_ store: NodeStore) async throws(CommandFailure) {
+    guard case .postgres(let database, _) = store else { return }
+    do throws(RecordsUnwritable) { try await keeper.use(database, except: Self.memberKinds) } catch {
+      throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")
     }
   }
 

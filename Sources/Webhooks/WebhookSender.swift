@@ -90,7 +90,8 @@ actor WebhookSender {
   /// Reads the log and sends, until it is cancelled.
   /// - Parameter start: the last checkpoint. If `nil` because the store was unavailable, starts at the end of the log
   ///   once it can be read.
-  func run(from start: Int64?) async {
+  /// - Parameter isOwnLog: whether this node's commits extend the log.
+  func run(from start: Int64?, isOwnLog: Bool = true) async {
     var place = start.map(LogPlace.after) ?? .end
     position = start ?? 0
     while !Task.isCancelled {
@@ -118,7 +119,11 @@ actor WebhookSender {
       place = .after(position)
       await reportCheckpoint()
       if !page.isFull, page.oldest == nil {
-        await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60))
+        if isOwnLog {
+          await store.logSignal.wait(after: signalCountBeforeRead, atMost: .seconds(60))
+        } else {
+          try? await loop.sleep(for: .seconds(10))
+        }
       }
     }
   }

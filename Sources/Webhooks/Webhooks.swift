@@ -8,7 +8,7 @@ import SupervisorAPI
 
 /// Delivers the job-end events in this node's log to each configured webhook, at least once.
 ///
-/// A file in the data directory holds each webhook's checkpoint.
+/// A shared store, or else a file in the data directory, holds each webhook's checkpoint.
 public actor Webhooks {
   /// Webhooks cannot run on this node; `reason` explains why to the operator.
   public struct Unavailable: Error { public let reason: String }
@@ -20,6 +20,8 @@ public actor Webhooks {
   private var senders: [(sender: WebhookSender, task: Task<Void, Never>)] = []
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
   private var checkpoints: JSONObject = [:]
+  private var shared: (store: any ClusterStore, node: NodeName, adopted: AdoptedWebhooks)?
+  private var isSaveFailing = false
   private var pendingSave: Task<Void, Never>?
   private var outbox: (any WebhookOutbox)?
 
@@ -29,6 +31,25 @@ public actor Webhooks {
     self.path = path
     self.loop = loop
     self.logger = logger
+  }
+
+  /// Keeps the checkpoints in a shared store, and moves those of the file there. Call it before `start`.
+  package func use(_ store: any ClusterStore, for hooks: [Webhook], node: NodeName) async throws(JobStoreError) {
+    let file = Self.read(path)
+    var known: [String: Int64] = [:]
+    for hook in hooks { known[hook.name] = file[hook.name]?.integerValue }
+    for checkpoint in try await store.claimWebhooks(hooks.map(\.name), known: known) {
+      checkpoints[checkpoint.webhook] = .int(checkpoint.position)
+    }
+    shared = (store, node, AdoptedWebhooks(hooks, store, on: loop, logger: logger))
+  }
+
+  /// Starts delivering for nodes that are gone, and deletes the imported file. Call it once the node is known to use
+  /// its cluster's store.
+  package func deliverForOtherNodes() async {
+    guard let shared else { return }
+    unlink(path)
+    await shared.adopted.start()
   }
 
   /// Starts delivering from the saved checkpoints. A new webhook receives only future events.
@@ -41,7 +62,7 @@ public actor Webhooks {
     }
     outbox = store as? any WebhookOutbox
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
-    let savedCheckpoints = Self.read(path)
+    let savedCheckpoints = shared == nil ? Self.read(path) : checkpoints
     for hook in hooks {
       let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] position in
         await self.setCheckpoint(position, of: hook.name)
@@ -71,6 +92,7 @@ public actor Webhooks {
   /// Stops all senders after a short grace period and flushes the checkpoints.
   public func stop() async {
     await withDiscardingTaskGroup { group in
+      if let adopted = shared?.adopted { group.addTask { await adopted.stop() } }
       for (sender, task) in senders {
         group.addTask {
           task.cancel()
@@ -87,7 +109,10 @@ public actor Webhooks {
   public var statuses: [WebhookStatus] {
     get async {
       var statuses: [WebhookStatus] = []
-      for (sender, _) in senders { statuses.append(await sender.status) }
+      for (sender, _) in senders {
+        let own = await sender.status
+        statuses.append(await shared?.adopted.adding(to: own) ?? own)
+      }
       return statuses
     }
   }
@@ -125,17 +150,29 @@ public actor Webhooks {
     repeat {
       try? await loop.sleep(for: .seconds(1))
       saved = checkpoints
-      await save()
-    } while saved != checkpoints
+      // `stop` cancels only the delay.
+      await Task(executorPreference: loop) { await self.save() }.value
+    } while isSaveFailing ? !Task.isCancelled : saved != checkpoints
     pendingSave = nil
   }
 
   private func save() async {
-    let (bytes, path) = (JSON.object(checkpoints).serialized(), path)
-    do { try await loop.blocking { try DurableFile.write(bytes, to: path) } } catch {
+    do {
+      if let (store, node, _) = shared {
+        try await store.advanceWebhooks(
+          checkpoints.keys.compactMap { name in
+            checkpoints[name]?.integerValue.map { WebhookCheckpoint(webhook: name, node: node, position: $0) }
+          })
+      } else {
+        let (bytes, path) = (JSON.object(checkpoints).serialized(), path)
+        try await loop.blocking { try DurableFile.write(bytes, to: path) }
+      }
+      isSaveFailing = false
+    } catch {
+      if isSaveFailing { return }
+      isSaveFailing = true
       logger.warning(
-        "cannot save the webhook checkpoints; a restart will repeat deliveries",
-        metadata: ["path": "\(path)", "reason": "\(error)"])
+        "cannot save the webhook checkpoints; a restart will repeat deliveries", metadata: ["reason": "\(error)"])
     }
   }
 
