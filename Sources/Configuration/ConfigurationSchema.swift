@@ -176,7 +176,14 @@ struct ConfigurationSchema {
     let node: NodeName? = entry.optional("node", .name)
     let runner = name ?? .placeholder
     var settings = RunnerSettings(name: runner, queue: queue ?? QueueName(trusted: runner.rawValue))
-    entry.fill(&settings.concurrency, "concurrency", .int(1...10_000))
+    entry.fill(&settings.workers, "workers", .word)
+    let concurrency = SettingKind<Int>.int(1...RunnerSettings.maximumConcurrency)
+    if settings.workers == .cluster {
+      settings.concurrency = entry.optional("concurrency", concurrency) ?? 1
+    } else {
+      entry.fill(&settings.concurrency, "concurrency", concurrency)
+    }
+    settings.isSerial = settings.concurrency == 1 && entry.node["concurrency"]?.isNull == false
     let executors = SettingKind<[ExecutorName]>.list(of: .name, atLeast: 1, what: "names of executors")
     settings.executors = entry.optional("executors", executors).map(Set.init)
     entry.fill(&settings.onNodeLoss, "on_node_loss", .word)
@@ -184,7 +191,6 @@ struct ConfigurationSchema {
     settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "job outcomes")).map(Set.init)
     settings.backoff = entry.section("backoff", readBackoff)
     entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .seconds(0...secondsPerYear))
-    entry.fill(&settings.workers, "workers", .word)
     entry.fill(&settings.leaseSeconds, "lease_seconds", .wholeSeconds(JobLease.lengths))
     settings.rate = entry.section("rate", readRate)
     let terms = SettingKind<[NodeTerm]>.list(
@@ -218,6 +224,7 @@ struct ConfigurationSchema {
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
     section.fill(&jobs.shutdownGrace, "drain_seconds", seconds: 0...86_400)
     section.fill(&jobs.controlGroups, "control_groups", .controlGroups)
+    jobs.options.slots = section.optional("slots", .int(0...RunnerSettings.maximumConcurrency))
     section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
     jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))
     jobs.options.maxWaitingBytesPerCaller = section.optional("max_waiting_bytes_per_caller", .int(1...(1 << 50)))

@@ -22,7 +22,7 @@ extension JobStatus {
 /// The columns of a job record, and codecs for the values that need encoding.
 public enum JobColumns {
   /// The number of columns in `list`, which is also the index of the first extra column of a query.
-  public static let count = 24
+  public static let count = 25
 
   /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384
@@ -42,7 +42,7 @@ public enum JobColumns {
     return [
       "id", "runner", "executor", "caller_id", "context_id", "payload", "timeout", "environment", "status", "attempt",
       "created_at", "updated_at", "started_at", "completed_at", "result", "pid", "start_ticks", "boot_id",
-      "queue_order", "seq", "not_before", "options", "lease", "unmet",
+      "queue_order", "seq", "not_before", "options", "lease", "unmet", "interruptions",
     ].map { name in
       guard let part = binaryColumns[name] else { return table + name }
       return "CAST(\(parts.isSuperset(of: part) ? table + name : "NULL") AS \(bytes)) AS \(name)"

@@ -11,7 +11,7 @@ extension JobTransition {
   /// written.
   public var isEssential: Bool {
     switch self {
-    case .finish, .requeue, .retryAfterBackoff, .putBack, .spawned: true
+    case .finish, .requeue, .interrupt, .retryAfterBackoff, .putBack, .spawned: true
     case .enqueue, .start, .endDelay, .narrowDependencies, .retry: false
     }
   }

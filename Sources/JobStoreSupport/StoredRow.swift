@@ -35,6 +35,7 @@ extension JobRecord {
       result: row.encodedText(14).flatMap { JobResult($0, of: status) }, process: ProcessIdentity(row, at: 15),
       position: row.int(18), notBefore: row.time(20).map(Timestamp.init(milliseconds:)),
       lease: row.text(22).flatMap(JobLease.init(text:)), unmetDependencies: row.text(23).map([JobID].init(text:)))
+    interruptions = Int(row.int(24) ?? 0)
   }
 }
 

@@ -48,6 +48,7 @@ struct PendingStep: QueuedStep {
     }
   }
 
+  var isInterruption: Bool { if case .transition(.interrupt) = kind { true } else { false } }
   var isCreation: Bool { if case .create = kind { true } else { false } }
 
   /// A copy marked as sent with an unknown outcome.

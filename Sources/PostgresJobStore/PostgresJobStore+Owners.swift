@@ -206,7 +206,7 @@ extension PostgresJobStore {
             UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
               session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history)
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, attempts)
-            WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt < \(maximum("x.attempts")) AND \(isLost)
+            WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt - j.interruptions < \(maximum("x.attempts")) AND \(isLost)
             RETURNING \(logged)
           ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM changed
           """, parameters: [.int(session), token, names, attempts, ids, starts, event(.requeued), node]),
@@ -215,7 +215,8 @@ extension PostgresJobStore {
           WITH changed AS (
             UPDATE hero_jobs AS j SET status = 4, completed_at = \(SQL.now), pid = NULL, start_ticks = NULL,
               boot_id = NULL, session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history),
-              result = convert_to('its node stopped while it ran (attempt ' || j.attempt || ' of ' || \(maximum("x.maximum"))
+              result = convert_to('its node stopped while it ran (attempt ' || (j.attempt - j.interruptions)
+                || ' of ' || \(maximum("x.maximum"))
                 || ')',
                 'UTF8')
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, maximum)

@@ -194,7 +194,7 @@ public actor PostgresJobStore: SharedJobStore {
         arrivals.assigned(position, of: runner)
       }
       if case .create = step.kind, record.status.isFinal { ends.resolve(step.id, .success(record)) }
-    case .transition(.requeue), .transition(.retryAfterBackoff), .transition(.putBack):
+    case .transition(.requeue), .transition(.interrupt), .transition(.retryAfterBackoff), .transition(.putBack):
       backlogs.rewind(runner, at: record.position)
       observer?(.queued([runner]))
       notifier.announce(queued: runner)

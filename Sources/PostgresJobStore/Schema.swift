@@ -266,6 +266,10 @@ enum Schema {
         )
         """,
       ], allowsOlderWriters: true),
+    // The attempts that do not count against `max_attempts` (`JobRecord.interruptions`). An older node counts them.
+    Migration(
+      statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS interruptions BIGINT NOT NULL DEFAULT 0"],
+      allowsOlderWriters: true),
   ]
 
   // Indexed expressions. Changing one needs a migration.

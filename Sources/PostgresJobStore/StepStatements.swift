@@ -36,7 +36,7 @@ struct StepStatements {
       case .transition(.retry(let at, _)): retries.append((step, at, place))
       case .transition(.start(let at, let lease)): starts.append((step, at, lease))
       case .transition(.spawned(let process, let at)): spawns.append((step, process, at))
-      case .transition(.requeue(let at, _)): requeues.append((step, at, 0, nil))
+      case .transition(.requeue(let at, _)), .transition(.interrupt(let at)): requeues.append((step, at, 0, nil))
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
       case .transition(.retryAfterBackoff(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
       case .transition(.endDelay(let at)): delayEnds.append((step, at))
@@ -122,19 +122,19 @@ struct StepStatements {
       sql: """
         INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, environment, status,
           attempt, created_at, updated_at, started_at, completed_at, queue_order, result, step, stdout, stderr,
-          stdout_dropped, stderr_dropped, history, not_before, options, unmet)
+          stdout_dropped, stderr_dropped, history, not_before, options, unmet, interruptions)
         SELECT x.id, \(SQL.base) + x.place, x.runner, x.executor, x.caller_id, x.context_id, x.payload, x.timeout,
           x.environment, x.status, x.attempt, \(date("created_at")), \(date("updated_at")), \(date("started_at")),
           \(date("completed_at")),
           CASE WHEN x.status = 1 THEN \(SQL.base) + x.place END, x.result, x.step, x.stdout, x.stderr, x.stdout_dropped,
-          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options, x.unmet
+          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options, x.unmet, x.interruptions
         FROM unnest($2::text[], $3::text[], $4::text[], $5::bytea[], $6::bytea[], $7::bytea[], $8::float8[], $9::bytea[],
             $10::bigint[], $11::bigint[], $12::timestamptz[], $13::timestamptz[], $14::timestamptz[],
             $15::timestamptz[], $16::bytea[], $17::bigint[], $18::bytea[], $19::bytea[], $20::bigint[], $21::bigint[],
-            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[])
+            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[], $28::bigint[])
           AS x(id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt, created_at,
             updated_at, started_at, completed_at, result, step, stdout, stderr, stdout_dropped, stderr_dropped, place,
-            events, not_before, options, unmet)
+            events, not_before, options, unmet, interruptions)
         WHERE $23 OR \(mayQueue("x.runner"))
         ON CONFLICT (id) DO NOTHING
         RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
@@ -153,7 +153,7 @@ struct StepStatements {
         .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
         .bool(writer.skipsOwnerCheck), .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
-        .texts(records.map { $0.unmetDependencies?.text }),
+        .texts(records.map { $0.unmetDependencies?.text }), .ints(records.map { Int64($0.interruptions) }),
       ])
   }
 
@@ -261,15 +261,16 @@ struct StepStatements {
         UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
           session = NULL, node = NULL, updated_at = \(at), step = x.step, attempt = j.attempt - x.undone,
           not_before = x.not_before, lease = CASE WHEN x.not_before IS NOT NULL THEN j.lease END,
-          history = \(history("j.attempt - x.undone"))
-        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::timestamptz[])
-          AS x(id, step, at, undone, events, not_before)
+          interruptions = j.interruptions + x.interrupted, history = \(history("j.attempt - x.undone"))
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::timestamptz[],
+          $8::bigint[]) AS x(id, step, at, undone, events, not_before, interrupted)
         WHERE \(Self.jobOfStep) AND \(SQL.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), Self.ids(requeues.map(\.step)), Self.tokens(requeues.map(\.step)),
         Self.times(requeues.map(\.at)), .ints(requeues.map(\.undone)), events(requeues.map(\.step)),
         .times(requeues.map { $0.notBefore?.milliseconds }),
+        .ints(requeues.map { Int64($0.step.isInterruption ? 1 : 0) }),
       ])
   }
 

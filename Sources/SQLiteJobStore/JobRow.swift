@@ -22,15 +22,15 @@ enum JobRow {
     """
     INSERT INTO \(table) (id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt,
       created_at, updated_at, started_at, completed_at, queue_order, result, pid, start_ticks, boot_id, not_before,
-      options, unmet\(columns))
-    VALUES (?, ?, ?, \(text), \(text), ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?\(values))
+      options, unmet, interruptions\(columns))
+    VALUES (?, ?, ?, \(text), \(text), ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?\(values))
     """
   }
 
   static let update = """
     UPDATE jobs SET status = ?, attempt = ?, updated_at = ?, started_at = ?, completed_at = ?,
       queue_order = ?, not_before = ?, result = ?, pid = ?, start_ticks = ?, boot_id = ?, lease = ?, ended = ?,
-      unmet = ?, history = \(history) || ?
+      unmet = ?, interruptions = ?, history = \(history) || ?
       WHERE id = ?
     """
 
@@ -127,6 +127,7 @@ enum JobRow {
       .bytes(record.result?.text), .integer(record.process.map { Int64($0.pid) }),
       .integer(record.process.map { Int64(bitPattern: $0.startTicks) }), .text(record.process?.bootID),
       .integer(record.notBefore?.milliseconds), .text(job.options?.text), .text(record.unmetDependencies?.text),
+      .integer(Int64(record.interruptions)),
     ] + others
   }
 
@@ -145,6 +146,7 @@ enum JobRow {
       .integer(record.process.map { Int64($0.pid) }),
       .integer(record.process.map { Int64(bitPattern: $0.startTicks) }), .text(record.process?.bootID),
       .text(record.lease?.text), .integer(endTime(record, at: time)), .text(record.unmetDependencies?.text),
+      .integer(Int64(record.interruptions)),
       .text(history), .text(record.job.id.rawValue),
     ]
   }

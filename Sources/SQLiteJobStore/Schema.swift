@@ -247,6 +247,11 @@ enum Schema {
       UNIQUE (webhook, node, position, at)
     );
     """,
+    // The attempts that do not count against `max_attempts` (`JobRecord.interruptions`).
+    """
+    ALTER TABLE jobs ADD COLUMN interruptions INTEGER NOT NULL DEFAULT 0;
+    ALTER TABLE incoming ADD COLUMN interruptions INTEGER NOT NULL DEFAULT 0;
+    """,
   ]
 
   /// Brings a file to the current version, or refuses it. All migrations share one transaction.

@@ -26,7 +26,7 @@ extension SupervisorAPI {
         try grant.require(queue)
         let hasOverrides = RunnerOverrides.fields.contains { params.object[$0] != nil }
         // Validate first, so that invalid settings do not leave a runner registered.
-        if hasOverrides { _ = try params.runnerOverrides(over: registry.overrides[name]) }
+        if hasOverrides { try await requireSupport(forSettingsIn: params) }
         try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
         if hasOverrides {
           try await updateOverrides(of: name) { present throws(JSONRPCError) in

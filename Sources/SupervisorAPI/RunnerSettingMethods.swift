@@ -20,6 +20,7 @@ extension SupervisorAPI {
         let name = try runner(params, call)
         try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields)
         let isReset = try params.bool("reset", default: false)
+        try await requireSupport(forSettingsIn: params)
         try await updateOverrides(of: name) { present throws(JSONRPCError) in
           var former = present
           if isReset {
@@ -64,6 +65,14 @@ extension SupervisorAPI {
     return .runnerSettings(settings, of: name)
   }
 
+  /// Throws if a call has runner settings that some member would misread.
+  func requireSupport(forSettingsIn params: Params) async throws(JSONRPCError) {
+    guard try params.runnerOverrides(over: RunnerOverrides()).workers == .cluster else { return }
+    try await mapErrors { () async throws(SupervisorError) in
+      try await registry.requireProtocol(6, for: "workers \"cluster\"")
+    }
+  }
+
   /// Updates the settings that override a runner's configuration.
   /// - Parameter change: maps the current overrides to the new ones.
   func updateOverrides(
@@ -106,7 +115,7 @@ extension Params {
       case "default_timeout_seconds":
         // At most one year.
         overrides.defaultTimeoutSeconds = try seconds(name, in: 0...31_536_000)
-      case "workers": overrides.workers = try choice(name, expected: #""local", "remote" or "both""#)
+      case "workers": overrides.workers = try choice(name, expected: #""local", "cluster", "remote" or "both""#)
       case "lease_seconds": overrides.leaseSeconds = try wholeSeconds(name, in: JobLease.lengths)
       case "require": overrides.required = try nodeTerms(name)
       case "prefer": overrides.preferred = try nodeTerms(name)

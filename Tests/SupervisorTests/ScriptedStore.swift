@@ -82,7 +82,7 @@ actor ScriptedStore: JobStore {
       case .enqueue: "enqueue"
       case .start: "start"
       case .spawned: "spawned"
-      case .requeue: "requeue"
+      case .requeue, .interrupt: "requeue"
       case .retryAfterBackoff: "again"
       case .endDelay: "endDelay"
       case .narrowDependencies: "narrow"

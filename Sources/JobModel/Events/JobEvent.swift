@@ -45,7 +45,7 @@ public struct JobEvent: Hashable, Sendable {
   public let kind: Kind
   /// When it happened.
   public let at: Timestamp
-  /// The node that caused the event.
+  /// The node that caused the event; for `started`, the node that executes the job.
   public let node: NodeName
   /// Which attempt it is about; 0 before the first.
   public let attempt: Int
@@ -126,13 +126,15 @@ extension JobEvent {
     switch step {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
     case .start(let at, let lease):
-      let reason = lease.map { "by worker \($0.worker)" } ?? ""
-      self.init(.started, at: at, node: node, attempt: attempt, reason: reason, who: who)
+      let reason = lease.map { $0.holder == nil ? "by worker \($0.worker)" : "leased from node \(node)" } ?? ""
+      self.init(.started, at: at, node: lease?.holder?.node ?? node, attempt: attempt, reason: reason, who: who)
     case .spawned, .endDelay, .narrowDependencies: return nil
     case .retryAfterBackoff(let reason, _, let at):
       self.init(.retrying, at: at, node: node, attempt: attempt, reason: reason)
     case .requeue(let at, let reason):
       self.init(.requeued, at: at, node: node, attempt: attempt, reason: reason)
+    case .interrupt(let at):
+      self.init(.requeued, at: at, node: node, attempt: attempt, reason: "its node stopped while it ran")
     case .putBack(let at): self.init(.unstarted, at: at, node: node, attempt: attempt)
     case .retry(let at, _):
       self.init(.requeued, at: at, node: node, attempt: attempt, reason: "Retried manually", who: who)

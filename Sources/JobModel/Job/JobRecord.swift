@@ -114,6 +114,7 @@ public struct JobRecord: Hashable, Sendable {
     package var notBefore: Timestamp?
     package var lease: Rare<JobLease>
     package var unmetDependencies: Rare<[JobID]>
+    package var interruptions = 0
   }
 
   private final class Storage: Sendable {
@@ -140,6 +141,13 @@ public struct JobRecord: Hashable, Sendable {
     get { storage.fields.attempt }
     set { fields.attempt = newValue }
   }
+  /// The attempts that were ended by the planned stop of a node or worker.
+  package var interruptions: Int {
+    get { storage.fields.interruptions }
+    set { if newValue != interruptions { fields.interruptions = newValue } }
+  }
+  /// The attempts that count against `max_attempts`.
+  package var countedAttempts: Int { attempt - interruptions }
   /// When the job was first recorded.
   public var createdAt: Timestamp { storage.fields.createdAt }
   /// The time of the latest transition, or of creation.

@@ -9,8 +9,11 @@ public indirect enum JobTransition: Hashable, Sendable {
   case start(at: Timestamp, lease: JobLease? = nil)
   /// Still `running`; the child now exists.
   case spawned(ProcessIdentity, at: Timestamp)
-  /// `running → queued`: its node died or interrupted it to shut down, or its remote worker was lost.
+  /// `running → queued`: its node or its remote worker was lost.
   case requeue(at: Timestamp, reason: String = "its node stopped while it ran")
+  /// `running → queued`: its node or worker ended it in order to shut down. The attempt keeps its number and output,
+  /// but does not count against `max_attempts`.
+  case interrupt(at: Timestamp)
   /// `running → queued`: nothing has run, so the start does not count as an attempt.
   case putBack(at: Timestamp)
   /// `running → queued`: the attempt ended with this reason, and another one follows, not before an instant.
@@ -46,9 +49,11 @@ public indirect enum JobTransition: Hashable, Sendable {
     case .spawned(let process, let at) where record.status == .running:
       next.process = .some(process)
       next.updatedAt = at
-    case .requeue(let at, _) where record.status == .running, .putBack(let at) where record.status == .running:
+    case .requeue(let at, _) where record.status == .running, .putBack(let at) where record.status == .running,
+      .interrupt(let at) where record.status == .running:
       next.status = .queued
       if case .putBack = self { next.attempt -= 1 }
+      if case .interrupt = self { next.interruptions += 1 }
       next.startedAt = nil
       next.process = .none
       next.lease = .none

@@ -6,6 +6,8 @@ public struct JobSettings: Sendable {
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
+  /// The most jobs that the node executes at once. If `nil`, only those of cluster runners are capped, at one per CPU.
+  package var slots: Int?
   /// Keeps low priorities from starving: once in this many starts, a queue takes its oldest waiting job, whatever its
   /// priority. 0 disables this.
   public var priorityAging = 20

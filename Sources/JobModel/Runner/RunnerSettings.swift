@@ -14,6 +14,10 @@ public struct RunnerSettings: Hashable, Sendable {
   public let queue: QueueName
   /// How many jobs at a time, at least 1.
   public var concurrency: Int
+  /// Whether the configuration sets `concurrency` to 1. As a mere default, 1 does not bound a cluster runner.
+  package var isSerial = false
+  /// The highest `concurrency`.
+  package static let maximumConcurrency = 10_000
   /// The executors it may use; `nil` means all that the node knows, except `Executors.withheld`.
   public var executors: Set<ExecutorName>?
   /// What happens to a running job when its node or remote worker is lost.
@@ -64,7 +68,8 @@ public struct RunnerSettings: Hashable, Sendable {
   package func nextAttempt(
     of record: JobRecord, after end: RetryCondition, fraction: Double, at now: Timestamp
   ) -> Timestamp? {
-    guard let pause = retryPolicy(of: record.job).pause(after: end, attempt: record.attempt, fraction: fraction) else {
+    guard let pause = retryPolicy(of: record.job).pause(after: end, attempt: record.countedAttempts, fraction: fraction)
+    else {
       return nil
     }
     let next = now + pause

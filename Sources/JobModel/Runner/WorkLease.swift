@@ -18,6 +18,8 @@ public enum RunnerWorkers: String, Hashable, Sendable, CaseIterable {
   case remote
   /// A waiting remote worker if there is one, otherwise the owner.
   case both
+  /// Every node that has the required labels and a free slot.
+  case cluster
 
   package var includesRemote: Bool { self != .local }
   package var includesLocal: Bool { self != .remote }
@@ -32,6 +34,8 @@ public struct JobLease: Hashable, Sendable {
   public let seconds: Int
   /// The worker that holds the lease.
   public let worker: WorkerName
+  /// Set if that worker is a node of the cluster.
+  package private(set) var holder: NodeRun?
 
   /// The valid range for `seconds`.
   public static let lengths = 1...3600
@@ -43,14 +47,24 @@ public struct JobLease: Hashable, Sendable {
     self.worker = worker
   }
 
+  /// Creates a lease for a node of the cluster.
+  package init(number: UInt64 = .random(in: 0...(.max)), seconds: Int, holder: NodeRun) {
+    self.init(number: number, seconds: seconds, worker: WorkerName(trusted: holder.node.rawValue))
+    self.holder = holder
+  }
+
   /// The encoding for stores: `NUMBER SECONDS WORKER`.
-  public var text: String { "\(String(number, radix: 16)) \(seconds) \(worker)" }
+  public var text: String { "\(String(number, radix: 16)) \(seconds) \(holder?.text ?? worker.rawValue)" }
 
   /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
     let parts = text.fields(separatedBy: " ", maxSplits: 2)
     guard parts.count == 3, let number = UInt64(parts[0], radix: 16), let seconds = Int(parts[1]) else { return nil }
-    self.init(number: number, seconds: seconds, worker: WorkerName(trusted: parts[2]))
+    if let holder = NodeRun(text: parts[2]) {
+      self.init(number: number, seconds: seconds, holder: holder)
+    } else {
+      self.init(number: number, seconds: seconds, worker: WorkerName(trusted: parts[2]))
+    }
   }
 }
 

@@ -61,6 +61,9 @@ public struct RunnerOverrides: Hashable, Sendable {
     settings.backoff = retry.backoff ?? settings.backoff
     settings.defaultTimeoutSeconds = defaultTimeoutSeconds ?? settings.defaultTimeoutSeconds
     settings.workers = workers ?? settings.workers
+    if settings.workers == .cluster, concurrency == nil, settings.concurrency == 1, !settings.isSerial {
+      settings.concurrency = RunnerSettings.maximumConcurrency
+    }
     settings.leaseSeconds = leaseSeconds ?? settings.leaseSeconds
     settings.rate = rate ?? settings.rate
     settings.nodes.required = required ?? settings.nodes.required

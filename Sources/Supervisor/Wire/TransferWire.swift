@@ -58,7 +58,7 @@ struct ReleaseRequest: Hashable, Sendable {
   /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
   /// its activity differs from this; `nil` asks for an immediate response.
   var known: GiverActivity?
-  /// Whether the offers may have `JobRecord.unmetDependencies`. An older receiver refuses a response with that field.
+  /// Whether the offers may have `JobRecord.unmetDependencies` and `interruptions`, which an older receiver refuses.
   var acceptsUnmet = false
 }
 
@@ -101,10 +101,13 @@ extension Release: WireValue {
     writer.add(activity)
     // Optional trailing fields.
     let unmet = offers.map(\.record.unmetDependencies)
-    let hasUnmet = unmet.contains { $0 != nil }
+    let interruptions = offers.map(\.record.interruptions)
+    let hasInterruptions = interruptions.contains { $0 > 0 }
+    let hasUnmet = unmet.contains { $0 != nil } || hasInterruptions
     if !histories.isEmpty || !pieces.isEmpty || hasUnmet { writer.add(histories) }
     if !pieces.isEmpty || hasUnmet { writer.add(pieces) }
     if hasUnmet { writer.add(unmet) }
+    if hasInterruptions { writer.add(interruptions) }
   }
   init(from reader: inout WireReader) throws(MalformedWire) {
     offers = try reader.value()
@@ -112,9 +115,11 @@ extension Release: WireValue {
     if reader.remaining > 0 { histories = try reader.value() }
     if reader.remaining > 0 { pieces = try reader.value() }
     let unmet: [[JobID]?] = reader.remaining > 0 ? try reader.value() : []
-    guard Set([histories.count, pieces.count, unmet.count]).isSubset(of: [0, offers.count]) else {
+    let interruptions: [Int] = reader.remaining > 0 ? try reader.value() : []
+    guard Set([histories.count, pieces.count, unmet.count, interruptions.count]).isSubset(of: [0, offers.count]) else {
       throw MalformedWire("histories, output or dependencies that do not match the offers")
     }
     for (index, ids) in unmet.enumerated() { offers[index].record.unmetDependencies = ids }
+    for (index, count) in interruptions.enumerated() { offers[index].record.interruptions = max(0, count) }
   }
 }

@@ -115,11 +115,11 @@ struct CrashRecovery {
   private func requeueOrFail(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
     let id = started.job.id
     let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
-    if settings.onNodeLoss == .requeue && started.attempt < maximum {
+    if settings.onNodeLoss == .requeue && started.countedAttempts < maximum {
       _ = try await mappingStoreErrors(await store.transition(id, .requeue(at: .now)))
       return
     }
-    let reason = "its node stopped while it ran (attempt \(started.attempt) of \(maximum))"
+    let reason = "its node stopped while it ran (attempt \(started.countedAttempts) of \(maximum))"
     let record = try await mappingStoreErrors(
       await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
     context.ends.logEnd(of: record, reason: reason)

@@ -294,7 +294,7 @@ actor JobGiver: NodeActor {
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
           var offer = OfferedJob(transfer: id, record: record)
-          if !request.acceptsUnmet { offer.record.unmetDependencies = nil }
+          if !request.acceptsUnmet { (offer.record.unmetDependencies, offer.record.interruptions) = (nil, 0) }
           return offer
         }
         let histories = try? await store.histories(records.map(\.job.id))

@@ -1,0 +1,88 @@
+import EventLoop
+
+/// How an attempt ended, wherever it was executed.
+package enum AttemptEnd: Hashable, Sendable {
+  /// The job succeeded, or failed in a way that `retry_on` can match.
+  case finished(WorkOutcome)
+  /// The job could not be launched or supervised. It is never retried.
+  case aborted(String)
+  /// Its processes were told to end, for this reason.
+  case interrupted(String)
+  /// The job is given back, and the attempt does not count.
+  case released
+  /// The node or worker that executed it was lost.
+  case expired
+  /// The owner lost the runner or is shutting down. The lease stays valid, and the next owner resumes it.
+  case detached
+
+  /// The exit status of the job's process, if it has one.
+  package var exitStatus: Int64? { if case .finished(let outcome) = self { outcome.exitStatus } else { nil } }
+
+  /// Whether the job completed.
+  package var isSuccess: Bool { if case .finished(let outcome) = self { outcome.isSuccess } else { false } }
+
+  /// Returns the transition to store; `nil` if there is none.
+  /// - Parameters:
+  ///   - loss: the reason to record for `expired`.
+  ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
+  ///   - now: the current time on the store's clock.
+  package func step(
+    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput?, loss: @autoclosure () -> String,
+    fraction: @autoclosure () -> Double, at now: Timestamp
+  ) -> JobTransition? {
+    switch self {
+    case .detached: return nil
+    case .released: return .putBack(at: now)
+    case .aborted(let error): return .finish(.failed, .error(error), output, at: now)
+    case .interrupted(let reason):
+      guard settings.allowsRestart(of: record.job) else { return .finish(.failed, .error(reason), output, at: now) }
+      return .interrupt(at: now)
+    case .expired:
+      let (count, maximum) = (record.countedAttempts, settings.retryPolicy(of: record.job).maxAttempts ?? 1)
+      if settings.onNodeLoss == .requeue, count < maximum { return .requeue(at: now, reason: loss()) }
+      return .finish(.failed, .error("\(loss()) (attempt \(count) of \(maximum))"), output, at: now)
+    case .finished(let outcome):
+      guard case .error(let text) = outcome.result else { return .finish(.completed, outcome.result, output, at: now) }
+      if let next = settings.nextAttempt(of: record, after: outcome.condition, fraction: fraction(), at: now) {
+        return .retryAfterBackoff(text, notBefore: next, at: now)
+      }
+      return .finish(outcome.cause == .timeout ? .timeout : .failed, outcome.result, output, at: now)
+    }
+  }
+}
+
+/// What the executing side tells a job's owner about an attempt.
+package struct AttemptReport: Sendable {
+  /// Why an attempt that nobody stopped was released.
+  package enum Obstacle: Sendable {
+    /// The node's lease on a shared store was over before the launch.
+    case fenced
+    /// The launcher found that a lease was over.
+    case late(String)
+    /// The machine lacks a resource. `user` is set if the job runs as a user other than the node's.
+    case shortage(UVError, user: UInt32?)
+  }
+
+  package var end: AttemptEnd
+  /// Why the job failed, for the log. Unlike the job's error, it never contains the job's output.
+  package var summary: String?
+  /// The attempt's complete output, unless it is stored in pieces.
+  package var output: JobOutput?
+  /// The part of `output` that is not stored in pieces yet.
+  package var unstored: [OutputPiece] = []
+  package var obstacle: Obstacle?
+
+  package init(_ end: AttemptEnd, summary: String? = nil, output: JobOutput? = nil, obstacle: Obstacle? = nil) {
+    self.end = end
+    self.summary = summary
+    self.output = output
+    self.obstacle = obstacle
+  }
+}
+
+extension RunnerSettings {
+  /// Whether a job that was interrupted may start again.
+  package func allowsRestart(of job: Job) -> Bool {
+    onNodeLoss == .requeue && retryPolicy(of: job).maxAttempts ?? 1 > 1
+  }
+}

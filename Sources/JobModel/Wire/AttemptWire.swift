@@ -1,0 +1,47 @@
+import Cluster
+
+extension NodeRun: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(node)
+    writer.add(address)
+    writer.add(number)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    self.init(node: try reader.value(), address: try reader.value(), number: try reader.value())
+  }
+}
+
+/// On the wire, a report has either all of its output or none.
+extension AttemptReport: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    switch end {
+    case .finished(let outcome):
+      writer.addInteger(0 as UInt8)
+      writer.add(outcome)
+    case .aborted(let reason):
+      writer.addInteger(1 as UInt8)
+      writer.add(reason)
+    case .interrupted(let reason):
+      writer.addInteger(2 as UInt8)
+      writer.add(reason)
+    case .released: writer.addInteger(3 as UInt8)
+    case .expired, .detached: writer.addInteger(4 as UInt8)
+    }
+    writer.add(summary)
+    writer.add(output.map { OutputPiece(number: 0, output: $0) })
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    switch try reader.integer(UInt8.self) {
+    case 0: self.init(.finished(try reader.value()))
+    case 1: self.init(.aborted(try reader.value()))
+    case 2: self.init(.interrupted(try reader.value()))
+    case 3: self.init(.released)
+    case 4: self.init(.expired)
+    default: throw MalformedWire("an unknown end of an attempt")
+    }
+    summary = try reader.value()
+    if let piece = try reader.value(OutputPiece?.self) { (output, unstored) = (piece.output, [piece]) }
+  }
+}
