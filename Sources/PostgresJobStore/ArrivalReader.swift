@@ -14,6 +14,8 @@ final class ArrivalReader {
   private let backlogs: BacklogReader
   private var arrivals = Arrivals()
   private var isReading = false
+  /// The runners of the next check, which all jobs of one commit share.
+  private var unchecked: Set<RunnerName> = []
 
   init(_ context: StoreContext, pool: ConnectionPool, backlogs: BacklogReader) {
     self.context = context
@@ -28,7 +30,10 @@ final class ArrivalReader {
   func forget(_ runner: RunnerName) { arrivals.forget(runner) }
   /// Records the position of a job that this process enqueued itself.
   func assigned(_ position: Int64, of runner: RunnerName) { arrivals.assigned(position, of: runner) }
-  func checkSoon(_ runners: [RunnerName]) { context.spawn { await self.check(runners) } }
+  func checkSoon(_ runners: [RunnerName]) {
+    if unchecked.isEmpty { context.spawn { await self.check(Array(exchange(&self.unchecked, with: []))) } }
+    unchecked.formUnion(runners)
+  }
 
   /// Takes the `last_arrival` just read from each runner's row, and starts fetching the jobs of those where it has
   /// grown.

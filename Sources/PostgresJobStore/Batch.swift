@@ -31,15 +31,20 @@ struct Batch {
   let steps: [PendingStep]
   private let writer: WriterIdentity
   private let changes: StepStatements
+  private let keyGuard: [Statement]
+  /// The statements that follow the steps.
+  private let closing: [Statement]
 
   init(_ steps: [PendingStep], by writer: WriterIdentity) {
     self.steps = steps
     self.writer = writer
     changes = StepStatements(steps, by: writer)
+    keyGuard = BatchGuards.keysAreFree(for: steps).map { [$0] } ?? []
+    closing = BatchGuards.allApplied(steps).map { [$0, .commit] } ?? [.commit]
   }
 
   /// The whole transaction.
-  var statements: [Statement] { preamble + changes.all + [.commit] }
+  var statements: [Statement] { preamble + changes.all + closing }
 
   /// The statements that precede the steps.
   ///
@@ -47,7 +52,7 @@ struct Batch {
   /// jobs for a runner, the transaction that commits later has the higher positions.
   private var preamble: [Statement] {
     [Statement.begin, fence, locks] + (changes.assignsPositions ? [drawSequenceNumber] : [])
-      + (changes.areForOwners ? [markArrival] : [])
+      + (changes.areForOwners ? [markArrival] : []) + keyGuard
   }
 
   /// Returns the `last_arrival` of each runner in the transaction: an upper bound for the positions of the jobs that
@@ -62,7 +67,7 @@ struct Batch {
     var changed: [JobID: JobRecord] = [:]
     var created: [JobID: JobRecord] = [:]
     for (step, record, _, _) in changes.creations { created[step.id] = record }
-    for result in results.dropFirst(preamble.count).dropLast() {
+    for result in results.dropFirst(preamble.count).dropLast(closing.count) {
       for row in result.rows {
         let id = JobID(trusted: row.text(0)!)
         // Only transitions return whole records.

@@ -54,18 +54,44 @@ final class Committer {
       stepCount += 1
       let step = PendingStep(
         id: id, kind: kind, number: stepCount, token: .random(in: .min ... .max), caller: StepCaller(continuation),
-        isForOwner: isForOwner)
-      if pool.isClosed || isAborted { return step.refuse(.closed) }
-      if !pool.schema.isWritable { return step.refuse(pool.schemaMismatch) }
-      // Essential steps, such as a job's start or end, must not be lost and wait out an outage. Others fail at once.
-      if !step.isEssential, let outage = pool.writer.outage ?? stalls.stall.map(PostgresError.unanswered) {
-        return step.refuse(.database(outage))
-      }
+        isForOwner: isForOwner, key: kind.takesKey && KeyClaim.current?.job == id ? KeyClaim.current : nil)
+      if let error = refusal(of: step) { return step.refuse(error) }
       stalls.expectAnswer()
       steps.add(step)
       accepted?()
       commitSoon()
     }
+  }
+
+  /// Returns when all writes are on disk, or none is.
+  func submit(together writes: [JobWrite], isForOwners: Bool) async throws(JobStoreError) -> [JobRecord] {
+    guard !writes.isEmpty else { return [] }
+    var group: [PendingStep] = []
+    _ = try await withCheckedContinuation { (last: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>) in
+      stepCount += 1
+      group = writes.enumerated().map { index, write in
+        let kind: PendingStep.Kind =
+          if case .create(let record) = write { .create(record, nil) } else { .transition(.enqueue(at: .now)) }
+        return PendingStep(
+          id: write.job.id, kind: kind, number: stepCount, token: .random(in: .min ... .max),
+          caller: StepCaller(index == writes.count - 1 ? last : nil), isForOwner: isForOwners, key: write.keyClaim,
+          group: stepCount)
+      }
+      if let error = refusal(of: group[0]) { return group[group.count - 1].refuse(error) }
+      stalls.expectAnswer()
+      for step in group { steps.add(step) }
+      commitSoon()
+    }.get()
+    return try group.map { (step) throws(JobStoreError) in try (step.caller.result ?? .failure(.contended)).get() }
+  }
+
+  /// Why a new step cannot be queued; `nil` if it can.
+  private func refusal(of step: PendingStep) -> JobStoreError? {
+    if pool.isClosed || isAborted { return .closed }
+    if !pool.schema.isWritable { return pool.schemaMismatch }
+    // Essential steps, such as a job's start or end, must not be lost and wait out an outage. Others fail at once.
+    guard !step.isEssential else { return nil }
+    return (pool.writer.outage ?? stalls.stall.map(PostgresError.unanswered)).map { .database($0) }
   }
 
   /// Waits until all earlier steps are committed or refused, so that they cannot land after a later write. Stops
@@ -172,12 +198,16 @@ final class Committer {
 
   /// The number of steps in the next transaction: at most one per job, within the size limits, and all with the same
   /// `isForOwner`. Steps keep their request order, so a job's start never precedes the end that freed its slot.
+  /// A unique key occurs once, since its guard sees only earlier transactions. A group is one transaction of any size.
   private var batchCount: Int {
+    if let group = steps.waiting[0].group { return steps.waiting.prefix { $0.group == group }.count }
+    var keys: Set<ExclusiveName> = []
     var jobs: Set<JobID> = []
     var bytes = 0
     return steps.waiting.prefix(Self.maximumBatchSteps).prefix { step in
       defer { bytes += step.bytes }
-      return bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner
+      if let key = step.key, !keys.insert(key.name).inserted { return false }
+      return step.group == nil && bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner
         && jobs.insert(step.id).inserted
     }.count
   }
@@ -279,6 +309,11 @@ final class Committer {
     stalls.answered()
     // Retry the steps one by one, so that a rejected step does not fail the others.
     var toResend: [PendingStep] = []
+    if batch.steps[0].group != nil {
+      _ = refused(batch.steps[0], error, fault: fault)
+      for step in batch.steps { step.refuse(Self.rejection(error)) }
+      return
+    }
     guard batch.steps.count > 1 else {
       if let step = refused(batch.steps[0], error, fault: fault) { resend([step], after: error) }
       return
@@ -313,7 +348,7 @@ final class Committer {
     let isGeneral = fault?.state == error.state
     if isGeneral {
       health.failed(step.operation, error)
-    } else if step.resends == 0 {
+    } else if step.resends == 0, !error.isContended {
       context.logger.error("the database rejected a write", metadata: ["job": "\(step.id)", "reason": "\(error)"])
     }
     // The first rejection is always retried, since a general fault may have ended just before the trial.
@@ -328,8 +363,12 @@ final class Committer {
       let reason = JobResult.error("its result could not be stored: \(error)")
       return step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))
     }
-    step.refuse(.unavailable("the database rejected the write: \(error)"))
+    step.refuse(Self.rejection(error))
     return nil
+  }
+
+  private static func rejection(_ error: PostgresError) -> JobStoreError {
+    error.isContended ? .contended : .unavailable("the database rejected the write: \(error)")
   }
 
   /// The number of resends after which a failure counts as persistent.

@@ -7,6 +7,14 @@ struct PendingStep: QueuedStep {
     case create(JobRecord, JobOutput?)
     case transition(JobTransition)
     case delete
+
+    /// Whether the step can make its job hold a unique key.
+    var takesKey: Bool {
+      switch self {
+      case .create, .transition(.enqueue), .transition(.retry): true
+      default: false
+      }
+    }
   }
   let id: JobID
   let kind: Kind
@@ -17,6 +25,10 @@ struct PendingStep: QueuedStep {
   let caller: StepCaller
   /// Whether another node owns the job's runner and must be notified of the job (`Arrivals`).
   var isForOwner = false
+  /// The unique key that must be free when the step is applied.
+  var key: KeyClaim?
+  /// Shared by the steps of an atomic submission, which have a transaction to themselves and succeed or fail together.
+  var group: UInt64?
   /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
   /// Whether the step was sent before and its outcome is unknown.
@@ -82,12 +94,15 @@ struct PendingStep: QueuedStep {
 final class StepCaller: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
   private var continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?
+  /// The first result. A group's caller awaits only the last step, and reads the others here.
+  private(set) var result: Result<JobRecord, JobStoreError>?
 
   init(_ continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?) {
     self.continuation = continuation
   }
 
   func resume(returning result: Result<JobRecord, JobStoreError>) {
+    if self.result == nil { self.result = result }
     continuation.take()?.resume(returning: result)
   }
 }

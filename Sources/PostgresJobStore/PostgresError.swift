@@ -93,7 +93,7 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
   /// node applied a schema migration first.
   var isFenced: Bool {
     if case .refused(SQLState.invalidTextRepresentation, let message) = self {
-      message.contains(Statement.fenceName)
+      message.contains(Statement.fenceName) && !isContended
     } else {
       false
     }

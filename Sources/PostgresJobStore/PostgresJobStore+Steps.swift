@@ -60,3 +60,9 @@ extension PostgresJobStore {
     try await committer.submit(id, .transition(.enqueue(at: .now)), isForOwner: true).get()
   }
 }
+
+extension PostgresJobStore: AtomicJobStore {
+  package func write(together writes: [JobWrite], isForOwners: Bool) async throws(JobStoreError) -> [JobRecord] {
+    try await committer.submit(together: writes, isForOwners: isForOwners)
+  }
+}

@@ -12,24 +12,8 @@ extension SQLiteJobStore {
   public func holder(
     of key: UniqueKey, runner: RunnerName, besides id: JobID
   ) async throws(JobStoreError) -> JobID? {
-    let windowStart = time.now + .seconds(-key.seconds)
-    // A job holds the key while it is in one of `key.states`, or for `key.seconds` after its creation. The unary `+`
-    // keeps the planner off the index by runner.
-    let subqueries = JobStatus.allCases.compactMap { status -> String? in
-      let isHolding = key.states.contains(status)
-      guard isHolding || key.seconds > 0 else { return nil }
-      return """
-        SELECT id FROM jobs WHERE \(Schema.firstOption) = ?1 AND \(Schema.hasUniqueKey) AND status = \(status.number)
-        AND +runner = ?2 AND id <> ?4\(isHolding ? "" : " AND created_at > ?3")
-        """
-    }
-    guard !subqueries.isEmpty else { return nil }
-    return try await connections.reading { database in
-      try database.text(
-        subqueries.joined(separator: " UNION ALL ") + " LIMIT 1",
-        [.text(key.word), .text(runner.rawValue), .integer(windowStart.milliseconds), .text(id.rawValue)]
-      ).map { JobID(trusted: $0) }
-    }
+    let (claim, now) = (KeyClaim(job: id, runner: runner, key: key), time.now)
+    return try await connections.reading { try Self.holder(of: claim, at: now, in: $0) }
   }
 
   public func load(of callerID: String, atMost most: Int) async throws(JobStoreError) -> CallerLoad {
