@@ -26,8 +26,8 @@ extension SupervisorAPI {
   }
 
   /// Creates and starts a job, unless that was done before.
-  func start(_ job: Job, _ grant: Grant) async throws(JSONRPCError) {
-    try await changing(by: grant) { () async throws(SupervisorError) in
+  func start(_ job: Job, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) {
+    try await creating(by: grant, call) { () async throws(SupervisorError) in
       try await registry.create(job)
       do throws(SupervisorError) { try await registry.start(job.id, of: grant.jobs) } catch {
         // A repeated call may find that the job has already ended.

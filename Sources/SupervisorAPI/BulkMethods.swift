@@ -42,7 +42,7 @@ extension SupervisorAPI {
         }
         try authenticator.countCall(creating: jobs)
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
-        let errors: [SupervisorError?] = await attributed(to: grant) {
+        let errors: [SupervisorError?] = await submitting(by: grant, call) {
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
           guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)

@@ -8,8 +8,8 @@ extension SupervisorAPI {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        // `changing` maps errors and records the key's name as the cause of the job's events.
-        try await changing(by: grant) { () async throws(SupervisorError) in try await registry.create(job) }
+        // `creating` maps errors and records the key's name as the cause of the job's events.
+        try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
       },
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
@@ -17,18 +17,18 @@ extension SupervisorAPI {
         let (job, grant) = try acceptJob(params, call)
         audit?.accepted("job.run", params, call, authenticator)
         if let seconds = try params.waitSeconds() {
-          try await start(job, grant)
+          try await start(job, grant, call)
           return .result(try await result(job.id, grant, within: seconds))
         }
         return .result(
-          try await changing(by: grant) { () async throws(SupervisorError) in try await registry.run(job) })
+          try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.run(job) })
       }
       // A JSON-RPC notification (a call without an id) gets no result, so it starts the job without waiting for its
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
         audit?.accepted("job.run", params, call, authenticator)
-        try await start(job, grant)
+        try await start(job, grant, call)
         return .null
       },
       "job.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

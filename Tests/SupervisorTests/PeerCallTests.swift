@@ -157,6 +157,15 @@ import Testing
     try await node.confirm([transfer])
     try await peer.returning(true) { try await node.hasStarted(job) }
 
+    let mark = NameLedger.Mark(process: 1, departures: 2)
+    try await peer.returning(NameReply(mark: mark, obstacles: [0: .job, 1: .busy, 2: .keyHolder(id)])) {
+      try await node.inquire(NameInquiry(asker: other, since: mark, claims: [NameClaim(job), NameClaim(id: id)]))
+    }
+    try await node.settle([id])
+    try await peer.returning(SubmissionReceipt(errors: [nil], result: .success("s"), unchecked: [other])) {
+      try await node.accept([job], .run)
+    }
+
     let lease = WorkLease(job: id, runner: runner, number: 255)
     var work = WorkRequest(runner: runner, worker: WorkerName(trusted: "w"))
     (work.executors, work.limit, work.waitMilliseconds) = ([.shell], 2, 3)

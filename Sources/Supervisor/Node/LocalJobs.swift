@@ -3,39 +3,21 @@ import EventLoop
 /// Carries out calls about the jobs in this node's store, by passing each to the runner that is responsible.
 actor LocalJobs: NodeActor {
   nonisolated let services: NodeServices
-  private let ownership: any RunnerOwnership
+  nonisolated let ownership: any RunnerOwnership
+  /// `nil` unless other nodes have stores of their own.
+  nonisolated let admission: ClusterAdmission?
   nonisolated var tail: EventLogTail { local.tail }
 
-  init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
+  init(_ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission? = nil) {
     self.services = services
     self.ownership = ownership
-  }
-
-  func create(_ job: Job) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
-    try ownership.refuseIfMoving(job.id)
-    try await local.runner(job.runner).create(job)
-  }
-
-  /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
-  /// - Returns: each job's error, or `nil` if it was accepted.
-  func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    let submit: @Sendable (Job) async throws(SupervisorError) -> Void = { (job) async throws(SupervisorError) in
-      try await self.submit(job, starts: starts)
-    }
-    // Only the lookup of a unique key lets later jobs overtake.
-    guard jobs.contains(where: { $0.options?.unique != nil }) else {
-      return await failures(of: jobs, on: context.loop, submit)
-    }
-    return await BatchTurn.failures(of: jobs, on: context.loop, submit)
+    self.admission = admission
   }
 
   /// Queues jobs that were created, in this order.
   /// - Returns: each job's error, or `nil` if it was accepted.
   func start(_ jobs: [Job]) async -> [SupervisorError?] {
-    // Other jobs would overtake one whose unique key is being looked up.
-    let width = jobs.contains(where: \.takesKeyWhenQueued) ? 1 : Int.max
-    return await failures(of: jobs, atOnce: width, on: context.loop) { (job) async throws(SupervisorError) in
+    await BatchTurn.failures(of: jobs, on: context.loop) { (job) async throws(SupervisorError) in
       try await self.start(job)
     }
   }
@@ -44,30 +26,30 @@ actor LocalJobs: NodeActor {
     try context.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       let runner = try await local.runner(job.runner)
-      if job.takesKeyWhenQueued { try await runner.startUnlessDuplicate(job) } else { try await runner.start(job.id) }
+      if job.takesKeyWhenQueued { return try await start(record(job.id), by: runner) }
+      await BatchTurn.current?.passAll()
+      try await runner.start(job.id)
     } catch .store(.wrongState(_, let status)) where status.isFinal {
       // An earlier call, whose response was lost, already started the job.
     }
   }
 
-  private func submit(_ job: Job, starts: Bool) async throws(SupervisorError) {
-    guard starts else { return try await create(job) }
-    try context.lifecycle.refuseIfStopping()
-    try ownership.refuseIfMoving(job.id)
-    try await local.runner(job.runner).submit(job)
-  }
-
-  /// Creates and starts a job, then waits for its result.
-  func run(_ job: Job) async throws(SupervisorError) -> JobResult {
-    try context.lifecycle.refuseIfStopping()
-    try ownership.refuseIfMoving(job.id)
-    return try await local.runner(job.runner).run(job).outcome
+  /// Starts a job, unless it takes its unique key now and a job on any node holds that.
+  private func start(_ record: JobRecord, by runner: Runner) async throws(SupervisorError) {
+    let job = record.job
+    guard let admission, job.takesKeyAtStart, record.status == .created else {
+      return try await runner.startUnlessDuplicate(job)
+    }
+    try await admission.takingKey(of: job) { () async throws(SupervisorError) in
+      // The runner may have left while the peers were asked.
+      try await self.runner(of: record, .all).startUnlessDuplicate(job)
+    }
   }
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     try context.lifecycle.refuseIfStopping()
     let record = try await record(id)
-    try await runner(of: record, scope).startUnlessDuplicate(record.job)
+    try await start(record, by: runner(of: record, scope))
   }
 
   /// Like `start`, but also cancels the wait for the job's scheduled time (`runAt`) or for the end of a backoff.
@@ -75,7 +57,7 @@ actor LocalJobs: NodeActor {
     try context.lifecycle.refuseIfStopping()
     let record = try await record(id)
     let runner = try await runner(of: record, scope)
-    if record.job.takesKeyAtStart { try await runner.startUnlessDuplicate(record.job) }
+    if record.job.takesKeyAtStart { try await start(record, by: runner) }
     try await runner.startNow(id)
   }
 
@@ -101,8 +83,15 @@ actor LocalJobs: NodeActor {
     if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= context.store.time.now {
       throw .nodeUnavailable(nil, "the start_before of job \"\(id)\" (\(deadline)) has passed; submit a new job")
     }
-    guard let runner = await local.runners[job.runner] else { return try await ownership.retryForOwner(job) }
-    try await runner.retry(id)
+    guard let admission else { return try await retry(job) }
+    try await admission.takingKey(of: job) { () async throws(SupervisorError) in try await self.retry(job) }
+  }
+
+  private func retry(_ job: Job) async throws(SupervisorError) {
+    if let runner = await local.runners[job.runner] { return try await runner.retry(job.id) }
+    try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+      try await self.ownership.retryForOwner(job)
+    }
   }
 
   /// Whether an identical job is running or has ended on this node.
@@ -116,8 +105,11 @@ actor LocalJobs: NodeActor {
   /// Looks up several jobs for a peer. With a shared store it returns nothing, since peers read that store themselves.
   func summaries(_ ids: [JobID]) async -> [JobSummary?] {
     guard case .embedded(let store) = context.store.kind else { return [] }
-    return await store.summaries(ids)
+    return await store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
   }
+
+  /// Whether the local job with this id has lost it to a job on another node.
+  private func isHidden(_ id: JobID) -> Bool { admission?.duplicates.resolver.hides(id) == true }
 
   /// Whether the job is in this node's store, or on its way to or from it.
   func has(_ id: JobID) async throws(SupervisorError) -> Bool {
@@ -133,6 +125,7 @@ actor LocalJobs: NodeActor {
 
   /// Waits for a job to end and returns its result.
   func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
+    if isHidden(id) { throw .store(.notFound(id)) }
     await ownership.prepareWait(for: id)
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
@@ -209,6 +202,7 @@ actor LocalJobs: NodeActor {
   }
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {
+    if isHidden(id) { throw .store(.notFound(id)) }
     do throws(JobStoreError) { return try await context.store.record(id) } catch {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)

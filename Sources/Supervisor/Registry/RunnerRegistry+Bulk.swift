@@ -53,6 +53,8 @@ extension RunnerRegistry {
     for (index, error) in batches.joined() {
       switch error {
       case .runnerNotFound?, .nodeNotReached?, .stopping?, .joining?, .moving?: rest.append(index)
+      // An earlier call created the job on another node.
+      case .store(.notFound)? where operation == .start: rest.append(index)
       default: errors[index] = error
       }
     }
@@ -70,6 +72,8 @@ extension RunnerRegistry {
       do throws(SupervisorError) {
         if let outage = outages[jobs[index].runner] { throw outage }
         try await start(jobs[index].id, of: JobScope(runners: [jobs[index].runner]))
+      } catch .store(.wrongState(_, let status)) where status.isFinal {
+        // A repeated call finds that the job has ended.
       } catch {
         errors[index] = error
         if error.isTransient { outages[jobs[index].runner] = error }
@@ -78,9 +82,9 @@ extension RunnerRegistry {
     return errors
   }
 
-  /// Like `submit`, but all or nothing: enqueues the jobs only after all are created. If one is rejected, deletes those
-  /// that this call created.
-  public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
+  /// Carries out `submitTogether` for jobs that no single transaction can cover: enqueues them only after all are
+  /// created. If one is rejected, deletes those that this call created.
+  func submitInSteps(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     let lookups = await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       _ = try await self.routing.askStore(of: job) { try await $0.summary(job.id) }
     }
@@ -143,7 +147,8 @@ extension RunnerRegistry {
       let sent = part.map { jobs[$0] }
       do throws(SupervisorError) {
         let errors = try await router.ask(owner, "\(sent.count) jobs") {
-          try await operation == .start ? $0.start(sent) : $0.submit(sent, starts: operation == .createAndStart)
+          try await operation == .start
+            ? $0.start(sent) : router.submit(sent, starts: operation == .createAndStart, at: $0)
         }
         answers += zip(part, errors)
         // If the node could not take a runner's jobs, the caller retries them. Give that runner's unsent jobs the same

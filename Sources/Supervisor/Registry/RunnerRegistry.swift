@@ -63,7 +63,8 @@ public actor RunnerRegistry {
       let gossiped = GossipOwnership(services, store)
       (ownership, transfers) = (gossiped, gossiped)
     }
-    let jobs = LocalJobs(services, ownership)
+    let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
+    let jobs = LocalJobs(services, ownership, admission: admission)
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
     faultReports = FaultReports(services)

@@ -145,6 +145,21 @@ public distributed actor NodeSupervisor {
   /// Returns whether an identical job is running or has ended on this node.
   distributed func hasStarted(_ job: Job) async throws -> Bool { try await jobs.hasStarted(job) }
 
+  // MARK: Ids and unique keys
+
+  /// Reports which ids and unique keys are taken here, to a peer that is about to write jobs with them.
+  distributed func inquire(_ inquiry: NameInquiry) async throws -> NameReply {
+    try await transfers?.names.answer(inquiry) ?? NameReply()
+  }
+
+  /// Notifies this node that a peer has other jobs with these ids, to which its own should give way.
+  distributed func settle(_ ids: [JobID]) async { await transfers?.duplicates.resolver.settle(ids) }
+
+  /// Takes new jobs for local runners, and reports the members that could not be asked about them.
+  distributed func accept(_ jobs: [Job], _ kind: Submission) async -> SubmissionReceipt {
+    await self.jobs.accept(jobs, kind)
+  }
+
   // MARK: Remote workers
 
   /// Leases jobs of a local runner to a long-polling worker.

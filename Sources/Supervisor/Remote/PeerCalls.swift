@@ -74,6 +74,9 @@ enum PeerCalls {
     command("confirm(_:)", "$s10Supervisor04NodeA0C7confirmyySayAA10TransferIDVGYaKFTE") {
       try await $0.confirm($1.value())
     },
+    query("inquire(_:)", "names.inquire") { try await $0.inquire($1.value()) },
+    command("settle(_:)", "names.settle") { try await $0.settle($1.value()) },
+    query("accept(_:_:)", "jobs.accept") { try await $0.accept($1.value(), $1.value()) },
     query("hasStarted(_:)", "$s10Supervisor04NodeA0C10hasStartedySbAA3JobCYaKFTE") {
       try await $0.hasStarted($1.value())
     },

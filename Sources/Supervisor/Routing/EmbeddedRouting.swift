@@ -23,7 +23,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   nonisolated var storeHasAllJobs: Bool { !router.isClustered }
 
   func create(_ job: Job) async throws(SupervisorError) {
-    try await router.askOwner(of: job.runner) { try await $0.create(job) }
+    try await router.askOwner(of: job.runner) { try await router.create(job, at: $0) }
     cacheLocation(of: job)
   }
 
@@ -39,12 +39,25 @@ actor EmbeddedRouting: NodeActor, JobRouting {
           guard Router.mayBeElsewhere(error, job.runner) else { throw error }
         }
       }
-      let result = try await router.askOwner(of: job.runner, within: nil) { try await $0.run(job) }
+      let result = try await router.askOwner(of: job.runner, within: nil) { try await router.run(job, at: $0) }
       cacheLocation(of: job)
       return result
     } catch .store(.notFound) where router.isClustered {
-      // The job moved to another owner during the wait.
-      return try await result(job.id, of: JobScope(runners: [job.runner]))
+      // The job is on a former owner, or moved to another owner during the wait.
+      return try await result(ofMoved: job)
+    }
+  }
+
+  /// Waits for a job that is not on its runner's owner, and follows it if it loses its id to a different job.
+  private func result(ofMoved job: Job) async throws(SupervisorError) -> JobResult {
+    let scope = JobScope(runners: [job.runner])
+    let outcome = await Result.of { () async throws(SupervisorError) in try await self.result(job.id, of: scope) }
+    guard !Task.isCancelled, let found = try? await details(job.id, of: .all).record.job, found != job else {
+      return try outcome.get()
+    }
+    do throws(SupervisorError) { return try await result(job.derivedID, of: scope) } catch .store(.notFound) {
+      // It was deleted, and its id was used again.
+      throw .store(.notFound(job.id))
     }
   }
 

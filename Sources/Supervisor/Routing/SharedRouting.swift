@@ -143,12 +143,12 @@ actor SharedRouting: NodeActor, JobRouting {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     try await local.check(job, queue: claim.queueName)
     try await context.refuseExcess(job)
-    try await context.store.refuseDuplicate(job)
     let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)
-    let creation: JobCreation
-    do { creation = try await shared.createForOwner(record) } catch .fenced {
-      throw .runnerNotFound(job.runner)
-    } catch { throw .store(error) }
+    let creation = try await context.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
+      do throws(JobStoreError) { return try await self.shared.createForOwner(record) } catch .fenced {
+        throw .runnerNotFound(job.runner)
+      } catch { throw .store(error) }
+    }
     guard case .existed(let present) = creation else {
       return context.logger.info(
         "wrote a job directly to the store, because the owner of its runner is unreachable",
@@ -159,10 +159,13 @@ actor SharedRouting: NodeActor, JobRouting {
 
   /// Queues a created job for its owner. One that is queued or running stays as it is.
   private func enqueue(_ record: JobRecord) async throws(SupervisorError) {
-    let id = record.job.id
-    if record.status == .created, record.job.takesKeyAtStart {
-      try await context.store.refuseDuplicate(record.job, isRetry: true)
+    guard record.status == .created, record.job.takesKeyAtStart else { return try await enqueue(record.job.id) }
+    try await context.uniqueKeys.unlessDuplicate(record.job, isRetry: true) { () async throws(SupervisorError) in
+      try await self.enqueue(record.job.id)
     }
+  }
+
+  private func enqueue(_ id: JobID) async throws(SupervisorError) {
     do { _ = try await shared.enqueueForOwner(id) } catch {
       switch error {
       case .wrongState(_, .queued), .wrongState(_, .running): break
@@ -176,7 +179,7 @@ actor SharedRouting: NodeActor, JobRouting {
 
 extension SupervisorError {
   /// Whether the node could not be called, or was lost during the call.
-  fileprivate var isUnreachable: Bool {
+  var isUnreachable: Bool {
     switch self {
     case .nodeNotReached, .callLost, .ownerUnreachable: true
     default: false

@@ -22,6 +22,8 @@ struct BatchTurn: Sendable {
     own[point.rawValue].resolve(())
   }
 
+  func passAll() async { for point in Point.allCases { await pass(point) } }
+
   /// Runs `body` for all elements, each with its turn as `current`.
   /// - Returns: each element's error, or `nil` on success.
   static func failures<Element: Sendable>(
@@ -36,7 +38,7 @@ struct BatchTurn: Sendable {
         return nil
       }
       // A job that was rejected, or forwarded to a peer, has not reached the points.
-      for point in Point.allCases { await turn.pass(point) }
+      await turn.passAll()
       return failure
     }
   }

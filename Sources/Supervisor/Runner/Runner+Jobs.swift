@@ -38,7 +38,9 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     do throws(SupervisorError) {
-      try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in try await start(job.id) }
+      try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+        try await start(job.id)
+      }
     } catch .duplicate(let holder) {
       // A client may repeat the call for a job that it has already started.
       let status = try await mappingStoreErrors(await context.store.record(job.id).status)
@@ -68,7 +70,7 @@ extension Runner {
     defer { endWrite() }
     let generation = await queue.generation
     let job = try await mappingFencedError(await context.store.record(id).job)
-    let record = try await unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+    let record = try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await mappingFencedError(await context.store.transition(id, .retry(at: .now, generation: generation)))
     }
     await context.dependencies.noteChanged(id)
@@ -78,16 +80,14 @@ extension Runner {
 
   /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
   public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
-    if let record = try await createAndStart(job) { return record }
+    if let record = try await submit(job) { return record }
     return try await mappingStoreErrors(await context.store.finished(job.id))
   }
 
-  /// Creates and enqueues a job. Idempotent.
-  func submit(_ job: Job) async throws(SupervisorError) { _ = try await createAndStart(job) }
-
   /// Stores a job as queued and adds it to the backlog. If it exists already, enqueues it unless it has started.
   /// - Returns: the record if the job has ended already.
-  private func createAndStart(_ job: Job) async throws(SupervisorError) -> JobRecord? {
+  @discardableResult
+  func submit(_ job: Job) async throws(SupervisorError) -> JobRecord? {
     beginWrite()
     defer { endWrite() }
     let first = try firstRecord(of: job)
@@ -110,7 +110,7 @@ extension Runner {
   /// Stores a new job, unless another one holds its unique key.
   @inline(__always)
   private func createUnlessDuplicate(_ record: JobRecord) async throws(SupervisorError) -> JobCreation {
-    try await unlessDuplicate(record.job) { () async throws(SupervisorError) in
+    try await context.uniqueKeys.unlessDuplicate(record.job) { () async throws(SupervisorError) in
       try await mappingFencedError(await context.store.create(record, output: nil))
     }
   }
@@ -184,6 +184,12 @@ extension Runner {
     _ body: @autoclosure () async throws(JobStoreError) -> Value
   ) async throws(SupervisorError) -> Value {
     do { return try await body() } catch .fenced { throw .runnerNotFound(name) } catch { throw .store(error) }
+  }
+
+  /// Takes charge of a created or queued job that an atomic submission has stored.
+  func noteStored(_ record: JobRecord) async {
+    await context.dependencies.noteChanged(record.job.id)
+    if record.status == .queued { await enqueue(record) } else { await failIfRemoved(record.job.id) }
   }
 
   /// Adds a job that the store has as queued to the backlog.

@@ -56,8 +56,6 @@ public actor Runner: QueueConsumer {
   private(set) var removalReason: String?
   /// The number of in-flight calls that are writing a job which may end up in the backlog.
   private var writes = 0
-  /// For each unique key with creations in flight, a promise that resolves when the last one has finished.
-  private var lastCreationByKey: [ExactText: Promise<Void>] = [:]
   /// Called when `running` or `isWriting` may have changed; see `observe`.
   private var observer: (@Sendable () -> Void)?
   /// Counts the jobs that have ended since this node began to host the runner.
@@ -103,30 +101,6 @@ public actor Runner: QueueConsumer {
   }
 
   // MARK: Jobs
-
-  /// Runs `body`, or throws if another job holds this job's unique key. Calls for the same key are serialized, so the
-  /// second finds the first one's job in the store.
-  func unlessDuplicate<Value>(
-    _ job: Job, isRetry: Bool = false, _ body: () async throws(SupervisorError) -> Value
-  ) async throws(SupervisorError) -> Value {
-    let turn = BatchTurn.current
-    await turn?.pass(.key)
-    guard let key = job.options?.unique?.key else {
-      await turn?.pass(.write)
-      return try await body()
-    }
-    // Each call waits only for its predecessor, so the total cost of concurrent calls stays linear.
-    let (former, end) = (lastCreationByKey[key], Promise<Void>(on: context.loop))
-    lastCreationByKey[key] = end
-    await former?.value()
-    defer {
-      if lastCreationByKey[key] === end { lastCreationByKey[key] = nil }
-      end.resolve(())
-    }
-    try await context.store.refuseDuplicate(job, isRetry: isRetry)
-    await turn?.pass(.write)
-    return try await body()
-  }
 
   /// Counts a call that may add a job to the backlog, until `endWrite`.
   func beginWrite() { writes += 1 }

@@ -2,11 +2,12 @@ import ExactText
 
 extension RunnerContext {
   /// Throws if a new job would exceed its caller's limit on waiting jobs or payload bytes.
-  func refuseExcess(_ job: Job) async throws(SupervisorError) {
+  /// - Parameter total: the load of all the caller's jobs that are written together with this one, including it.
+  func refuseExcess(_ job: Job, total: CallerLoad? = nil) async throws(SupervisorError) {
     guard settings.maxWaitingPerCaller != nil || settings.maxWaitingBytesPerCaller != nil else { return }
     let limit = CallerLoad(
       jobs: settings.maxWaitingPerCaller ?? .max, bytes: settings.maxWaitingBytesPerCaller ?? .max)
-    let (jobLoad, caller) = (CallerLoad(jobs: 1, bytes: job.payload.utf8.count), ExactText(job.callerID))
+    let (jobLoad, caller) = (total ?? CallerLoad(jobs: 1, bytes: job.payload.utf8.count), ExactText(job.callerID))
     var verdict = callers.withLock { $0.add(jobLoad, of: caller, within: limit, at: .now) }
     if verdict == .unknown {
       let start = ContinuousClock.now

@@ -33,6 +33,7 @@ public final class RunnerContext: Sendable {
   /// The jobs that this node's runners are responsible for; unrelated to a queue being on hold.
   let held: HeldJobs
   let dependencies: JobDependencies
+  let uniqueKeys: UniqueKeys
   let ends: JobEndRecorder
   /// Decides which queues may start jobs and which are on hold.
   let gate: StartGate
@@ -62,6 +63,7 @@ public final class RunnerContext: Sendable {
     self.schedules = schedules
     self.labels = labels
     tasks = BackgroundTasks(on: loop)
+    uniqueKeys = UniqueKeys(store: store, loop: loop)
     held = HeldJobs(loop: loop)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(

@@ -2,93 +2,99 @@ import Cluster
 import Distributed
 import EventLoop
 import Gossip
+import JobModel
 import Logging
 
-/// Deletes local copies of jobs that another node has started.
+/// Finds ids that this node and a peer both store, and has `DuplicateResolver` settle them.
 ///
-/// A job can exist on two nodes: it was created on one that was then declared dead, and again on the runner's next
-/// owner. If the client started it on the first, the copy on the second stays `created` ("unstarted"), and calls that
-/// wait for its result there would wait forever. The started job wins: the copy is deleted, and those calls look the
-/// job up again.
-///
-/// Copies that are both still waiting are reconciled during transfer (`JobReceiver`).
+/// Such ids come from submissions while a member was unreachable, and from releases that did not check ids. Nothing
+/// records which jobs those are, so two nodes compare all their ids in the background whenever they meet.
 actor DuplicateJobs: NodeActor {
-  nonisolated let services: NodeServices
-  private let store: any EmbeddedJobStore
-  /// When each absent member went away.
-  private var awaySince: [MemberName: Timestamp] = [:]
+  /// Ids in one call.
+  private static let pageSize = 512
+  /// A comparison rests this many times as long as its last page took, so that it leaves most of the time to jobs.
+  private static let restFactor = 9
 
-  init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
+  nonisolated let services: NodeServices
+  nonisolated let resolver: DuplicateResolver
+  private let store: (any JobNameStore)?
+  /// The live peers, to tell a return or a restart from other changes.
+  private var met: [MemberName: MemberProfile] = [:]
+  /// The peers with a comparison in progress, and whether another must follow.
+  private var comparisons: [NodeName: Bool] = [:]
+  /// Ids to look up at all peers.
+  private var suspects: Set<JobID> = []
+  private var isChecking = false
+
+  init(_ services: NodeServices, _ store: (any JobNameStore)?, _ names: NameReservations) {
     self.services = services
     self.store = store
+    resolver = DuplicateResolver(services, store, names)
   }
 
-  /// Tracks when a member goes away, and checks for duplicate jobs when it returns.
   func memberChanged(_ member: Member) {
     guard member.name != node.member else { return }
-    if !member.isPresent {
-      let members = view.ownership.members
-      awaySince = awaySince.filter { members[$0.key] != nil }
-      if awaySince[member.name] == nil { awaySince[member.name] = .now }
-    } else if let since = awaySince.removeValue(forKey: member.name) {
-      context.tasks.start { await self.dropCopies(ofJobsAt: member.nodeName, createdFrom: since) }
-    }
+    let before = exchange(&met[member.name], with: member.isPresent ? member.profile : nil)
+    if before?.startedAt != member.profile.startedAt { compare(with: member.nodeName) }
   }
 
-  /// Deletes unstarted jobs that were created here during a peer's absence, if that peer has started them.
-  private func dropCopies(ofJobsAt peer: NodeName, createdFrom since: Timestamp) async {
-    var query = JobQuery(limit: 64)
-    query.status = .created
-    query.createdFrom = since
+  // MARK: All ids at one peer
+
+  /// Starts a comparison with a live peer. With an absent one it starts when that returns.
+  func compare(with peer: NodeName) {
+    guard let store, view.isPresent(peer.member), comparisons.updateValue(true, forKey: peer) == nil else { return }
+    context.tasks.start { await self.compare(store, with: peer) }
+  }
+
+  private func compare(_ store: any JobNameStore, with peer: NodeName) async {
+    defer { comparisons[peer] = nil }
+    var cursor: Int64?
     while view.isPresent(peer.member), context.lifecycle.phase < .leaving {
+      // Begin again, unless all is done.
+      if cursor == nil, comparisons.updateValue(false, forKey: peer) == false { return }
+      let start = ContinuousClock.now
+      var rest = Duration.milliseconds(500)
       do {
-        let page = try await store.query(query)
-        for record in page.jobs where try await hasStarted(record.job, at: peer) {
-          await dropCopy(of: record.job, at: peer)
-        }
-        guard let next = page.next else { return }
-        query.cursor = next
+        let page = try await store.ids(before: cursor ?? .max, limit: Self.pageSize)
+        try await lookUp(page.ids, at: peer)
+        (cursor, rest) = (page.next, min(rest, start.duration(to: .now) * Self.restFactor))
       } catch {
         // The peer link may not be up yet.
-        guard await view.change(within: .seconds(1)) else { return }
+        cursor = cursor ?? .max
+      }
+      guard (try? await context.loop.sleep(for: rest)) != nil else { return }
+    }
+  }
+
+  // MARK: Some ids at all peers
+
+  /// Looks a job up at all peers in the background, as after a transfer, during which comparisons can miss it.
+  func check(_ id: JobID) {
+    guard view.cluster != nil else { return }
+    suspects.insert(id)
+    if !exchange(&isChecking, with: true) { context.tasks.start { await self.checkSuspects() } }
+  }
+
+  /// Call this before waiting for a job's end. A node of protocol 5 may have started another copy of a created job,
+  /// and the wait would then never end.
+  func checkIfUnstarted(_ id: JobID) async {
+    if view.cluster != nil, (try? await store?.record(id))?.status == .created { check(id) }
+  }
+
+  private func checkSuspects() async {
+    while !suspects.isEmpty, !Task.isCancelled {
+      let ids = Array(suspects.prefix(Self.pageSize))
+      suspects.subtract(ids)
+      _ = await view.ownership.peers.concurrentMap { peer in
+        do { try await self.lookUp(ids, at: peer) } catch { await self.compare(with: peer) }
       }
     }
+    isChecking = false
   }
 
-  /// Checks in the background whether a job that is unstarted here was started on another node, and deletes the local
-  /// copy if so. Called before a client's call waits for the job's result.
-  func check(_ id: JobID) async {
-    guard view.cluster != nil, let record = try? await store.record(id),
-      record.status == .created
-    else { return }
-    context.tasks.start { await self.dropCopyIfStarted(record.job) }
-  }
-
-  /// Deletes the local, unstarted copy of a job if any peer has started it.
-  private func dropCopyIfStarted(_ job: Job) async {
-    _ = await view.ownership.peers.concurrentMap { peer in
-      if (try? await self.hasStarted(job, at: peer)) == true { await self.dropCopy(of: job, at: peer) }
-    }
-  }
-
-  /// Whether an identical job is running or has ended on a peer. Sends the full job only if the peer knows its id.
-  private func hasStarted(_ job: Job, at peer: NodeName) async throws(SupervisorError) -> Bool {
-    do throws(SupervisorError) {
-      let summary = try await peers.ask(peer, "job \(job.id)") { try await $0.summary(job.id) }
-      guard summary.status.isFinal || summary.status == .running else { return false }
-      return try await peers.ask(peer, "job \(job.id)") { try await $0.hasStarted(job) }
-    } catch .store(.notFound) {
-      return false
-    } catch .moving {
-      return false
-    }
-  }
-
-  private func dropCopy(of job: Job, at holder: NodeName) async {
-    // It may have been started here meanwhile.
-    do throws(JobStoreError) { try await store.dropCreated(job.id) } catch { return }
-    context.logger.notice(
-      "a duplicate of a job was started on another node, which keeps its result",
-      metadata: ["job": "\(job.id)", "node": "\(holder)"])
+  private func lookUp(_ ids: [JobID], at peer: NodeName) async throws(SupervisorError) {
+    guard !ids.isEmpty else { return }
+    let found = try await peers.ask(peer, "a comparison of job ids") { try await $0.summaries(ids) }
+    await resolver.settle(found.compactMap { $0?.id })
   }
 }

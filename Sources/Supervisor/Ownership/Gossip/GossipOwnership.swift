@@ -9,7 +9,8 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   let services: NodeServices
   private let store: any EmbeddedJobStore
   private let staged: StagedJobs
-  private let duplicates: DuplicateJobs
+  let names: NameReservations
+  let duplicates: DuplicateJobs
   let giver: JobGiver
   let receiver: JobReceiver
 
@@ -17,9 +18,11 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     self.services = services
     self.store = store
     staged = StagedJobs(services.context, store)
-    duplicates = DuplicateJobs(services, store)
-    giver = JobGiver(services, store, staged)
-    receiver = JobReceiver(services, store, staged, giver)
+    let nameStore = store as? any JobNameStore
+    names = NameReservations(services, nameStore, staged)
+    duplicates = DuplicateJobs(services, nameStore, names)
+    giver = JobGiver(services, store, staged, names)
+    receiver = JobReceiver(services, store, staged, giver, duplicates)
   }
 
   // MARK: Lifecycle
@@ -144,7 +147,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func retryForOwner(_ job: Job) async throws(SupervisorError) { try await giver.retry(job) }
 
-  func prepareWait(for id: JobID) async { await duplicates.check(id) }
+  func prepareWait(for id: JobID) async { await duplicates.checkIfUnstarted(id) }
 
   // MARK: Status
 

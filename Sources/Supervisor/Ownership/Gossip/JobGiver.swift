@@ -20,6 +20,7 @@ actor JobGiver: NodeActor {
   nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
   private let staged: StagedJobs
+  private let names: NameReservations
   private let retries: TransferRetries
   private var released: [RunnerName: ReleasedRunner] = [:]
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
@@ -38,10 +39,11 @@ actor JobGiver: NodeActor {
     let progress: Waiters
   }
 
-  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs) {
+  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ names: NameReservations) {
     self.services = services
     self.store = store
     self.staged = staged
+    self.names = names
     retries = TransferRetries(services.context)
     decisions = Waiters(on: services.context.loop)
   }
@@ -374,7 +376,10 @@ actor JobGiver: NodeActor {
   /// Tries to commit one move, and records whether it succeeded.
   private func decide(_ id: TransferID, _ offer: OutgoingTransfers.Offer) async {
     let job = MovedJob(transfer: id, job: offer.job, runner: offer.runner, receiver: offer.receiver)
-    let isMoved = (try? await store.move(job, from: offer.status, attempt: offer.attempt)) != nil
+    var isMoved = false
+    if let record = try? await store.record(offer.job), await names.depart(record.job) {
+      isMoved = (try? await store.move(job, from: offer.status, attempt: offer.attempt)) != nil
+    }
     outgoing.decided(id, isMoved: isMoved)
     // The runner may have returned to this node meanwhile, and loaded the job into its queue.
     if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }

@@ -10,16 +10,21 @@ actor JobReceiver: NodeActor {
   private let staged: StagedJobs
   /// Passes on jobs whose runner has left this node again.
   private let forwarder: JobGiver
+  private let duplicates: DuplicateJobs
   private let retries: TransferRetries
   private let tasks: BackgroundTasks
   /// The pulls in progress, each with the calls that wait for its end.
   private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>, ended: Waiters)] = [:]
 
-  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver) {
+  init(
+    _ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver,
+    _ duplicates: DuplicateJobs
+  ) {
     self.services = services
     self.store = store
     self.staged = staged
     self.forwarder = forwarder
+    self.duplicates = duplicates
     retries = TransferRetries(services.context)
     tasks = BackgroundTasks(on: services.context.loop)
   }
@@ -94,7 +99,7 @@ actor JobReceiver: NodeActor {
         let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
           try await $0.release(sentRequest)
         }
-        (request.acknowledged, request.refused, request.known) = ([], [], nil)
+        (request.acknowledged, request.known) = ([], nil)
         deadline = nil
         if release.activity.hasBacklog {
           await queue.begin(transfer)
@@ -155,19 +160,12 @@ actor JobReceiver: NodeActor {
   private func take(
     _ release: Release, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
   ) async throws(SupervisorError) {
-    var jobs: [IncomingJob] = []
-    for (index, offer) in release.offers.enumerated() {
-      if let present = try? await store.record(offer.record.job.id), present.job != offer.record.job {
-        request.refused.append(offer.record.job.id)
-      } else {
-        jobs.append(
-          IncomingJob(
-            transfer: offer.transfer, record: offer.record, giver: transfer.giver,
-            history: release.histories.isEmpty ? "" : release.histories[index],
-            pieces: release.pieces.isEmpty ? [] : release.pieces[index]))
-      }
+    let jobs = release.offers.enumerated().map { index, offer in
+      IncomingJob(
+        transfer: offer.transfer, record: offer.record, giver: transfer.giver,
+        history: release.histories.isEmpty ? "" : release.histories[index],
+        pieces: release.pieces.isEmpty ? [] : release.pieces[index])
     }
-    guard !jobs.isEmpty else { return }
     try await staged.add(jobs)
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)
@@ -181,7 +179,7 @@ actor JobReceiver: NodeActor {
     // Tell the queue up to which position the giver's jobs have all arrived, so that it may start jobs up to there.
     // That range ends before the first offered job that was not moved.
     let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
-    if let arrived, request.refused.isEmpty { await runner.queue.advance(transfer, to: arrived) }
+    if let arrived { await runner.queue.advance(transfer, to: arrived) }
   }
 
   // MARK: Decisions
@@ -207,13 +205,12 @@ actor JobReceiver: NodeActor {
     return await staged.incoming.count > 0
   }
 
-  /// Asks one giver whether it has moved the jobs that are staged here, and admits or discards each accordingly. If a
-  /// different local job has the same id, the staged job stays staged and no error is thrown.
+  /// Asks one giver whether it has moved the jobs that are staged here, and admits or discards each accordingly.
   private func claimStaged(from giver: NodeName, of runner: RunnerName? = nil) async throws(SupervisorError) {
     let ids = await staged.incoming.unresolved(from: giver, of: runner)
     guard !ids.isEmpty else { return }
     let verdicts = try await claim(ids, from: giver)
-    for error in await resolveInOrder(Array(zip(ids, verdicts))) where !error.isIDConflict { throw error }
+    if let error = await resolveInOrder(Array(zip(ids, verdicts))).first { throw error }
   }
 
   /// Returns for each transfer whether the giver has moved its job.
@@ -225,7 +222,7 @@ actor JobReceiver: NodeActor {
 
   /// Resolves transfers one at a time, in the order given. The order matters: unless a pull holds the queue back, it
   /// starts each job as soon as it is admitted.
-  /// After a failure the later jobs of that runner stay staged, except after an id conflict, which may last for ever.
+  /// After a failure the later jobs of that runner stay staged.
   /// - Returns: the errors.
   private func resolveInOrder(_ decisions: [(TransferID, Bool)]) async -> [SupervisorError] {
     var errors: [SupervisorError] = []
@@ -237,7 +234,7 @@ actor JobReceiver: NodeActor {
       await resumePull(of: runner, from: job.giver)
       do { try await resolve(id, isMoved: isMoved) } catch {
         errors.append(error)
-        if !error.isIDConflict { blocked.insert(runner) }
+        blocked.insert(runner)
       }
     }
     return errors
@@ -264,15 +261,7 @@ actor JobReceiver: NodeActor {
   private func admit(_ job: IncomingJob) async throws(SupervisorError) {
     let name = job.record.job.runner
     let isRemoved = try await forwarder.expectJob(of: name)
-    let creation: JobCreation
-    do { creation = try await store.admit(job) } catch {
-      if case .conflict(let id) = error {
-        context.logger.error(
-          "a job transferred to this node has the same id as a different local job, and waits until that is deleted",
-          metadata: ["job": "\(id)", "node": "\(job.giver)"])
-      }
-      throw .store(error)
-    }
+    let creation = try await mappingStoreErrors(await duplicates.resolver.admit(job, to: store))
     let record: JobRecord
     switch creation {
     case .created(let created): record = created
@@ -287,6 +276,7 @@ actor JobReceiver: NodeActor {
       try await mappingStoreErrors(await store.drop([job.transfer]))
       record = present
     }
+    await duplicates.check(record.job.id)
     if let runner = await local.runners[name] {
       if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
     } else if isRemoved, await forwarder.newOwner(of: name) == nil {
@@ -337,8 +327,4 @@ actor JobReceiver: NodeActor {
       }
     }
   }
-}
-
-extension SupervisorError {
-  fileprivate var isIDConflict: Bool { if case .store(.conflict) = self { true } else { false } }
 }

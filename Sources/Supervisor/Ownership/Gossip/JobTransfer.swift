@@ -217,6 +217,9 @@ struct IncomingTransfers: Sendable {
   /// Whether a job of this runner is staged.
   func contains(_ runner: RunnerName) -> Bool { byRunner[runner] != nil }
 
+  /// The staged jobs of a runner.
+  func records(of runner: RunnerName) -> [JobRecord] { byRunner[runner]?.map { staged[$0]!.record } ?? [] }
+
   /// Returns the node that offered a staged job.
   func giver(of job: JobID) -> NodeName? { byJob[job]?.first.map { staged[$0]!.giver } }
 }

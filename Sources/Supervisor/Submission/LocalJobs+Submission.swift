@@ -1,0 +1,139 @@
+import EventLoop
+import JobModel
+
+// New jobs for this node's runners. In a cluster of per-node stores, `admission` first asks the other members.
+
+extension LocalJobs {
+  func accept(_ jobs: [Job], _ kind: Submission) async -> SubmissionReceipt {
+    let outcome = await UncheckedMembers.collect { () async -> SubmissionReceipt in
+      do throws(SupervisorError) { return try await self.carryOut(kind, jobs) } catch {
+        return SubmissionReceipt(errors: jobs.map { _ in error })
+      }
+    }
+    return SubmissionReceipt(errors: outcome.value.errors, result: outcome.value.result, unchecked: outcome.unchecked)
+  }
+
+  private func carryOut(_ kind: Submission, _ jobs: [Job]) async throws(SupervisorError) -> SubmissionReceipt {
+    switch kind {
+    case .create where jobs.count == 1:
+      try await create(jobs[0])
+      return SubmissionReceipt(errors: [nil])
+    case .create, .submit: return SubmissionReceipt(errors: await submit(jobs, starts: kind == .submit))
+    case .run:
+      guard jobs.count == 1 else { throw .invalidJob(field: "job", reason: "must be one job") }
+      return SubmissionReceipt(errors: [nil], result: try await run(jobs[0]))
+    case .createTogether, .submitTogether:
+      return SubmissionReceipt(errors: try await submitTogether(jobs, starts: kind == .submitTogether))
+    case .validate: return SubmissionReceipt(errors: await validate(jobs))
+    }
+  }
+
+  func create(_ job: Job) async throws(SupervisorError) {
+    guard let admission else { return try await runner(ofNew: job).create(job) }
+    try await admission.admitting([job], starts: false) { (verdicts) async throws(SupervisorError) in
+      _ = try await self.write(job, starts: false, verdicts[0])
+    }
+  }
+
+  /// Creates and starts a job, then waits for its result.
+  /// - Throws: `notFound` if the job is unfinished on another node, or moves there. The caller waits for it there.
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+    guard let admission else { return try await runner(ofNew: job).run(job).outcome }
+    let ended = try await admission.admitting([job], starts: true) { (verdicts) async throws(SupervisorError) in
+      try await self.write(job, starts: true, verdicts[0])
+    }
+    if let ended { return ended.outcome }
+    return try await mappingStoreErrors(await context.store.finished(job.id)).outcome
+  }
+
+  /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
+  /// - Returns: each job's error, or `nil` if it was accepted.
+  func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
+    guard let admission else { return await write(jobs, starts: starts, nil) }
+    return await admission.admitting(jobs, starts: starts) { await self.write(jobs, starts: starts, $0) }
+  }
+
+  private func write(_ jobs: [Job], starts: Bool, _ verdicts: [ClusterAdmission.Verdict]?) async -> [SupervisorError?] {
+    let write: @Sendable (Int) async throws(SupervisorError) -> Void = { (index) async throws(SupervisorError) in
+      _ = try await self.write(jobs[index], starts: starts, verdicts?[index] ?? .local)
+    }
+    // Only the lookup of a unique key lets later jobs overtake.
+    guard jobs.contains(where: { $0.options?.unique != nil }) else {
+      return await failures(of: Array(jobs.indices), on: context.loop, write)
+    }
+    return await BatchTurn.failures(of: Array(jobs.indices), on: context.loop, write)
+  }
+
+  /// - Returns: the record if the job is known to have ended.
+  private func write(
+    _ job: Job, starts: Bool, _ verdict: ClusterAdmission.Verdict
+  ) async throws(SupervisorError) -> JobRecord? {
+    switch verdict {
+    case .refused(let error): throw error
+    case .elsewhere(let record): return record.status.isFinal ? record : nil
+    case .local where starts: return try await runner(ofNew: job).submit(job)
+    case .local:
+      try await runner(ofNew: job).create(job)
+      return nil
+    }
+  }
+
+  private func runner(ofNew job: Job) async throws(SupervisorError) -> Runner {
+    try context.lifecycle.refuseIfStopping()
+    try ownership.refuseIfMoving(job.id)
+    return try await local.runner(job.runner)
+  }
+
+  // MARK: All or none
+
+  private func validate(_ jobs: [Job]) async -> [SupervisorError?] {
+    var errors = [SupervisorError?](repeating: nil, count: jobs.count)
+    for (index, job) in jobs.enumerated() {
+      // Other clients are served meanwhile.
+      if index % 256 == 255 { await context.loop.yieldToIO() }
+      do throws(SupervisorError) { _ = try await local.runner(job.runner).check(job) } catch { errors[index] = error }
+    }
+    return errors
+  }
+
+  /// - Returns: the error of each job that is at fault. If there is one, nothing was written.
+  private func submitTogether(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
+    let invalid = await validate(jobs)
+    guard invalid.allSatisfy({ $0 == nil }) else { return invalid }
+    guard let admission else { return try await writeTogether(jobs, starts: starts) }
+    return try await admission.admitting(jobs, starts: starts) { (verdicts) async throws(SupervisorError) in
+      var errors: [SupervisorError?] = verdicts.map { if case .refused(let error) = $0 { error } else { nil } }
+      guard errors.allSatisfy({ $0 == nil }) else { return errors }
+      let own = jobs.indices.filter { if case .local = verdicts[$0] { true } else { false } }
+      for (index, error) in zip(own, try await self.writeTogether(own.map { jobs[$0] }, starts: starts)) {
+        errors[index] = error
+      }
+      return errors
+    }
+  }
+
+  private func writeTogether(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
+    guard let store = context.store as? any AtomicJobStore else {
+      throw .nodeUnavailable(node, "its store cannot write several jobs in one transaction")
+    }
+    var (runners, generations): ([RunnerName: Runner], [RunnerName: UInt64]) = ([:], [:])
+    func endWrites() { for runner in runners.values { runner.assumeIsolated { $0.endWrite() } } }
+    defer { endWrites() }
+    for job in jobs {
+      let runner = try await runner(ofNew: job)
+      guard runners[job.runner] == nil else { continue }
+      runners[job.runner] = runner
+      await runner.beginWrite()
+      generations[job.runner] = await runner.queue.generation
+    }
+    let submission = AtomicSubmission(context: context, store: store, starts: starts, generations: generations)
+    switch try await submission.write(jobs) {
+    case .refused(let errors): return errors
+    case .stored(let records):
+      for record in records where record.status == .created || record.status == .queued {
+        await runners[record.job.runner]?.noteStored(record)
+      }
+      return jobs.map { _ in nil }
+    }
+  }
+}
