@@ -34,6 +34,8 @@ final class ConnectionPool {
   /// The lease has its own connection, so renewals do not queue behind other calls.
   private(set) var control: Connector!
   private(set) var readers: [Connector] = []
+  /// The connection whose transaction serves all reads after `pinSnapshot`.
+  private var snapshot: PostgresConnection?
   /// The schema state, refreshed each time the writer connects.
   private(set) var schema: Schema.State
   private(set) var writerIdentity: WriterIdentity
@@ -101,6 +103,7 @@ final class ConnectionPool {
   /// Closes the connections and stops reconnecting. Call `close` afterwards.
   func disconnect() {
     for connector in all { connector.end() }
+    snapshot?.close()
     attemptEnded.resumeAll()
     connecting.resumeAll()
   }
@@ -118,6 +121,7 @@ final class ConnectionPool {
     -> [QueryResult]
   {
     guard !isClosed else { throw .closed }
+    if let snapshot { return try await read(statements, in: snapshot) }
     let deadline = ContinuousClock.now + limit
     var outage: PostgresError?
     // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
@@ -142,6 +146,30 @@ final class ConnectionPool {
       }
     }
     throw .database(outage ?? readers.first?.outage)
+  }
+
+  /// Begins a read transaction on a connection of its own, which lasts until `disconnect`.
+  func pinSnapshot() async throws(JobStoreError) {
+    let connection: PostgresConnection
+    do throws(PostgresError) { connection = try await open() } catch { throw .database(error) }
+    snapshot = connection
+    await SessionSettings.reader.apply(to: connection)
+    // The reader's own output may stall it for long. The first query fixes the snapshot.
+    let statements = [
+      "SET idle_in_transaction_session_timeout = 0", "SET statement_timeout = 0",
+      "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "SELECT 1 FROM hero_schema",
+    ]
+    for sql in statements { _ = try await read([Statement(sql: sql)], in: connection) }
+  }
+
+  private func read(_ statements: [Statement], in snapshot: PostgresConnection) async throws(JobStoreError) -> [QueryResult] {
+    switch await snapshot.run(statements, within: .seconds(300), isRead: true) {
+    case .success(let results): return results
+    case .failure(let error):
+      // The error has ended the transaction, so further reads would see a later state.
+      snapshot.close()
+      throw .database(error)
+    }
   }
 
   /// Returns the least loaded connected connector, waiting until `deadline` if one is reconnecting.

@@ -14,6 +14,8 @@ final class DatabasePool: Sendable {
   private let path: String
   private let writer: Mutex<Database>
   private let idleReaders = Mutex<[Database]>([])
+  /// Whether all reads share the transaction that `pinSnapshot` began.
+  private let isPinned = Atomic(false)
   /// The statement that must run before the next write, if any.
   private let preamble = Mutex<String?>(nil)
 
@@ -34,8 +36,16 @@ final class DatabasePool: Sendable {
   /// Runs a statement at the beginning of the next `write`, and of each later one until it has succeeded.
   func precedeNextWrite(with sql: String) { preamble.withLock { $0 = sql } }
 
+  /// Begins a read transaction that lasts until `close`. Only for a read-only pool, whose writer is otherwise unused.
+  func pinSnapshot() throws {
+    // The first read of a transaction fixes its snapshot.
+    try write { try $0.execute("BEGIN; SELECT 1 FROM meta LIMIT 1") }
+    isPinned.store(true, ordering: .releasing)
+  }
+
   /// Runs `body` on a reader, which sees one snapshot of the committed state throughout.
-  func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
+  func read<Value: Sendable>(_ body: (Database) throws -> Value) throws -> Value {
+    if isPinned.load(ordering: .acquiring) { return try write(body) }
     let reader =
       try idleReaders.withLock { $0.popLast() }
       ?? Database(path: path, isReadOnly: true, busyTimeout: Self.readerBusyTimeout)

@@ -4,8 +4,7 @@ import JobModel
 import JobStoreSupport
 import Logging
 
-// An export reads each page in its own transaction, because one long read would block checkpoints and let the WAL grow.
-// It can run in a separate process, which neither takes the lock file nor writes.
+// An export can run in a separate process, which neither takes the lock file nor writes.
 
 extension SQLiteJobStore {
   /// Opens a file read-only, even while a node is using it. Every write fails.
@@ -36,12 +35,18 @@ extension SQLiteJobStore {
   public func export(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage {
+    ExportPage(try await wholeJobs(from: position, limit: limit, maximumBytes: maximumBytes))
+  }
+
+  package func wholeJobs(
+    from position: ExportPosition, limit: Int, maximumBytes: Int
+  ) async throws(JobStoreError) -> WholeJobPage {
     let (sql, arguments) = try Self.places(after: position, limit: limit + 1)
     return try await connections.reading { database in
       // Select the places first, so that SQLite never sorts payloads.
       let places = try database.fetch(sql, arguments) { (key: $0.int(0)!, seq: $0.int(1)!) }
-      let select = try database.statement("SELECT \(JobRow.columns) FROM jobs WHERE seq = ?")
-      var jobs: [ExportedJob] = []
+      let select = try database.statement("SELECT \(JobRow.columns), history FROM jobs WHERE seq = ?")
+      var jobs: [WholeJob] = []
       var last = position.place
       var bytes = 0
       for place in places.prefix(limit) where bytes <= maximumBytes {
@@ -49,13 +54,23 @@ extension SQLiteJobStore {
           let record = try JobRow.record(row)
           let output =
             try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
-          jobs.append(ExportedJob(record: record, output: output))
-          bytes += record.approximateBytes + (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
+          let pieces = try Self.pieces(
+            in: "pieces WHERE job = ? AND attempt IS NOT ?",
+            [.integer(place.seq), .integer(output == nil ? nil : Int64(record.attempt))], database)
+          let job = WholeJob(record: record, output: output, history: row.text(JobColumns.count) ?? "", pieces: pieces)
+          jobs.append(job)
+          bytes += job.approximateBytes
         }
         last = [place.key, place.seq]
       }
-      return ExportPage(jobs, of: position.part, isLastOfPart: jobs.count == places.count, lastPlace: last)
+      return WholeJobPage(jobs, of: position.part, isLastOfPart: jobs.count == places.count, lastPlace: last)
     }
+  }
+
+  /// - Parameter source: a table of pieces, and a condition with `values` as its parameters.
+  static func pieces(in source: String, _ values: [BoundValue], _ database: Database) throws -> [AttemptPiece] {
+    let sql = "SELECT stdout, stderr, stdout_dropped, stderr_dropped, attempt, number FROM \(source) ORDER BY 5, 6"
+    return try database.fetch(sql, values) { AttemptPiece($0) }
   }
 
   /// Returns the SQL and arguments that select the places of the next jobs of a part, in order.

@@ -1,53 +1,89 @@
+import EventLoop
 import JobModel
 import JobStoreSupport
 
 // An import must preserve the order of its jobs, so it uses its own transactions. A regular creation may first wait for
 // a lookup on a reader connection, which can reorder concurrent creations.
 
-extension SQLiteJobStore {
+extension SQLiteJobStore: WholeJobStore {
   /// Stores jobs exported from another store, in one transaction. Queued jobs enter the backlog in the given order.
-  ///
-  /// The caller must have exclusive use of the store.
   /// - Returns: the result that `create` would give for each job; `unavailable` for all if the transaction failed.
   public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    precondition(records.isIdle, "an import began while other steps or reads were pending")
-    guard !isClosed else { return jobs.map { _ in .failure(.closed) } }
-    connections.beginUse()
-    defer {
-      finishedJobs.invalidate()
-      waitingJobs.invalidate()
-      connections.endUse()
+    let newcomers = jobs.map {
+      let history = JobEvent.creation(of: $0.record, at: options.node).text()
+      return Newcomer(WholeJob(record: $0.record, output: $0.output, history: history))
     }
-    let first = reservePositions(jobs.count)
-    let (time, node) = (clock.read().time, options.node)
-    do {
-      return try await connections.writing {
-        try Self.insertImported(jobs, firstOrder: first, at: time, node: node, in: $0)
+    do throws(JobStoreError) {
+      return zip(jobs, try await store(newcomers)).map { job, creation in
+        guard case .existed(let present) = creation, present.job != job.record.job else { return .success(creation) }
+        return .failure(.conflict(present.job.id))
       }
     } catch {
-      return Array(repeating: .failure(.unavailable(error.storeReason)), count: jobs.count)
+      return Array(repeating: .failure(error), count: jobs.count)
     }
   }
 
-  private nonisolated static func insertImported(
-    _ jobs: [ExportedJob], firstOrder: Int64, at time: Int64, node: NodeName, in database: Database
-  ) throws -> [Result<JobCreation, JobStoreError>] {
-    try database.transaction {
-      try jobs.enumerated().map { number, job in
-        let (record, id) = (job.record, job.record.job.id)
-        if let present = try database.fetch(JobRow.select, [.text(id.rawValue)], JobRow.record).first {
-          return present.job == record.job ? .success(.existed(present)) : .failure(.conflict(id))
-        }
-        var created = record
-        created.position = record.status == .queued ? firstOrder + Int64(number) : nil
-        // Without `job` the events go into the history only. In the log, webhooks would report old jobs again.
-        var change = JobChange(id: id, exists: false, record: created, output: job.output)
-        change.events = JobEvent.creation(of: created, at: node)
-        var commit = Commit(at: time)
-        commit.changes = [change]
-        _ = try commit.apply(to: database)
-        return .success(.created(created))
-      }
+  package func insert(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobRecord?] {
+    try await store(jobs).map { if case .existed(let present) = $0 { present } else { nil } }
+  }
+
+  private func store(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobCreation] {
+    let ids = Set(jobs.map(\.job.record.job.id))
+    try await lockAll(ids)
+    connections.beginUse()
+    defer {
+      for id in ids { records.unlock(id) }
+      finishedJobs.invalidate()
+      waitingJobs.invalidate()
+      if jobs.contains(where: { $0.renaming != nil }) { logSignal.signal() }
+      connections.endUse()
     }
+    let (first, time) = (reservePositions(jobs.count), clock.read().time)
+    do {
+      return try await connections.writing { database in
+        try database.transaction {
+          try jobs.enumerated().map { try Self.store($1, position: first + Int64($0), at: time, in: database) }
+        }
+      }
+    } catch {
+      throw .unavailable(error.storeReason)
+    }
+  }
+
+  /// Makes steps and lookups of these jobs wait. It takes all locks or none, so that two callers cannot deadlock.
+  private func lockAll(_ ids: Set<JobID>) async throws(JobStoreError) {
+    while !isClosed {
+      let locked = ids.filter { records.lockIfIdle($0) }
+      if locked.count == ids.count { return }
+      for id in locked { records.unlock(id) }
+      do { try await loop.sleep(for: .milliseconds(2)) } catch { throw .cancelled }
+    }
+    throw .closed
+  }
+
+  private nonisolated static func store(
+    _ newcomer: Newcomer, position: Int64, at time: Int64, in database: Database
+  ) throws -> JobCreation {
+    let (whole, job) = (newcomer.job, newcomer.job.record.job)
+    if let present = try database.fetch(JobRow.select, [.text(job.id.rawValue)], JobRow.record).first {
+      return .existed(present)
+    }
+    var record = whole.record
+    record.position = record.status == .queued ? position : nil
+    var change = JobChange(id: job.id, exists: false, record: record, output: whole.output)
+    change.transferredHistory = whole.history
+    var commit = Commit(at: time)
+    commit.changes = [change]
+    commit.rows = whole.pieces.map { .piece($0.piece, of: job.id, attempt: $0.attempt) }
+    _ = try commit.apply(to: database)
+    if let (formerID, event) = newcomer.renaming {
+      try database.run(
+        JobRow.insertEvents,
+        [
+          .integer(event.at.milliseconds), .text(formerID.rawValue), .text(job.runner.rawValue), .bytes(job.callerID),
+          .text(event.text()), .text(job.options?.trace?.text),
+        ])
+    }
+    return .created(record)
   }
 }

@@ -1,0 +1,65 @@
+/// A store whose jobs can be copied to and from another one without loss, while it is in use.
+package protocol WholeJobStore: JobStore {
+  /// Reads the jobs after `position`, in the order of `ExportPart`. A page exceeds `maximumBytes` by at most one job.
+  func wholeJobs(from position: ExportPosition, limit: Int, maximumBytes: Int) async throws(JobStoreError)
+    -> WholeJobPage
+
+  /// Stores the jobs whose ids are free, in one transaction. Queued ones enter the backlog in the given order, but no
+  /// queue is told. Their histories stay out of the event log, where webhooks would report them again.
+  /// - Returns: for each job, `nil` if it was stored, or else the job that has its id.
+  func insert(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobRecord?]
+}
+
+/// A job from another store.
+package struct Newcomer: Sendable {
+  package let job: WholeJob
+  /// If the job had to give up its id: that id, and the event to log under it when the job is stored.
+  package var renaming: (formerID: JobID, event: JobEvent)?
+
+  package init(_ job: WholeJob) { self.job = job.normalized }
+
+  fileprivate var renamed: Newcomer {
+    let events = JobEvent.renaming(job.record, at: job.lastNode)
+    var copy = job
+    copy.record = job.record.renamed
+    copy.history += events.renamed.text()
+    var newcomer = Newcomer(copy)
+    newcomer.renaming = (job.record.job.id, events.original)
+    return newcomer
+  }
+}
+
+/// The outcome of `adopt` for one job.
+package enum Adoption: Hashable, Sendable {
+  case added
+  /// The store already has the job.
+  case present
+  /// A different job has the id, so this one is kept under a derived id.
+  case renamed(JobID)
+  /// The store has the same job without this result, which is kept under a derived id.
+  case otherResult(JobID)
+}
+
+extension WholeJobStore {
+  /// Stores jobs as `insert` does, and keeps duplicates by the `DuplicateRule`. It is safe to repeat.
+  package func adopt(_ jobs: [WholeJob]) async throws(JobStoreError) -> [Adoption] {
+    var outcomes = [Adoption](repeating: .added, count: jobs.count)
+    var pending = jobs.enumerated().map { (index: $0, newcomer: Newcomer($1)) }
+    while !pending.isEmpty {
+      let tried = pending
+      pending = []
+      for ((index, newcomer), present) in zip(tried, try await insert(tried.map(\.newcomer))) {
+        guard let present else { continue }
+        if DuplicateRule.isRedundant(newcomer.job.record, beside: present) {
+          if newcomer.renaming == nil { outcomes[index] = .present }
+          continue
+        }
+        let renamed = newcomer.renamed
+        let id = renamed.job.record.job.id
+        outcomes[index] = present.job == newcomer.job.record.job ? .otherResult(id) : .renamed(id)
+        pending.append((index, renamed))
+      }
+    }
+    return outcomes
+  }
+}
