@@ -223,6 +223,9 @@ public actor ClusterNode {
   /// Replaces the certificates for new links. Closes links whose peer certificate is no longer trusted.
   public func use(_ certificates: LinkCertificates) async { await links?.use(certificates) }
 
+  /// Replaces all links without failing a call, so that none depends on a certificate that has been renewed.
+  package func replaceLinks() async { await links?.redial() }
+
   // MARK: Calls
 
   /// Sends an encoded distributed call to a peer, dialling it if necessary, and returns the response.

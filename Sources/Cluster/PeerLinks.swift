@@ -64,6 +64,11 @@ actor PeerLinks {
     revalidate()
   }
 
+  /// Dials a replacement for each link. The old ones close after their last call.
+  func redial() {
+    for link in usable { tasks.start { _ = await self.dial(link.peer.profile.address) } }
+  }
+
   /// Ends links whose peer certificate has expired. Their replacements must authenticate again.
   /// - Parameter date: the current time, in seconds since 1970.
   func endExpired(at date: Int64) {

@@ -67,6 +67,11 @@ public actor RecordKeeper {
   /// All records, including tombstones, sorted by kind and name.
   public var records: [Record] { map.all }
 
+  /// Returns one record, which may be a tombstone.
+  package func record(_ kind: RecordKind, _ name: String) -> Record? {
+    map[Record.Subject(kind: kind, name: ExactText(name))]
+  }
+
   /// The records to gossip and to write to disk.
   var confirmedRecords: [Record] { (withoutDatabase ?? map).all }
 

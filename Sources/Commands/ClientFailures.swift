@@ -43,6 +43,8 @@ extension CommandFailure {
     case ErrorCode.methodNotFound: hints.append("`hero-supervisor rpc rpc.discover` lists the methods of this node")
     case ErrorCode.notFound where data?["key"] != nil:
       hints.append("`hero-supervisor key list` shows the existing keys")
+    case ErrorCode.notFound where data?["token"] != nil:
+      hints.append("`hero-supervisor cluster token list` shows the existing tokens")
     case ErrorCode.notFound where data?["job"] != nil:
       hints.append("`hero-supervisor job list` shows the existing jobs")
     case ErrorCode.notFound where data?["schedule"] != nil:

@@ -5,9 +5,11 @@ import Terminal
 /// `hero-supervisor cluster …`: inspects and manages the cluster through any of its nodes.
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Inspect and drain nodes; create keys and certificates.",
+    commandName: "cluster", abstract: "Set up, inspect and drain nodes; create keys and certificates.",
     discussion: """
       EXAMPLES
+        hero-supervisor cluster init
+        hero-supervisor cluster join TOKEN
         hero-supervisor cluster members
         hero-supervisor cluster status
         hero-supervisor cluster top
@@ -17,6 +19,7 @@ struct ClusterCommand: ParsableCommand {
         hero-supervisor cluster certs init --out authority
       """,
     subcommands: [
+      ClusterInit.self, ClusterJoin.self, ClusterToken.self,
       ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterForget.self,
       ClusterKeygen.self, ClusterCerts.self,
     ])

@@ -12,6 +12,8 @@ package struct ClusterTLSFiles: Hashable, Sendable {
   package var ca: String
   /// The PEM file with certificate revocation lists, if any.
   package var crl: String?
+  /// The PEM file with the key of the first authority in `ca`, if this node issues its own certificate.
+  package var caKey: String?
 
   /// The parsed and validated contents of the files.
   package struct Loaded: Sendable {
@@ -51,6 +53,7 @@ package struct ClusterTLSFiles: Hashable, Sendable {
     let parts = Parts(identity: identity, authorities: authorities, revocations: revocations)
     if let reason = parts.refusal { files.reject(.authorities, Self.mismatch(identity, reason)) }
     let certificates = files.certificates(of: parts)
+    _ = readAuthority(&files)
     guard let certificates, files.failure == nil else { throw files.failure! }
     return Loaded(parts: parts, certificates: certificates, warnings: files.warnings)
   }

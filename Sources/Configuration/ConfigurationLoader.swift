@@ -83,13 +83,13 @@ package struct ConfigurationLoader {
     var tree = try fileTree(contents)
     if appliesEnvironment { applyEnvironment(to: &tree, findings) }
     for flag in flags where !flag.values.isEmpty { apply(flag, to: &tree) }
+    if let nodeName { apply(FlagSetting(flag: "--name", path: "node_name", values: [nodeName]), to: &tree) }
 
     let directory = DataDirectory.chosen(dataDirectory, environment: environment)
-    let (name, nameProblem) = resolveNodeName()
+    let (name, nameProblem) = resolveNodeName(tree["node_name"])
     let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
     ConfigurationChecks.run(reading, findings)
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }
-    // The path is empty because the node's name is not a key of the configuration.
     if let nameProblem { findings.problem("", nameProblem.message, nameProblem.source) }
 
     let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
@@ -97,7 +97,7 @@ package struct ConfigurationLoader {
     cluster.keys = resolver.clusterKeys(reading.clusterKeys)
     cluster.tls = resolver.clusterTLS(cluster.tls, for: name)
     var api = reading.api
-    api.tls = resolver.apiTLS(api.tls)
+    api.tls = resolver.apiTLS(api.tls, renewed: cluster.tls?.caKey == nil ? nil : cluster.tls?.certificate)
     var auth = reading.auth.configuration
     auth.adminSecrets = resolver.apiKeys(reading.auth.admin, "auth.admin_secrets")
     auth.userSecrets = resolver.apiKeys(reading.auth.user, "auth.user_secrets")
@@ -183,13 +183,13 @@ package struct ConfigurationLoader {
     tree.put(flag.isList ? SettingNode(.list(values), source: source) : values[values.count - 1], at: path[...])
   }
 
-  private func resolveNodeName() -> (NodeName?, ConfigurationProblem?) {
+  private func resolveNodeName(_ setting: SettingNode?) -> (NodeName?, ConfigurationProblem?) {
     var source = SettingSource.builtIn
     var text = hostName() ?? "localhost"
     if let variable = environment["HERO_NODE_NAME"], !variable.isEmpty {
       (text, source) = (variable, .environment("HERO_NODE_NAME"))
     }
-    if let nodeName { (text, source) = (nodeName, .flag("--name")) }
+    if let setting, let name = setting.asString { (text, source) = (name, setting.source) }
     do throws(InvalidName) { return (try NodeName(text), nil) } catch {
       let message = "the node's name \(error.reason), got \(quoted(text))"
       return (nil, ConfigurationProblem(path: "", message: message, source: source))

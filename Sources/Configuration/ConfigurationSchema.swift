@@ -67,6 +67,8 @@ struct ConfigurationSchema {
   static func read(_ tree: SettingNode, node: NodeName, directory: String, findings: ConfigurationFindings) -> Reading {
     var root = SettingReader(tree, findings: findings)
     defer { root.finish() }
+    // The loader has already resolved `node` from this key.
+    _ = root.optional("node_name", .string("a name") { _ in true })
     let (cluster, clusterKeys) = root.section("cluster") { readCluster(&$0, node: node, directory: directory) }
     return Reading(
       cluster: cluster, clusterKeys: clusterKeys,
@@ -135,18 +137,19 @@ struct ConfigurationSchema {
     return auth
   }
 
-  /// Reads the paths of `cluster.tls` as written, possibly relative. If any is set, all but `crl` are required.
+  /// Reads the paths of `cluster.tls` as written, possibly relative. If any is set, the first three are required.
   private static func readClusterTLS(_ section: inout SettingReader) -> ClusterTLSFiles? {
     let certificate = section.optional("certificate", .path)
     let key = section.optional("private_key", .path)
     let ca = section.optional("ca", .path)
     let crl = section.optional("crl", .path)
+    let caKey = section.optional("ca_key", .path)
     if let certificate, let key, let ca {
-      return ClusterTLSFiles(certificate: certificate, privateKey: key, ca: ca, crl: crl)
+      return ClusterTLSFiles(certificate: certificate, privateKey: key, ca: ca, crl: crl, caKey: caKey)
     }
-    let all = [("certificate", certificate), ("private_key", key), ("ca", ca), ("crl", crl)]
+    let all = [("certificate", certificate), ("private_key", key), ("ca", ca), ("crl", crl), ("ca_key", caKey)]
     if let given = all.first(where: { $0.1 != nil })?.0 {
-      for (missing, value) in all.dropLast() where value == nil { section.report(missing: missing, neededBy: given) }
+      for (missing, value) in all.prefix(3) where value == nil { section.report(missing: missing, neededBy: given) }
     }
     return nil
   }

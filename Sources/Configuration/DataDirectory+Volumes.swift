@@ -7,7 +7,7 @@ extension DataDirectory {
   /// The subdirectory that holds the data on a shared volume.
   static let volumeSubdirectory = "hero-data"
   /// Files of which every data directory that is in use has at least one.
-  package static let stateFiles = ["node.json", "records", "jobs.db", "instance", "admin.secret"]
+  package static let stateFiles = [configurationFile, "records", "jobs.db", "instance", "admin.secret"]
   static let sharedWriting = mode_t(S_IWGRP | S_IWOTH)
 
   /// Returns the data directory that `--data-dir` or the environment selects.

@@ -23,7 +23,8 @@ package enum DataDirectory {
   package static func socket(in directory: String) -> String { "\(directory)/api.sock" }
 
   /// Returns the path of the configuration file that applies when no other is named.
-  package static func configuration(in directory: String) -> String { "\(directory)/node.json" }
+  package static func configuration(in directory: String) -> String { "\(directory)/\(configurationFile)" }
+  package static let configurationFile = "node.json"
 
   /// Resolves `path` against the working directory.
   package static func absolute(_ path: String) -> String { absolutePath(path, relativeTo: workingDirectory) }

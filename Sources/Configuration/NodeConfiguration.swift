@@ -16,7 +16,7 @@ import Webhooks
 /// Those structs take secrets as plain values, so the node copies the secrets into them only when it starts the
 /// component. Printing a configuration therefore never shows a secret.
 package struct NodeConfiguration: Sendable {
-  /// This node's name: `--name`, `HERO_NODE_NAME`, or the host's name.
+  /// This node's name: `--name`, `HERO_NODE_NAME`, `node_name`, or the host's name.
   package var nodeName: NodeName
   /// Absolute path of the directory that holds the store, `admin.secret` and the jobs' working directories.
   package var dataDirectory: String
@@ -56,6 +56,7 @@ package struct NodeConfiguration: Sendable {
     if let file { paths.append(DataDirectory.absolute(file)) }
     if let tls = api.tls { paths.append(tls.key) }
     if let tls = cluster.tls { paths.append(tls.privateKey) }
+    if let key = cluster.tls?.caKey { paths.append(key) }
     if case .sqlite(let path) = store { paths.append(path) }
     if let path = log.auditFile { paths.append(path) }
     return paths

@@ -142,9 +142,11 @@ struct ReferenceResolver {
     files.privateKey = absolute(files.privateKey, "cluster.tls.private_key")
     files.ca = absolute(files.ca, "cluster.tls.ca")
     files.crl = files.crl.map { absolute($0, "cluster.tls.crl") }
+    files.caKey = files.caKey.map { absolute($0, "cluster.tls.ca_key") }
     do throws(TLSFileFailure) {
       let loaded = try files.load(for: name.rawValue)
-      warn(loaded.warnings, loaded.validity, of: files.certificate, "cluster.tls.certificate")
+      warn(
+        loaded.warnings, files.caKey == nil ? loaded.validity : nil, of: files.certificate, "cluster.tls.certificate")
     } catch {
       // Each node has its own certificate, and a check on another machine cannot know which node it is for.
       for problem in error.problems { report(problem.setting, problem.reason, mayWorkElsewhere: true) }
@@ -153,7 +155,8 @@ struct ReferenceResolver {
   }
 
   /// Validates the `api.tls` files and returns their absolute paths.
-  func apiTLS(_ files: TLSFiles?) -> TLSFiles? {
+  /// - Parameter renewed: the certificate that the node renews itself, whose expiry needs no warning.
+  func apiTLS(_ files: TLSFiles?, renewed: String?) -> TLSFiles? {
     guard var files else { return nil }
     files.certificate = absolute(files.certificate, "api.tls.certificate")
     files.key = absolute(files.key, "api.tls.key")
@@ -161,7 +164,9 @@ struct ReferenceResolver {
     files.clientCRL = files.clientCRL.map { absolute($0, "api.tls.client_crl") }
     do throws(TLSFileFailure) {
       let loaded = try files.load()
-      warn(loaded.warnings, loaded.validity, of: files.certificate, "api.tls.certificate")
+      warn(
+        loaded.warnings, files.certificate == renewed ? nil : loaded.validity, of: files.certificate,
+        "api.tls.certificate")
     } catch {
       for problem in error.problems { report(problem.setting, problem.reason, mayWorkElsewhere: problem.isMissing) }
     }
@@ -183,9 +188,10 @@ struct ReferenceResolver {
     }
   }
 
-  private func warn(_ warnings: [TLSFileProblem], _ validity: CertificateValidity, of file: String, _ setting: String) {
+  private func warn(_ warnings: [TLSFileProblem], _ validity: CertificateValidity?, of file: String, _ setting: String)
+  {
     for warning in warnings { findings.warning(warning.setting, warning.reason) }
-    if let warning = validity.warning(at: Int64(time(nil))) { findings.warning(setting, "\(file): \(warning)") }
+    if let warning = validity?.warning(at: Int64(time(nil))) { findings.warning(setting, "\(file): \(warning)") }
   }
 
   /// Reports an error, or only a warning if the setting may work on another machine and `missingSecrets` allows that.

@@ -10,7 +10,10 @@ extension SocketAddress {
   /// A specific address stays unchanged. A wildcard becomes the first interface address that is neither loopback nor
   /// link-local (netdevice(7)), or loopback if there is none. For `::` an IPv6 address is preferred, but an IPv4
   /// address will do, because such a socket also accepts IPv4 (ipv6(7), `IPV6_V6ONLY`).
-  public func reachable(on loop: EventLoop) -> SocketAddress {
+  public func reachable(on loop: EventLoop) -> SocketAddress { advertised }
+
+  /// The result of `reachable(on:)`, for callers without a loop.
+  package var advertised: SocketAddress {
     guard isUnspecified else { return self }
     let own = Self.ofInterfaces.filter { !$0.isLinkLocal }
     let found = own.first { $0.family == family } ?? own.first { $0.family == AF_INET }
@@ -19,7 +22,7 @@ extension SocketAddress {
   }
 
   /// Addresses of the interfaces that are up, the loopback left out.
-  private static var ofInterfaces: [SocketAddress] {
+  package static var ofInterfaces: [SocketAddress] {
     var list: UnsafeMutablePointer<uv_interface_address_t>?
     var count: Int32 = 0
     guard uv_interface_addresses(&list, &count) == 0, let list else { return [] }

@@ -131,10 +131,14 @@ package actor Node {
         await records.keeper.confirmDatabase()
         await registry.open()
       }
+      let renewal = CertificateRenewal(configuration, on: loop, logger: logger)
+      await renewal?.renewIfDue()
       let (server, address) = try await listen(registry, store, records.keeper, auth)
       try watchSignals()
       if let cluster, let system {
-        let api = "\(certificate == nil ? "" : "https://")\(address.reachable(on: loop))"
+        // A node that issues its own certificate advertises a host that the certificate names.
+        let host = renewal == nil ? "\(address.reachable(on: loop))" : "\(configuration.apiAddress(port: address.port))"
+        let api = "\(certificate == nil ? "" : "https://")\(host)"
         try await cluster.join(
           registry, system, records: records.keeper, api: api, mustStop: eventHandler { $0.mustStop($1) })
       }
@@ -143,10 +147,14 @@ package actor Node {
         await webhooks?.deliverForOtherNodes()
         await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
         await scheduler.start()
+        await NameReservation.release(configuration.nodeName, in: records.keeper)
         announceReady(address)
         await store.nodeBecameReady()
       }
+      let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
+      renewing.cancel()
+      await renewing.value
       await scheduler.stop()
       await stop(server, registry)
       await webhooks?.stop()
@@ -218,10 +226,12 @@ package actor Node {
   ) async throws -> (HTTPServer, SocketAddress) {
     let api = configuration.api
     let trail = audit?.trail(hasOnlyLocalKey: !configuration.auth.hasKeys)
-    let methods = SupervisorAPI(
+    var service = SupervisorAPI(
       registry: registry, authenticator: auth, records: records, maximumResponseBytes: api.maxResponseBytes,
       audit: trail, logger: logger, confirmClock: { await store.confirmClock() }
-    ).methods
+    )
+    service.joinSource = NodeJoinSource(configuration, on: loop)
+    let methods = service.methods
     let metrics = Metrics(registry: registry, methods: Array(methods.keys)) { [weak self] in
       await auth.families + (self?.families(store, registry) ?? [])
     }
@@ -333,6 +343,14 @@ package actor Node {
     }
     if let certificate { await server?.use(certificate.reload()) }
     await cluster?.reload()
+  }
+
+  /// Puts each renewed certificate to use, until the task is cancelled.
+  private func keepRenewing(_ renewal: CertificateRenewal?) async {
+    while await renewal?.next() == true {
+      if let certificate { await server?.use(certificate.reload()) }
+      await cluster?.useRenewedCertificate()
+    }
   }
 
   /// The notice in `/ready` about unusable or outdated TLS files. It names settings, never paths.

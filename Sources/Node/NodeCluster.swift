@@ -116,6 +116,13 @@ actor NodeCluster {
     await reloadKeys(of: node)
   }
 
+  /// Reloads the certificate and replaces the links, which peers would close when the previous one expires.
+  func useRenewedCertificate() async {
+    guard let node else { return }
+    await reloadCertificates(of: node)
+    await node.replaceLinks()
+  }
+
   private func reloadCertificates(of cluster: ClusterNode) async {
     guard let files = settings.tls, let previous = linkFiles?.loaded else { return }
     let (loaded, problems) = files.reload(for: name.rawValue, after: previous)

@@ -83,6 +83,8 @@ public struct AuditTrail: Sendable {
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
     "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
+    "token.create": [], "token.revoke": [(["id"], "token")],
+    "cluster.join": [(["node"], "node"), (["token_secret"], "token"), (["dry_run"], "dry_run")],
     "key.create": [(["name"], "named")], "key.revoke": [(["name"], "named")],
   ]
 
@@ -135,6 +137,7 @@ public struct AuditTrail: Sendable {
     guard let key = path.first, let value = object[key] else { return nil }
     // Whoever knows a lease's text can act as the job's worker, so record only the job's id.
     if key.isExactly("lease") { return value.stringValue.flatMap(WorkLease.init(text:))?.job.rawValue }
+    if key.isExactly("token_secret") { return value.stringValue.map { IssuedToken.id(hash: CreatedKey.hash(of: $0)) } }
     if path.count == 1 { return summary(of: value)?.shortened(toBytes: 256) }
     return value.objectValue.flatMap { text(at: path.dropFirst(), in: $0) }
   }

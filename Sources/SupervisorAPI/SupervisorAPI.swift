@@ -17,6 +17,8 @@ public struct SupervisorAPI: Sendable {
   /// Implements `store.confirm_clock`: tells the store that the wall clock is correct after a jump, and returns the
   /// size of the jump in milliseconds.
   let confirmClock: @Sendable () async -> Int64
+  /// Supplies the credentials for joining nodes; `nil` if this node admits none.
+  package var joinSource: (any JoinSource)?
 
   /// Creates the API of one node.
   /// - Parameters:
@@ -50,6 +52,7 @@ public struct SupervisorAPI: Sendable {
 
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
+    IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
     CreatedKey.kind: CreatedKey.rule, RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
     ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
@@ -65,7 +68,7 @@ public struct SupervisorAPI: Sendable {
     ]
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, keyMethods, workMethods, discover,
+      queryMethods, clusterMethods, keyMethods, joinMethods, workMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

@@ -27,7 +27,7 @@ public struct CertificateAuthority: Sendable {
     public let notAfter: Int64
   }
 
-  private let certificate: Certificate
+  let certificate: Certificate
   private let key: Owned
 
   /// How far the clock of another machine may be behind that of this one, in seconds.
@@ -84,8 +84,18 @@ public struct CertificateAuthority: Sendable {
 
   /// Like `issue(_:for:days:)`, with the validity period in seconds.
   public func issue(_ name: String, for purpose: Purpose, seconds: Int) throws(Refusal) -> Issued {
-    let key = Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
+    try issue(name, for: purpose, seconds: seconds, key: nil, isBackdated: false)
+  }
+
+  /// - Parameters:
+  ///   - key: the key to certify; `nil` generates one.
+  ///   - isBackdated: whether its validity begins with the authority's.
+  func issue(_ name: String, for purpose: Purpose, seconds: Int, key: Owned?, isBackdated: Bool) throws(Refusal)
+    -> Issued
+  {
+    let key = key ?? Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
     let certificate = Self.unsignedCertificate(subject: name, key: key, seconds: seconds)
+    if isBackdated { X509_set1_notBefore(certificate.raw, X509_get0_notBefore(self.certificate.raw)) }
     guard notAfter > Int64(time(nil)) else { throw Refusal(description: "the CA certificate has expired") }
     if certificate.notAfter > notAfter {
       X509_set1_notAfter(certificate.raw, X509_get0_notAfter(self.certificate.raw))
@@ -114,7 +124,7 @@ public struct CertificateAuthority: Sendable {
 
   /// Validates a DNS name: labels of letters, digits, `-` and `_`, the first of which may be `*`. This excludes
   /// characters that a parser of certificate names could misinterpret.
-  private static func isHostName(_ name: String) -> Bool {
+  static func isHostName(_ name: String) -> Bool {
     guard (1...253).contains(name.utf8.count) else { return false }
     let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
     let allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_".utf8

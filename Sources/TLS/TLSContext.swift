@@ -19,6 +19,8 @@ public final class TLSContext: @unchecked Sendable {
   let keys: [PreSharedKey]
   /// The identity of a client's pre-shared key, at a stable address for OpenSSL.
   let identity: UnsafeMutableBufferPointer<UInt8>
+  /// The fingerprint of the only authority that a pinning client trusts.
+  private(set) var pinnedAuthority: [UInt8]?
 
   /// How long a client can resume a session without a full handshake.
   private static let ticketSeconds = 7200
@@ -56,6 +58,14 @@ public final class TLSContext: @unchecked Sendable {
     let context = TLSContext(isServer: false, protocols)
     if let identity { try context.use(identity) }
     if let servers { servers.install(in: context.raw) } else { SSL_CTX_set_default_verify_paths(context.raw) }
+    return context
+  }
+
+  /// Creates a client context that trusts only the authority with this SHA-256, which must be in the server's chain.
+  package static func client(pinning fingerprint: [UInt8]) -> TLSContext {
+    let context = TLSContext(isServer: false, ["http/1.1"])
+    context.pinnedAuthority = fingerprint
+    SSL_CTX_set_cert_verify_callback(context.raw, verifyPinned, Unmanaged.passUnretained(context).toOpaque())
     return context
   }
 

@@ -66,6 +66,9 @@ struct AuditTrailTests {
       _ = try await node.call("store.confirm_clock", ["secret": .string(Key.admin)])
       _ = try await node.call("key.create", ["secret": .string(Key.admin), "name": "k", "scopes": ["read"]])
       _ = try await node.call("key.revoke", ["secret": .string(Key.admin), "name": "k"])
+      _ = try await node.error("token.create", ["secret": .string(Key.admin)])
+      _ = try await node.error("token.revoke", ["secret": .string(Key.admin), "id": "00"])
+      _ = try await node.error("cluster.join", ["token_secret": "abc", "node": "n9", "claim": ""])
       for method in ["runner.update", "runner.pause", "runner.resume"] {
         _ = try await node.call(method, ["secret": .string(Key.register), "name": "r"])
       }
@@ -89,7 +92,7 @@ struct AuditTrailTests {
         ("get_runner_logs", ["r"]),
         ("job.get", ["e"]), ("job.history", ["e"]), ("events.list", []),
         ("cluster.members", []), ("cluster.status", []), ("node.history", []), ("webhook.list", []),
-        ("rpc.discover", []),
+        ("rpc.discover", []), ("token.list", ["secret": .string(Key.admin)]),
         ("key.list", ["secret": .string(Key.admin)]), ("key.current", []),
       ]
       for (method, params) in reading { _ = try await node.call(method, params) }
@@ -107,6 +110,8 @@ struct AuditTrailTests {
           "admin key 1 node.drain node=n9: \(try code(of: "node.drain", in: lines))",
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
+          "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
+          "no key cluster.join node=n9 token=ba7816bf8f01: -32001",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",
           "register key 1 runner.resume runner=r: ok", "user key 1 jobs.submit jobs=0: ok",
           "user key 1 jobs.start jobs=0: ok",

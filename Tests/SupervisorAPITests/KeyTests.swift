@@ -82,6 +82,8 @@ struct KeyTests {
     ("cluster.forget", [], ["node": "n9"], .nothing), ("store.confirm_clock", [], [:], .nothing),
     ("key.create", [], ["name": "x", "scopes": []], .nothing), ("key.list", [], [:], .nothing),
     ("key.revoke", [], ["name": "nobody"], .nothing),
+    ("token.create", [], [:], .nothing), ("token.list", [], [:], .nothing),
+    ("token.revoke", [], ["id": "00"], .nothing),
   ]
 
   @Test("each method is open to its scopes, and a limited key sees and touches the jobs of its runners only")

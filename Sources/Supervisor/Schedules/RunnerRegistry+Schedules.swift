@@ -28,7 +28,7 @@ extension RunnerRegistry {
       return schedules.notes(of: schedule.name).problem.flatMap { $0.author == owner ? $0.reason : nil }
     }
     if case .cron(_, let zone) = schedule.timing, !Schedule.isKnown(zone: zone) {
-      return "node \"\(node)\" cannot read time zone \(zone); install tzdata"
+      return "node \"\(node)\" cannot read time zone \(zone); install tzdata, or tzdata-legacy for a former name"
     }
     if let runner = await local.runners[name] {
       do throws(SupervisorError) { _ = try await runner.check(schedule.job) } catch { return "\(error)" }

@@ -25,6 +25,7 @@ REPEATABLE = frozenset(
     "list_runners get_runner_status get_all_runner_status get_all_status jobs.list jobs.query job.status job.logs "
     "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
+    "token.list token.revoke cluster.join "
     # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
     # queue when their leases expire.
     "work.fetch work.renew work.output work.finish work.release".split()
@@ -35,7 +36,7 @@ REPEATABLE = frozenset(
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
-    "schedule.resume schedule.delete schedule.trigger".split()
+    "schedule.resume schedule.delete schedule.trigger token.create".split()
 )
 
 #: Methods that are never repeated and have no timeout, because they wait for jobs to end.

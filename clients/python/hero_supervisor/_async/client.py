@@ -531,6 +531,21 @@ class AsyncClient:
     async def revoke_key(self, name: str) -> None:
         await self.call("key.revoke", {"name": name})
 
+    async def create_join_token(self, *, expires_in_seconds: Optional[int] = None) -> dict[str, Any]:
+        """Creates a `token` for `hero-supervisor cluster join`, valid for 24 hours by default."""
+        return dict(await self.call("token.create", _given({"expires_in_seconds": expires_in_seconds})))
+
+    async def list_join_tokens(self) -> list[dict[str, Any]]:
+        return list(await self.call("token.list", {}))
+
+    async def revoke_join_token(self, token_id: str) -> None:
+        await self.call("token.revoke", {"id": token_id})
+
+    async def join_cluster(self, token_secret: str, node: str, claim: str, *, dry_run: bool = False) -> dict[str, Any]:
+        """Reserves a node name and returns the cluster's credentials. Unlike `cluster join`, it writes no files."""
+        params = {"token_secret": token_secret, "node": node, "claim": claim, "dry_run": dry_run}
+        return dict(await self.call("cluster.join", params))
+
     async def discover(self) -> dict[str, Any]:
         """The OpenRPC document of the node."""
         return dict(await self.call("rpc.discover"))

@@ -532,6 +532,21 @@ class Client:
     def revoke_key(self, name: str) -> None:
         self.call("key.revoke", {"name": name})
 
+    def create_join_token(self, *, expires_in_seconds: Optional[int] = None) -> dict[str, Any]:
+        """Creates a `token` for `hero-supervisor cluster join`, valid for 24 hours by default."""
+        return dict(self.call("token.create", _given({"expires_in_seconds": expires_in_seconds})))
+
+    def list_join_tokens(self) -> list[dict[str, Any]]:
+        return list(self.call("token.list", {}))
+
+    def revoke_join_token(self, token_id: str) -> None:
+        self.call("token.revoke", {"id": token_id})
+
+    def join_cluster(self, token_secret: str, node: str, claim: str, *, dry_run: bool = False) -> dict[str, Any]:
+        """Reserves a node name and returns the cluster's credentials. Unlike `cluster join`, it writes no files."""
+        params = {"token_secret": token_secret, "node": node, "claim": claim, "dry_run": dry_run}
+        return dict(self.call("cluster.join", params))
+
     def discover(self) -> dict[str, Any]:
         """The OpenRPC document of the node."""
         return dict(self.call("rpc.discover"))

@@ -1,0 +1,86 @@
+import ArgumentParser
+import Configuration
+import JSONRPC
+import SupervisorAPI
+import TLS
+import Terminal
+
+/// `hero-supervisor cluster init`: sets up the first node of a cluster.
+struct ClusterInit: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "init", abstract: "Set up the first node of a secure cluster.",
+    discussion: """
+      Writes a configuration, keys and certificates to an unused data directory,
+      prints the command that adds nodes, and exits. `hero-supervisor node` and the
+      service then need no further flags. Without --postgres, each node keeps its
+      jobs in SQLite.
+
+      Move recovery.json from the data directory to a safe place. With it and a
+      backup, --recover rebuilds a cluster that has lost every disk.
+
+      EXAMPLES
+        hero-supervisor cluster init
+        hero-supervisor cluster init --postgres file:postgres.url
+        hero-supervisor cluster init --recover recovery.json
+      """)
+
+  @OptionGroup var options: SetupOptions
+  @Option(
+    help: ArgumentHelp("Use the credentials in this recovery file instead of new ones.", valueName: "file"),
+    completion: .file())
+  var recover: String?
+
+  func run() async throws {
+    let plan = try options.plan()
+    guard plan.apiAddress.port != 0 else {
+      throw CommandFailure.usage("--api: port 0 cannot be used, because the join token names the port")
+    }
+    var credentials = try recover.map(Self.read) ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
+    if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
+    let token = JoinToken(addresses: ["\(plan.apiAddress)"], fingerprint: credentials.authority.fingerprint)
+    let issued = IssuedToken(token, seconds: JoinToken.defaultSeconds)
+    try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
+      try directory.write([issued.record(by: plan.node.nodeName)])
+      try directory.write(Array(credentials.reveal().pretty().utf8), as: NodePlan.recoveryFile)
+      try plan.install(credentials, seeds: [], in: directory)
+    }
+    report(plan, token, issued, usesSQLite: credentials.parts[.postgresURL] == nil)
+  }
+
+  private static func read(recoveryFile path: String) throws -> ClusterCredentials {
+    do {
+      return try ClusterCredentials(JSON.parse(Array(TextFile.decode(FileBytes.read(path, limit: 1 << 20).bytes).utf8)))
+    } catch let error as FileBytes.Failure {
+      throw CommandFailure.usage("--recover: cannot read \(path): \(error.reason)")
+    } catch {
+      // A parser's message could quote a key.
+      let reason = (error as? ClusterCredentials.Invalid)?.description ?? "it is not valid JSON"
+      throw CommandFailure.usage("--recover: \(path) is not a usable recovery file: \(reason)")
+    }
+  }
+
+  private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, usesSQLite: Bool) {
+    let recoveryFile = "\(plan.node.dataDirectory)/\(NodePlan.recoveryFile)"
+    let storeNote =
+      usesSQLite
+      ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n" : ""
+    if options.json {
+      var result = plan.summary
+      result["token"] = .string(token.text)
+      result["expires_at"] = .string("\(issued.expiresAt)")
+      result["recovery_file"] = .string(recoveryFile)
+      StandardStreams.error(storeNote)
+      return StandardStreams.out(json: .object(result))
+    }
+    let restore = recover == nil ? "" : "Restore the backup before the node starts (`hero-supervisor store import`).\n"
+    StandardStreams.out(
+      """
+      Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).
+      \(storeNote)Move \(recoveryFile) to a safe place off this machine; it holds the cluster's keys.
+
+      \(restore)\(options.startInstructions)Then, within \(JoinToken.defaultSeconds / 3600) hours, run this on each other machine:
+        hero-supervisor cluster join \(token.text)
+
+      """)
+  }
+}

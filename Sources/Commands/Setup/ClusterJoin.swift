@@ -1,0 +1,72 @@
+import ArgumentParser
+import Configuration
+import Glibc
+import JSONRPC
+import SupervisorAPI
+import Terminal
+
+/// `hero-supervisor cluster join`: sets up a further node with credentials from a member.
+struct ClusterJoin: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "join", abstract: "Set up a node that joins an existing cluster.",
+    discussion: """
+      Verifies a running member against the token, fetches the cluster's credentials,
+      writes them and a configuration to an unused data directory, and exits. The
+      node becomes a member when you start it. Pass --postgres only if this machine
+      needs another connection string for the cluster's database.
+
+      Other users of this machine can see arguments; standard input hides the token.
+
+      EXAMPLES
+        hero-supervisor cluster join hero1-...
+        hero-supervisor cluster join --name node-2 - < token
+        hero-supervisor cluster join --endpoint 10.0.0.2:8082 - < token
+      """)
+
+  @Argument(help: "The token from `cluster init` or `cluster token create`, or - for standard input.")
+  var token = "-"
+  @OptionGroup var options: SetupOptions
+  @Option(
+    help: ArgumentHelp("A member's API to call instead of those in the token; may be repeated.", valueName: "host:port")
+  )
+  var endpoint: [String] = []
+
+  func run() async throws {
+    let plan = try options.plan()
+    let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan)
+    let usesPostgres = try await request.check()
+    guard usesPostgres || plan.postgresURL == nil else {
+      throw CommandFailure.usage("--postgres: this cluster uses SQLite")
+    }
+    try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
+      var (credentials, seeds) = try await request.send()
+      if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
+      try plan.install(credentials, seeds: seeds, in: directory)
+    }
+    if options.json { return StandardStreams.out(json: .object(plan.summary)) }
+    StandardStreams.out(
+      "Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).\n"
+        + options.startInstructions)
+  }
+
+  private func readToken() throws(CommandFailure) -> JoinToken {
+    var text = token
+    if token == "-", isatty(STDIN_FILENO) == 1 {
+      StandardStreams.error("Join token: ")
+      text = readLine() ?? ""
+    } else if token == "-" {
+      do throws(FileBytes.Failure) {
+        let bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: 1 << 16)
+        text = (try? TextFile.decode(bytes)) ?? String(decoding: bytes, as: UTF8.self)
+      } catch {
+        throw .usage("cannot read the join token: \(error.path) \(error.reason)")
+      }
+    }
+    // Terminals and mail programs wrap long lines.
+    text.removeAll(where: \.isWhitespace)
+    if let token = JoinToken(text: text) { return token }
+    throw .usage(
+      text.isEmpty ? "no join token was given" : "the join token is invalid or incomplete",
+      hints: ["copy all of it, or run `hero-supervisor cluster token create` on a member"])
+  }
+}

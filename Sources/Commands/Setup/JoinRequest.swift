@@ -1,0 +1,115 @@
+import Configuration
+import EventLoop
+import JSONRPC
+import SupervisorAPI
+import SupervisorClient
+import TLS
+import Terminal
+
+/// A new node's calls of `cluster.join`. They go only to a server whose certificate the token's CA has signed.
+struct JoinRequest {
+  private static let method = "cluster.join"
+  private static let portTimeout = Duration.seconds(3)
+  /// A member that has just started needs a moment to find its peers.
+  private static let retryPauses = [Duration](repeating: .milliseconds(500), count: 24)
+  private static let newToken = "run `hero-supervisor cluster token create` on a member for a new token"
+
+  private let loop: EventLoop
+  private let client: SupervisorClient
+  private let params: JSONObject
+
+  /// - Parameter named: the endpoints that replace those of the token.
+  init(_ token: JoinToken, endpoints named: [String], for plan: NodePlan) throws {
+    let endpoints = try (named.isEmpty ? token.addresses : named).map { text in
+      guard let endpoint = try? Endpoint(parsing: text.contains("://") ? text : "https://\(text)"), endpoint.isSecure
+      else { throw CommandFailure.usage("--endpoint: expected HOST:PORT or https://HOST:PORT, got \(quoted(text))") }
+      return endpoint
+    }
+    loop = try EventLoop(name: "hero-client")
+    loop.start()
+    client = SupervisorClient(endpoints: endpoints, tls: .client(pinning: token.fingerprint), loop: loop)
+    params = [
+      "token_secret": .string(token.secret), "node": .string(plan.node.nodeName.rawValue),
+      "claim": .string("\(hostName() ?? "") \(plan.node.apiHost) \(plan.node.dataDirectory)"),
+    ]
+  }
+
+  /// Checks the token, the name and the way to the cluster port, without changing anything.
+  /// - Returns: whether the cluster uses PostgreSQL.
+  func check() async throws(CommandFailure) -> Bool {
+    let answer = try await call(isDryRun: true)
+    var reasons: [String] = []
+    for seed in Self.seeds(in: answer) {
+      guard let reason = await connectionProblem(at: seed) else { return answer["store"] == "postgres" }
+      reasons.append("\(seed): \(reason)")
+    }
+    throw CommandFailure(
+      message: "cannot reach the cluster port of any member: \(reasons.joined(separator: "; "))",
+      hints: ["open that port for TCP and UDP, or correct cluster.advertise on the member"], status: .unreachable)
+  }
+
+  /// Reserves the name and fetches the credentials.
+  func send() async throws(CommandFailure) -> (ClusterCredentials, seeds: [String]) {
+    let answer = try await call(isDryRun: false)
+    do throws(ClusterCredentials.Invalid) {
+      return (try ClusterCredentials(answer["cluster"] ?? .null), Self.seeds(in: answer))
+    } catch {
+      throw .failed("cannot use the cluster's credentials: \(error)")
+    }
+  }
+
+  private static func seeds(in answer: JSON) -> [String] { answer["seeds"]?.elements.map(\.cell) ?? [] }
+
+  private func call(isDryRun: Bool) async throws(CommandFailure) -> JSON {
+    var params = params
+    if isDryRun { params["dry_run"] = true }
+    var pauses = Self.retryPauses
+    while true {
+      do throws(ClientError) { return try await client.call(Self.method, .object(params)) } catch {
+        guard case .rpc(ErrorCode.unavailable, _, _) = error, let pause = pauses.popLast() else {
+          throw Self.failure(error)
+        }
+        try? await Task.sleep(for: pause)
+      }
+    }
+  }
+
+  private func connectionProblem(at seed: String) async -> String? {
+    let attempt = Task(executorPreference: loop) { [loop] () -> String? in
+      do throws(UVError) {
+        try await TCPStream.connect(to: SocketAddress(parsing: seed), on: loop).close()
+        return nil
+      } catch {
+        return Task.isCancelled ? "timed out" : error.message
+      }
+    }
+    let deadline = Task {
+      try await Task.sleep(for: Self.portTimeout)
+      attempt.cancel()
+    }
+    defer { deadline.cancel() }
+    return await attempt.value
+  }
+
+  private static func failure(_ error: ClientError) -> CommandFailure {
+    switch error {
+    case .cannotConnect:
+      return CommandFailure(
+        message: "\(error)",
+        hints: ["check that the member runs and its port is open, or name another member with --endpoint"],
+        status: .unreachable)
+    case .notSecured(let endpoint, .untrusted(.unknownAuthority)), .notSecured(let endpoint, .notTLS):
+      return CommandFailure(
+        message: "\(endpoint) does not belong to the token's cluster; the token was not sent", hints: [newToken],
+        status: .unreachable)
+    case .notSecured: return CommandFailure(message: "\(error)", status: .unreachable)
+    case .rpc(ErrorCode.unauthorized, let message, let data):
+      return CommandFailure(message: data?["reason"]?.stringValue ?? message, hints: [newToken], status: .refused)
+    case .rpc(ErrorCode.conflict, let message, let data):
+      let isGone = data?["state"] == "failed" || data?["state"] == "left"
+      let forget = isGone ? ", or remove that member with `hero-supervisor cluster forget`" : ""
+      return CommandFailure(message: message, hints: ["choose another with --name\(forget)"], status: .refused)
+    default: return CommandFailure(error, calling: method, endpoints: [], hasKey: true)
+    }
+  }
+}

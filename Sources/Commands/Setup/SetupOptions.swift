@@ -1,0 +1,88 @@
+import ArgumentParser
+import Configuration
+import Supervisor
+import TLS
+import Terminal
+
+/// The flags that `cluster init` and `cluster join` share.
+struct SetupOptions: ParsableArguments {
+  private static let defaultAPI = "0.0.0.0:\(HostPort.defaultAPI.port)"
+  /// The variables that stand in for the flags, as they do for `node`.
+  private static let variables = [
+    "HERO_NODE_NAME", "HERO_API_LISTEN", "HERO_CLUSTER_LISTEN", "HERO_CLUSTER_ADVERTISE",
+  ]
+
+  @Option(
+    help: ArgumentHelp("The data directory. (default: $HERO_DATA_DIR, or the node's default)", valueName: "directory"),
+    completion: .directory)
+  var dataDir: String?
+
+  @Option(help: "This node's name. (default: $HERO_NODE_NAME, or the host name)")
+  var name: String?
+
+  @Option(help: ArgumentHelp("The API listen address. (default: \(defaultAPI))", valueName: "ip:port"))
+  var api: String?
+
+  @Option(help: ArgumentHelp("The listen address for peers. (default: 0.0.0.0:7946)", valueName: "ip:port"))
+  var cluster: String?
+
+  @Option(
+    help: ArgumentHelp("The address that peers should use instead of the --cluster address.", valueName: "host:port"))
+  var advertise: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "The PostgreSQL connection string, file:PATH or env:NAME. Its value is copied to the data directory.",
+      valueName: "url"))
+  var postgres: String?
+
+  @Flag(help: "Print JSON.") var json = false
+
+  /// Validates the flags by the rules of `node`, and checks that the data directory is unused.
+  func plan() throws(CommandFailure) -> NodePlan {
+    let all = processEnvironment()
+    var environment = all.filter { key, value in
+      !value.isEmpty && (Self.variables.contains(key) || postgres == "env:\(key)")
+    }
+    environment["HERO_API_LISTEN"] = environment["HERO_API_LISTEN"] ?? Self.defaultAPI
+    // The loader accepts reachable addresses only together with keys. These two are discarded.
+    for variable in ["HERO_CLUSTER_KEYS", "HERO_AUTH_ADMIN_SECRETS"] {
+      environment[variable] = ClusterKey.random().revealHexadecimal()
+    }
+    let flags = [
+      ("--api", "api.listen", api), ("--cluster", "cluster.listen", cluster),
+      ("--advertise", "cluster.advertise", advertise), ("--postgres", "store.postgres.url", postgres),
+    ].map { flag, path, value in FlagSetting(flag: flag, path: path, values: value.map { [$0] } ?? []) }
+    let loader = ConfigurationLoader(
+      environment: environment, flags: flags, nodeName: name,
+      dataDirectory: DataDirectory.chosen(dataDir, environment: all))
+    let loaded: ConfigurationLoader.Loaded
+    do throws(ConfigurationError) { loaded = try loader.load() } catch { throw CommandFailure(error) }
+    let node = loaded.configuration
+    guard CertificateAuthority.isMemberName(node.nodeName.rawValue) else {
+      throw .usage(
+        "the name \(quoted(node.nodeName.rawValue)) cannot be used in a certificate",
+        hints: ["pass --name with at most 63 letters, digits, - and _"])
+    }
+    guard node.api.listen.port != node.cluster.listen.port || node.api.listen.port == 0 else {
+      throw .usage("--api and --cluster both have port \(node.api.listen.port); give each its own")
+    }
+    try NewDataDirectory.requireUnused(node.dataDirectory)
+    for warning in loaded.warnings { StandardStreams.error("warning: \(warning)\n") }
+    if all["HERO_CONFIG"]?.isEmpty == false {
+      StandardStreams.error(
+        "warning: unset HERO_CONFIG, or the node reads that file instead of its new configuration\n")
+    }
+    return NodePlan(node: node)
+  }
+
+  /// Tells the user how to start the node.
+  var startInstructions: String {
+    guard let dataDir else {
+      return "Start it with `systemctl enable --now hero-supervisor`, or in the foreground:\n  hero-supervisor node\n"
+    }
+    let isPlain = dataDir.utf8.allSatisfy { isPortableNameByte($0) || $0 == UInt8(ascii: "/") }
+    let word = isPlain ? dataDir : "'\(dataDir.replacing("'", with: #"'\''"#))'"
+    return "Start it:\n  hero-supervisor node --data-dir \(word)\n"
+  }
+}

@@ -1,0 +1,118 @@
+import Cluster
+import Gossip
+import JSONRPC
+import Supervisor
+import TLS
+
+/// What a node needs to admit others to its cluster.
+package protocol JoinSource: Sendable {
+  /// The name of this node.
+  var node: NodeName { get }
+  /// Whether the cluster has a shared store.
+  var usesPostgres: Bool { get }
+  /// Reads the cluster's current credentials and the fingerprint of its CA.
+  func invitation() async throws(JSONRPCError) -> (credentials: JSON, fingerprint: [UInt8])
+}
+
+extension SupervisorAPI {
+  /// How many members a token and a new node's seeds name.
+  private static let contactCount = 3
+
+  var joinMethods: [String: Method<APICall>] {
+    [
+      "token.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "expires_in_seconds"])
+        let seconds = try params.wholeSeconds("expires_in_seconds", in: 1...31_536_000) ?? JoinToken.defaultSeconds
+        let fingerprint = try await invitation().fingerprint
+        try await requireMembership()
+        let addresses = await contacts().map { String($0.api.trimmingPrefix("https://")) }
+        let token = JoinToken(addresses: addresses, fingerprint: fingerprint)
+        let issued = IssuedToken(token, seconds: seconds)
+        try await changeRecord(IssuedToken.kind, issued.id) { (_, _) throws(JSONRPCError) in .set(body: issued.body) }
+        var answer = issued.json
+        answer["token"] = .string(token.text)
+        return .object(answer)
+      },
+      "token.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        return .array(await issuedTokens().sorted { $0.createdAt < $1.createdAt }.map { .object($0.json) })
+      },
+      "token.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "id"])
+        let id: KeyName = try params.name("id")
+        try await changeRecord(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
+          guard let known else { throw .notFound("token", id.rawValue) }
+          return known.isRemoved ? nil : .remove(body: known.body)
+        }
+        return .null
+      },
+      "cluster.join": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        try await requireMembership()
+        try await requireToken(try params.optionalString("token_secret") ?? "", call)
+        try params.refuseOthers(than: ["token_secret", "node", "claim", "dry_run"])
+        let node: NodeName = try params.name("node")
+        let claim = SHA256.digest(try params.string("claim").utf8)
+        let isDryRun = try params.bool("dry_run", default: false)
+        let credentials = try await invitation().credentials
+        try await reserve(node, for: claim, isDryRun: isDryRun)
+        let seeds = JSON.array(await contacts().map { .string($0.address) })
+        var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
+        if !isDryRun { answer["cluster"] = credentials }
+        return .object(answer)
+      },
+    ]
+  }
+
+  /// Until a node has joined, it may lack members and revocations.
+  private func requireMembership() async throws(JSONRPCError) {
+    if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
+  }
+
+  private func invitation() async throws(JSONRPCError) -> (credentials: JSON, fingerprint: [UInt8]) {
+    guard let joinSource else {
+      throw .wrongState(
+        "This node cannot admit others: it needs cluster.tls.ca_key, an admin key and one certificate for cluster.tls "
+          + "and api.tls, as `cluster init` sets them", data: [:])
+    }
+    return try await joinSource.invitation()
+  }
+
+  /// This node, followed by other live members.
+  private func contacts() async -> ArraySlice<ClusterMember> {
+    let members = await registry.members()
+    let peers = members.filter { $0.name != joinSource?.node && $0.state == "alive" }
+    return (members.filter { $0.name == joinSource?.node } + peers).prefix(Self.contactCount)
+  }
+
+  private func issuedTokens() async -> [IssuedToken] { await records?.records.compactMap { IssuedToken($0) } ?? [] }
+
+  private func requireToken(_ secret: String, _ call: APICall) async throws(JSONRPCError) {
+    let hash = CreatedKey.hash(of: secret)
+    let record = await records?.record(IssuedToken.kind, IssuedToken.id(hash: hash))
+    guard let token = record.flatMap({ IssuedToken($0) }), token.hash == hash else {
+      call.add(wrongKey: "unknown")
+      throw .unauthorized("the join token is not known to this cluster")
+    }
+    let state = token.state
+    guard state != .valid else { return }
+    call.add(wrongKey: state.rawValue)
+    throw .unauthorized(
+      state == .revoked ? "the join token was revoked" : "the join token expired at \(token.expiresAt)")
+  }
+
+  private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
+    if let member = await registry.members().first(where: { $0.name == node }) {
+      throw .conflict(
+        "The name \"\(node)\" is taken by the member at \(member.address) (\(member.state))",
+        data: ["node": .string(node.rawValue), "state": .string(member.state)])
+    }
+    try await changeRecord(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
+      guard !NameReservation.blocks(known, claim) else {
+        throw .conflict(
+          "The name \"\(node)\" is taken by a node that joined within the last hour and has not started yet",
+          data: ["node": .string(node.rawValue)])
+      }
+      return isDryRun ? nil : .set(body: claim)
+    }
+  }
+}
