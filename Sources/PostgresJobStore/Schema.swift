@@ -270,6 +270,16 @@ enum Schema {
     Migration(
       statements: ["ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS interruptions BIGINT NOT NULL DEFAULT 0"],
       allowsOlderWriters: true),
+    // The starts that count against rate limits (`RatedStart`).
+    Migration(
+      statements: [
+        """
+        CREATE TABLE IF NOT EXISTS hero_rated_starts (
+          queue TEXT NOT NULL, number BIGINT NOT NULL, name BYTEA NOT NULL, is_key BOOLEAN NOT NULL,
+          started_at TIMESTAMPTZ NOT NULL, expires_at TIMESTAMPTZ NOT NULL, PRIMARY KEY (queue, number))
+        """,
+        "CREATE INDEX IF NOT EXISTS hero_rated_starts_by_expiry ON hero_rated_starts (expires_at)",
+      ], allowsOlderWriters: true),
   ]
 
   // Indexed expressions. Changing one needs a migration.

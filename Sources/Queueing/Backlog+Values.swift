@@ -43,7 +43,7 @@ extension Backlog {
       return ticket
     }
 
-    /// The ticket of a job that another node has started, so that it is no start here.
+    /// The ticket of a job whose start has been counted before.
     var withoutRate: Ticket {
       var (ticket, timing) = (self, timing.value)
       timing?.limit?.rate = nil

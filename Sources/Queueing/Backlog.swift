@@ -40,6 +40,7 @@ package struct Backlog: Sendable {
   /// Jobs that run elsewhere, by runner.
   var elsewhere: [RunnerName: Set<JobID>] { slots.all.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
 
+  func holds(_ id: JobID) -> Bool { started.contains(id) }
   func has(_ runner: RunnerName) -> Bool { slots[runner] != nil }
 
   /// Whether a job waits, or is held by a runner of this queue.
@@ -121,7 +122,7 @@ package struct Backlog: Sendable {
     slots[runner]?.elsewhere.remove(id)
     slots[runner]?.executing += 1
     started.add(ticket, on: runner)
-    waiting.ready.countRunning(ticket, at: now)
+    waiting.ready.countRunning(ticket.withoutRate, at: now)
   }
 
   // MARK: Waiting
@@ -237,11 +238,39 @@ package struct Backlog: Sendable {
     insert(ticket)
   }
 
+  // MARK: Rates
+
+  /// Returns the rate limits that a start has counted against.
+  func rates(of start: Start) -> [(RatedStart.Subject, StartRate)] {
+    var rates: [(RatedStart.Subject, StartRate)] = []
+    if slots.rated.contains(start.runner), let rate = slots[start.runner]?.rate {
+      rates.append((.runner(start.runner), rate))
+    }
+    if let limit = start.ticket.timing.value?.limit, let rate = limit.rate { rates.append((.key(limit.key), rate)) }
+    return rates
+  }
+
+  /// Counts all stored starts of the queue against its rate limits. Those that it has counted before count once.
+  /// - Parameter time: the store's time at `now`.
+  mutating func countEarlier(_ starts: [RatedStart], time: Timestamp, at now: ContinuousClock.Instant) {
+    for (subject, starts) in Dictionary(grouping: starts, by: \.subject) {
+      // The clock may have been set back since a start.
+      let instants = starts.map { now + min(time.duration(to: $0.time), .zero) }
+      let expiry = now + time.duration(to: starts.map(\.expiry).max()!)
+      switch subject {
+      case .runner(let runner): slots[runner]?.recentStarts.merge(instants, until: expiry)
+      case .key(let key): waiting.ready.countEarlier(instants, of: .named(key), until: expiry)
+      }
+    }
+  }
+
   // MARK: Jobs that run elsewhere
 
-  /// Gives one of the runner's slots to a job that runs elsewhere.
+  /// Gives one of the runner's slots to a job that runs elsewhere. If it counts against its keys, it continues to.
   mutating func occupy(_ id: JobID, of runner: RunnerName) {
-    drop(id)
+    release(id)
+    _ = started.remove(id)
+    if !has(runner) { waiting.ready.releaseLimits(of: id) }
     withdraw(id)
     started.noteElsewhere(id)
     slots[runner]?.elsewhere.insert(id)

@@ -21,6 +21,9 @@ public actor JobQueue {
   /// Reports when the dependencies of waiting jobs have ended.
   private let dependencies: JobDependencies
   private let store: any JobStore
+  private let rates: RateLedger?
+  /// What the start of each held job has added to `rates`.
+  private var ratedStarts: [JobID: [RatedStart.ID]] = [:]
   private let pager: BacklogPager
   private let deadlines: DeadlineWatcher
   private let outcomes: OutcomeWriter
@@ -54,11 +57,13 @@ public actor JobQueue {
 
   package init(
     name: QueueName, settings: JobSettings, store: any JobStore, dependencies: JobDependencies, ends: JobEndRecorder,
+    rates: RateLedger?,
     loop: EventLoop, logger: Logger
   ) {
     self.name = name
     self.store = store
     self.dependencies = dependencies
+    self.rates = rates
     self.loop = loop
     rateAlarm = Alarm(on: loop)
     let backlog = Backlog(aging: settings.priorityAging, window: Self.page, perCaller: settings.maxRunningPerCaller)
@@ -128,6 +133,7 @@ public actor JobQueue {
   /// Returns a job that could not start to its original position, unless its runner is being removed.
   package func putBack(_ ticket: Backlog.Ticket) {
     backlog.putBack(ticket)
+    if let ids = ratedStarts.removeValue(forKey: ticket.id) { rates?.assumeIsolated { $0.refund(ids) } }
     if removing.contains(ticket.runner) { withdraw(ticket.id) }
   }
 
@@ -196,6 +202,9 @@ public actor JobQueue {
 
   /// Whether a job waits here, or is held by a runner of this queue.
   package func knows(_ id: JobID) -> Bool { backlog.knows(id) }
+
+  /// Whether a runner of this queue holds a job.
+  package func holds(_ id: JobID) -> Bool { live.inspect { $0.holds(id) } }
 
   /// Whether a job that waits in the store should be in memory, but is not.
   package func lacks(_ job: WaitingJob) -> Bool { backlog.lacks(Backlog.Ticket(job, at: store.time.now)) }
@@ -328,20 +337,37 @@ public actor JobQueue {
   /// The runner is done with a job.
   package func drop(_ id: JobID) {
     backlog.drop(id)
+    ratedStarts.removeValue(forKey: id)
     pump()
   }
 
   /// Gives one of the runner's slots to a job that runs elsewhere, until `vacate` or a snapshot frees it.
   package func occupy(_ id: JobID, of runner: RunnerName) {
     backlog.occupy(id, of: runner)
+    ratedStarts.removeValue(forKey: id)
   }
 
-  /// Counts a job that occupies a slot against its limits too.
-  package func countElsewhere(_ ticket: Backlog.Ticket) { backlog.countElsewhere([ticket], at: .now) }
+  /// Counts jobs that occupy slots against their limits too.
+  package func countElsewhere(_ tickets: [Backlog.Ticket]) { backlog.countElsewhere(tickets, at: .now) }
 
   package func vacate(_ id: JobID, of runner: RunnerName) {
     backlog.vacate(id, of: runner)
     pump()
+  }
+
+  // MARK: Rates
+
+  /// Counts the queue's stored starts against its rate limits. Call it after adding its runners.
+  package func countEarlier(_ starts: [RatedStart]) { backlog.countEarlier(starts, time: store.time.now, at: .now) }
+
+  /// Waits until a dequeued job's start would count against its rate limits after a crash too.
+  package func waitUntilCounted(_ id: JobID) async { if ratedStarts[id] != nil { await rates?.flush() } }
+
+  private func record(_ start: Backlog.Start) {
+    guard let rates else { return }
+    for (subject, rate) in live.inspect({ $0.rates(of: start) }) {
+      ratedStarts[start.ticket.id, default: []].append(rates.assumeIsolated { $0.add(subject, by: rate, in: name) })
+    }
   }
 
   // MARK: Transfers
@@ -413,6 +439,7 @@ public actor JobQueue {
     let now = ContinuousClock.now
     while let start = backlog.next(at: now) {
       last = start.ticket.id
+      record(start)
       guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
       if let fetcher = start.fetcher {
         runner.handle(.fetched(start.ticket))

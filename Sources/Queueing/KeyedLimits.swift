@@ -180,6 +180,10 @@ package struct KeyedLimits: Sendable {
 
   // MARK: Rates
 
+  mutating func countEarlier(_ starts: [ContinuousClock.Instant], of key: Key, until expiry: ContinuousClock.Instant) {
+    recentStarts[key, default: RecentStarts()].merge(starts, until: expiry)
+  }
+
   /// When a key's rate limit next allows a start; `nil` for never.
   var nextOpening: ContinuousClock.Instant? { openings.min?.at }
 

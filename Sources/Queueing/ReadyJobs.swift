@@ -169,6 +169,12 @@ struct ReadyJobs: Sendable {
     limits.begin(prepared(ticket), at: now)
   }
 
+  mutating func countEarlier(
+    _ starts: [ContinuousClock.Instant], of key: KeyedLimits.Key, until expiry: ContinuousClock.Instant
+  ) {
+    limits.countEarlier(starts, of: key, until: expiry)
+  }
+
   /// Refunds the rate limits of a job that could not start.
   mutating func refundStart(_ ticket: Ticket) { limits.refundStart(ticket) }
 

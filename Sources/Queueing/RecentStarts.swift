@@ -14,6 +14,15 @@ struct RecentStarts: Sendable {
     return opening > now ? opening : nil
   }
 
+  /// Merges another list of starts, which may contain these: the nth latest start becomes the later of the two lists'.
+  mutating func merge(_ others: [ContinuousClock.Instant], until expiry: ContinuousClock.Instant) {
+    for (rank, start) in others.sorted(by: >).enumerated() {
+      let index = starts.count - 1 - rank
+      if index < 0 { starts.prepend(start) } else { starts[index] = max(starts[index], start) }
+    }
+    end = max(end ?? expiry, expiry)
+  }
+
   /// Removes the last recorded start, which did not take place.
   mutating func refundStart() { _ = starts.popLast() }
 

@@ -166,6 +166,7 @@ struct Commit: Sendable {
 
   /// A change of a table other than that of the jobs.
   enum RowChange: Sendable {
+    case rates(RateChange)
     case save(RegisteredRunner)
     case forget(RunnerName)
     /// Deletes the runner only if another node owns it.
@@ -245,6 +246,7 @@ struct Commit: Sendable {
 
   private func write(_ change: RowChange, to database: Database) throws {
     switch change {
+    case .rates(let change): try change.write(to: database)
     case .save(let runner):
       try database.run(
         """

@@ -252,6 +252,19 @@ enum Schema {
     ALTER TABLE jobs ADD COLUMN interruptions INTEGER NOT NULL DEFAULT 0;
     ALTER TABLE incoming ADD COLUMN interruptions INTEGER NOT NULL DEFAULT 0;
     """,
+    // The starts that count against rate limits (`RatedStart`).
+    """
+    CREATE TABLE IF NOT EXISTS rated_starts (
+      queue TEXT NOT NULL,
+      number INTEGER NOT NULL,
+      name TEXT NOT NULL,
+      is_key INTEGER NOT NULL,
+      started_at INTEGER NOT NULL,
+      expires_at INTEGER NOT NULL,
+      UNIQUE (queue, number)
+    );
+    CREATE INDEX IF NOT EXISTS rated_starts_by_expiry ON rated_starts (expires_at);
+    """,
   ]
 
   /// Brings a file to the current version, or refuses it. All migrations share one transaction.

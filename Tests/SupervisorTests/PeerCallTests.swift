@@ -155,6 +155,11 @@ import Testing
     }
     try await peer.returning([true]) { try await node.claim([transfer]) }
     try await node.confirm([transfer])
+    let rated = RatedStart(
+      id: .init(queue: queue, number: 3), subject: .key("k"), time: time, expiry: time + .seconds(1))
+    try await peer.returning(QueueLeftovers(runners: [runner], starts: [rated], now: time)) {
+      try await node.leftovers(of: [queue], after: rated.id)
+    }
     try await peer.returning(true) { try await node.hasStarted(job) }
 
     let mark = NameLedger.Mark(process: 1, departures: 2)

@@ -15,6 +15,8 @@ protocol RunnerOwnership: Sendable {
   func open(at address: String?) async -> [PlacementAction]
   /// Reacts to a cluster event that the `ClusterView` already reflects.
   func handle(_ event: ClusterNode.Event)
+  /// Waits until the new owners have the jobs that this node has queued again while it stopped.
+  func handOver() async
   /// Stops waiting for writes that hold up a shutdown.
   func abandonWrites() async
   /// Ends all background work.

@@ -197,6 +197,7 @@ actor RunnerHosting: NodeActor {
     let names = entries.map(\.name)
     // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
+    await context.rates?.flush()
     do throws(SupervisorError) {
       try await peers.ask(target, "moving queue \(queue)") { try await $0.takeOver(entries, from: node) }
     } catch {

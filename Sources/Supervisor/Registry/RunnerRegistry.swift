@@ -134,6 +134,8 @@ public actor RunnerRegistry {
       }
     }
     await local.shutDown(within: max(.zero, deadline - ContinuousClock.now))
+    await context.rates?.flush()
+    if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await context.tasks.cancelAndWait()
     await view.cluster?.leave()
     await view.cluster?.close()

@@ -121,6 +121,12 @@ public distributed actor NodeSupervisor {
 
   // MARK: Jobs between two owners
 
+  /// Returns what this node still has of queues that the caller owns or is about to own.
+  distributed func leftovers(of queues: [QueueName], after last: RatedStart.ID?) async throws -> QueueLeftovers {
+    try await transfers?.formerOwners.leftovers(of: queues, after: last)
+      ?? QueueLeftovers(runners: [], starts: [], now: .now)
+  }
+
   /// Pulls a runner's jobs from its former owner. Returns once they have arrived and none still runs there.
   distributed func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws {
     try await transfers?.receiver.receive(name, epoch: epoch, from: giver)

@@ -131,6 +131,7 @@ enum PeerCalls {
     query("summaries(_:)", "$s10Supervisor04NodeA0C9summariesySayAA10JobSummaryVSgGSayAA0D2IDVGYaKFTE") {
       try await $0.summaries($1.value())
     },
+    query("leftovers(of:after:)", "queues.leftovers") { try await $0.leftovers(of: $1.value(), after: $1.value()) },
     query("has(_:)", "$s10Supervisor04NodeA0C3hasySbAA5JobIDVYaKFTE") { try await $0.has($1.value()) },
     query("result(_:of:)", "$s10Supervisor04NodeA0C6result_2ofAA9JobResultOAA0E2IDV_AA0E5ScopeVtYaKFTE") {
       try await $0.result($1.value(), of: $1.value())

@@ -355,6 +355,7 @@ public actor Runner: QueueConsumer {
   func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease? = nil) async throws(NotExecuted) -> JobRecord {
     do {
       let record = try await context.store.transition(ticket.id, .start(at: .now, lease: lease))
+      await queue.waitUntilCounted(ticket.id)
       context.measurements.started(record)
       // A transfer of this runner's backlog may be waiting for this start to be stored.
       observer?()

@@ -35,6 +35,7 @@ public final class RunnerContext: Sendable {
   let dependencies: JobDependencies
   let uniqueKeys: UniqueKeys
   let ends: JobEndRecorder
+  let rates: RateLedger?
   /// Decides which queues may start jobs and which are on hold.
   let gate: StartGate
   let measurements = JobMeasurements()
@@ -68,6 +69,7 @@ public final class RunnerContext: Sendable {
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
       node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
+    rates = RateLedger(store: store, tasks: tasks, loop: loop, logger: logger)
     gate = StartGate(loop: loop, logger: logger)
   }
 
@@ -79,6 +81,6 @@ extension JobQueue {
   init(name: QueueName, context: RunnerContext) {
     self.init(
       name: name, settings: context.settings, store: context.store, dependencies: context.dependencies,
-      ends: context.ends, loop: context.loop, logger: context.logger)
+      ends: context.ends, rates: context.rates, loop: context.loop, logger: context.logger)
   }
 }

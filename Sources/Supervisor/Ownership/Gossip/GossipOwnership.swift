@@ -13,6 +13,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   let duplicates: DuplicateJobs
   let giver: JobGiver
   let receiver: JobReceiver
+  var formerOwners: FormerOwners { FormerOwners(services: services, giver: giver) }
 
   init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
     self.services = services
@@ -33,20 +34,41 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     let transfers = try await mappingStoreErrors(await store.transfers())
     let released = try await CrashRecovery(context: context, store: store, local: local).run(
       hostsConfigured: isStandalone)
+    try await loadRates(of: Array(await local.queues.values))
     await receiver.restore(transfers.incoming)
     await giver.restore(transfers.moved)
     for runner in released { await giver.begin(runner) }
   }
 
-  func open(at address: String?) -> [PlacementAction] { [] }
+  func open(at address: String?) async -> [PlacementAction] {
+    if address != nil { await resumePulls() }
+    return []
+  }
+
+  /// Makes the queues of the previous run wait for the jobs that their former owners still have.
+  private func resumePulls() async {
+    let runners = await local.runners.values.filter { $0.epoch > 1 }
+    let givers = try? await formerOwners.survey(Array(Set(runners.map(\.queue.name))))
+    do { try await loadRates(of: Array(await local.queues.values)) } catch {
+      context.logger.warning("cannot read the windows of rate limits", metadata: ["reason": "\(error)"])
+    }
+    for runner in runners {
+      for giver in givers?[runner.name] ?? [] { await receiver.beginPull(runner, from: giver) }
+    }
+  }
 
   func handle(_ event: ClusterNode.Event) {
+    if case .member(let member) = event, member.state == .alive, member.nodeName != node, !member.profile.isDraining {
+      context.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
+    }
     switch event {
     case .member(let member): duplicates.assumeIsolated { $0.memberChanged(member) }
     case .faults: context.tasks.start { await self.warnOfIsolation() }
     case .claim, .mustStop: break
     }
   }
+
+  func handOver() async { await giver.handOver() }
 
   func abandonWrites() {}
 
@@ -73,6 +95,10 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
   ) async throws(SupervisorError) -> [RegisteredRunner] {
+    // A runner in its first epoch has had no other owner.
+    let queues = Array(Set(entries.filter { $0.epoch > 1 }.map(\.queue)))
+    let givers = try await formerOwners.survey(queues, releasedBy: former)
+    let starts = try await mappingStoreErrors(await context.rates?.starts(of: queues)) ?? [:]
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
     // A runner may still be hosted here under an older epoch: it went to another node and is coming back before this
@@ -94,16 +120,22 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
       for runner in returned.values { await giver.begin(runner) }
       throw error
     }
+    // No queue starts a job before it knows of all its runners, their former owners and its earlier starts.
+    var added: [Runner] = []
     for entry in entries where await local.runners[entry.name] == nil {
-      let earlier = returned[entry.name]
-      let runner = await local.add(
-        local.settings(for: entry.name, queue: entry.queue), isStopped: entry.isStopped, epoch: entry.epoch,
-        isLoaded: earlier == nil && former == nil)
-      if let former {
-        await receiver.beginPull(runner, from: former)
-        if earlier == nil { await runner.queue.markLoaded(runner.name) }
+      let settings = local.settings(for: entry.name, queue: entry.queue)
+      added.append(await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isLoaded: false))
+    }
+    for (queue, starts) in starts { await local.queues[queue]?.countEarlier(starts) }
+    for runner in added {
+      for giver in givers[runner.name, default: []].union(former.map { [$0] } ?? []) {
+        await receiver.beginPull(runner, from: giver, hasRates: true)
       }
-      if let earlier { await receiver.reloadReturned(runner, from: earlier.runner) }
+      if let earlier = returned[runner.name] {
+        await receiver.reloadReturned(runner, from: earlier.runner)
+      } else {
+        await runner.queue.markLoaded(runner.name)
+      }
     }
     return entries
   }

@@ -25,6 +25,8 @@ actor JobGiver: NodeActor {
   private var released: [RunnerName: ReleasedRunner] = [:]
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
   private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
+  /// The released runners whose new owner has been told that no job waits here and that no runner holds one.
+  private var settled: Set<RunnerName> = []
   private var outgoing = OutgoingTransfers()
   /// What transfers wait for, by the queue of their runners, which execute each other's jobs. With one signal for all,
   /// each job's end would make every transfer of a drain read the store. An entry stays, since a call may still hold it.
@@ -48,6 +50,8 @@ actor JobGiver: NodeActor {
     decisions = Waiters(on: services.context.loop)
   }
 
+  /// How long a new owner that does not pull its jobs delays a shutdown.
+  private static var handOverLimit: Duration { .seconds(5) }
   /// The limits of one transfer batch, in jobs and in bytes.
   private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
@@ -60,12 +64,29 @@ actor JobGiver: NodeActor {
   /// Whether a released runner has been removed from the cluster, so that its jobs are still to be failed here.
   var hasRemovedRunners: Bool { released.keys.contains(where: view.isRemoved) }
   func newOwner(of name: RunnerName) -> NodeName? { released[name]?.newOwner }
+  func runners(of queues: Set<QueueName>) -> [RunnerName] {
+    released.compactMap { queues.contains($1.entry.queue) ? $0 : nil }
+  }
   func receiver(of id: JobID) -> NodeName? { outgoing.receiver(of: id) }
 
   /// Resumes the moves that were not acknowledged before a restart.
   func restore(_ moved: [MovedJob]) async {
     outgoing = OutgoingTransfers(moved: moved)
     await scheduleConfirmations()
+  }
+
+  /// Waits at shutdown, after the last job has ended or was queued again, until the new owners have all waiting jobs.
+  func handOver() async {
+    func isPending(_ name: RunnerName, _ former: ReleasedRunner) -> Bool {
+      view.ownership.takesRunners(former.newOwner.member) && (!settled.contains(name) || outgoing.isUnderWay(name))
+    }
+    let deadline = ContinuousClock.now + Self.handOverLimit
+    while let name = released.first(where: { isPending($0.key, $0.value) })?.key {
+      guard deadline > .now, await view.change(within: .milliseconds(20)) else {
+        return context.logger.warning(
+          "jobs that were not handed over wait for this node's return", metadata: ["runner": "\(name)"])
+      }
+    }
   }
 
   /// Stops all transfers at shutdown.
@@ -94,6 +115,7 @@ actor JobGiver: NodeActor {
   private func remove(_ name: RunnerName) {
     changed(name)
     (released[name], progress[name]) = (nil, nil)
+    settled.remove(name)
   }
 
   // MARK: Released runners
@@ -103,6 +125,7 @@ actor JobGiver: NodeActor {
     let (name, queue) = (former.entry.name, former.entry.queue)
     changed(name)
     released[name] = former
+    settled.remove(name)
     progress[name] = (Task(executorPreference: context.loop) { await self.transferJobs(of: name) }, false)
     await former.runner?.observe(
       handler {
@@ -121,6 +144,7 @@ actor JobGiver: NodeActor {
     else { return }
     (former.entry.newOwner, former.entry.epoch, former.isRecorded) = (owner, epoch, false)
     released[name] = former
+    settled.remove(name)
     outgoing.withdraw(name)
     task.cancel()
     progress[name]?.task = Task(executorPreference: context.loop) {
@@ -233,7 +257,8 @@ actor JobGiver: NodeActor {
             continue
           }
           remove(name)
-          try? await store.forgetReleased(name)
+          // Leases outlast a shutdown, and the next run needs the registration to resume them.
+          if context.lifecycle.phase < .stopping { try? await store.forgetReleased(name) }
           return
         }
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
@@ -278,20 +303,34 @@ actor JobGiver: NodeActor {
       }
       let signals = signals(of: former)
       let seenChangeCount = signals.changes.count
+      let heldBefore = await context.held.jobs(of: request.runner)
+      let leased = try await detachedJobs(of: request.runner)
+      let isPassingOn = await isAnyQueued(
+        Set(request.known?.running ?? []).subtracting(heldBefore), for: request.receiver)
       let ids = try await waiting(of: request.runner, limit: Self.batchJobs)
       let records = await firstRecords(of: ids, former)
       guard released[request.runner]?.entry == former.entry, former.isRecorded,
         former.newOwner == request.receiver, former.entry.epoch == request.epoch
       else { throw notReleased(request.runner) }
       let isWriting = await former.runner?.isWriting == true
-      let running = await context.held.jobs(of: request.runner)
+      let held = await context.held.jobs(of: request.runner)
+      // A job that was queued again during the reads would be in neither list, and be overtaken.
+      guard heldBefore.isSubset(of: held) else { continue }
+      let running = held.union(leased.subtracting(ids))
       // Sorted, for the comparison with `request.known`, which is the activity that the receiver was told last.
       let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting)
       if !activity.hasBacklog {
         progress[request.runner]?.isIdle = true
         signals.progress.resumeAll()
       }
-      if !records.isEmpty || activity != request.known {
+      // A requeued job of another runner of the queue keeps its slot until that runner's transfer has moved it.
+      let isWithheld = isPassingOn && !activity.hasBacklog
+      if held.isEmpty, !activity.hasBacklog, !isWithheld {
+        settled.insert(request.runner)
+      } else {
+        settled.remove(request.runner)
+      }
+      if !records.isEmpty || activity != request.known && !isWithheld {
         let offers = records.map { record in
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
@@ -305,9 +344,26 @@ actor JobGiver: NodeActor {
           pieces: await pieces(of: records))
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
-      await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog ? .seconds(1) : nil)
+      await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)
       if Task.isCancelled { throw .store(.cancelled) }
     }
+  }
+
+  /// Returns the jobs that may go on running after this node has stopped: remote workers keep their leases.
+  private func detachedJobs(of name: RunnerName) async throws(SupervisorError) -> Set<JobID> {
+    guard context.lifecycle.phase == .stopping else { return [] }
+    var ids = Set(try await mappingStoreErrors(await store.all(.running, of: name, \.job.id)))
+    ids.subtract(await context.held.jobs(lentBy: name))
+    return ids
+  }
+
+  /// Whether one of these jobs waits here to be moved to `receiver`.
+  private func isAnyQueued(_ ids: Set<JobID>, for receiver: NodeName) async -> Bool {
+    for id in ids {
+      guard let record = try? await store.record(id) else { continue }
+      if record.status == .queued, newOwner(of: record.job.runner) == receiver { return true }
+    }
+    return false
   }
 
   /// Returns the output of each offered job's earlier attempts.

@@ -60,7 +60,8 @@ actor JobReceiver: NodeActor {
   }
 
   /// Starts pulling a runner's jobs from a giver, unless that is already in progress.
-  func beginPull(_ runner: Runner, from giver: NodeName) async {
+  /// - Parameter hasRates: whether the queue already counts the starts that the giver has made.
+  func beginPull(_ runner: Runner, from giver: NodeName, hasRates: Bool = false) async {
     let transfer = Backlog.Transfer(runner: runner.name, giver: giver)
     if let pull = pulls[transfer], pull.runner !== runner {
       // The pull belongs to an earlier `Runner` actor: the runner has left this node and come back since it began.
@@ -68,10 +69,11 @@ actor JobReceiver: NodeActor {
       await pull.task.value
     }
     guard await local.runners[runner.name] === runner else { return }
-    await runner.queue.begin(transfer)
+    // A pull that is waiting for a change would not lift this hold.
+    if pulls[transfer] == nil { await runner.queue.begin(transfer) }
     guard pulls[transfer] == nil else { return }
     let task = tasks.start {
-      await self.pull(runner, transfer)
+      await self.pull(runner, transfer, hasRates: hasRates)
       await self.endPull(runner, transfer)
     }
     pulls[transfer] = (runner, task, Waiters(on: context.loop))
@@ -84,7 +86,8 @@ actor JobReceiver: NodeActor {
     await forwarder.changed(runner.name)
   }
 
-  private func pull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
+  private func pull(_ runner: Runner, _ transfer: Backlog.Transfer, hasRates: Bool) async {
+    var hasRates = hasRates
     let (giver, queue) = (transfer.giver, runner.queue)
     var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node, acceptsUnmet: true)
     var pause = Duration.milliseconds(20)
@@ -93,6 +96,8 @@ actor JobReceiver: NodeActor {
     var running: [Backlog.Ticket] = []
     while await local.runners[runner.name] === runner, !Task.isCancelled {
       do throws(SupervisorError) {
+        if !hasRates { try await FormerOwners(services: services, giver: forwarder).catchUp([queue], with: giver) }
+        hasRates = true
         // First resolve the jobs that are still staged from an earlier offer: they precede those that are offered next.
         try await claimStaged(from: giver, of: runner.name)
         let sentRequest = request
@@ -100,12 +105,12 @@ actor JobReceiver: NodeActor {
           try await $0.release(sentRequest)
         }
         (request.acknowledged, request.known) = ([], nil)
-        deadline = nil
         if release.activity.hasBacklog {
           await queue.begin(transfer)
           if let first = release.offers.first?.record.position { await queue.expect(first, of: transfer) }
         }
-        running = await tickets(of: Set(release.activity.running), at: giver, known: running)
+        running = try await tickets(of: Set(release.activity.running), at: giver, known: running)
+        deadline = nil
         await queue.setRunning(Set(release.activity.running), at: transfer, tickets: running)
         if !release.activity.hasBacklog { await queue.end(transfer) }
         if !release.offers.isEmpty {
@@ -124,7 +129,12 @@ actor JobReceiver: NodeActor {
         }
       } catch {
         // An absent giver calls `receive` again when it returns.
-        guard view.isPresent(giver.member) else { return }
+        if !view.isPresent(giver.member) {
+          guard !running.isEmpty, await outlastLeases(at: transfer, of: runner) else { return }
+          await queue.begin(transfer)
+          (request.known, deadline) = (nil, nil)
+          continue
+        }
         let now = ContinuousClock.now
         if let deadline, deadline < now {
           context.logger.warning(
@@ -140,20 +150,47 @@ actor JobReceiver: NodeActor {
   }
 
   /// Returns the tickets, with their limits, of jobs that a giver still runs. Asks it only for those not yet known.
-  private func tickets(of ids: Set<JobID>, at giver: NodeName, known: [Backlog.Ticket]) async -> [Backlog.Ticket] {
-    let new = await Array(ids.subtracting(known.map(\.id))).concurrentMap(atOnce: 16) { [peers] id in
-      try? await peers.ask(giver, "job \(id)") { Backlog.Ticket(started: try await $0.details(id, of: .all).record) }
+  private func tickets(of ids: Set<JobID>, at giver: NodeName, known: [Backlog.Ticket]) async throws(SupervisorError)
+    -> [Backlog.Ticket]
+  {
+    let new = try await Backlog.Ticket.started(Array(ids.subtracting(known.map(\.id)))) {
+      [peers] (id) async throws(SupervisorError) in
+      try await peers.ask(giver, "job \(id)") { try await $0.details(id, of: .all).record }
     }
-    return known.filter { ids.contains($0.id) } + new.compactMap(\.self)
+    return known.filter { ids.contains($0.id) } + new
   }
 
-  /// Counts a job of an earlier instance of a runner against its limits, until it has ended.
-  private func countLimits(of id: JobID, heldBy instance: Runner, for runner: Runner) async {
-    guard let record = try? await store.record(id), record.status == .running else { return }
-    await runner.queue.countElsewhere(Backlog.Ticket(started: record))
-    tasks.start {
-      if (try? await instance.attemptEndsJob(id)) == true { await runner.queue.vacate(id, of: runner.name) }
+  /// Keeps the slots of the jobs that a stopped giver has left with remote workers, until their leases must have expired.
+  /// - Returns: whether the giver has returned by then.
+  private func outlastLeases(at transfer: Backlog.Transfer, of runner: Runner) async -> Bool {
+    let giver = transfer.giver.member
+    guard [.remote, .both].contains(runner.settings.workers), view.ownership.members[giver]?.state == .left else {
+      return false
     }
+    await runner.queue.end(transfer)
+    let expiry = ContinuousClock.now + .seconds(runner.settings.leaseSeconds)
+    while !view.isPresent(giver) {
+      guard expiry > .now, await view.change(within: expiry - .now) else { return false }
+    }
+    return true
+  }
+
+  /// Counts the jobs of an earlier instance of a runner against their limits, until each has ended.
+  private func countLimits(of ids: [JobID], heldBy instance: Runner, for runner: Runner) async {
+    for id in ids {
+      tasks.start {
+        if (try? await instance.attemptEndsJob(id)) == true { await runner.queue.vacate(id, of: runner.name) }
+      }
+    }
+    repeat {
+      do throws(SupervisorError) {
+        return await runner.queue.countElsewhere(try await Backlog.Ticket.started(ids, in: store))
+      } catch {
+        context.logger.warning(
+          "cannot read the limits of running jobs, trying again",
+          metadata: ["runner": "\(runner.name)", "reason": "\(error)"])
+      }
+    } while (try? await context.loop.sleep(for: .seconds(1))) != nil
   }
 
   /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
@@ -305,7 +342,7 @@ actor JobReceiver: NodeActor {
     }
     tasks.start { [running] in
       for (instance, jobs) in running {
-        for id in jobs { await self.countLimits(of: id, heldBy: instance, for: runner) }
+        await self.countLimits(of: jobs, heldBy: instance, for: runner)
       }
       await runner.queue.read(runner.name)
       // The runner may have left again and returned as a new instance.

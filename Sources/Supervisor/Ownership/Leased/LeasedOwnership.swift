@@ -52,6 +52,8 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     context.tasks.start { await self.leases.endLease(of: member) }
   }
 
+  func handOver() {}
+
   func abandonWrites() async { await shared.abandonWrites() }
 
   func close() async {
@@ -202,6 +204,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     let names = hosted.map(\.name).sorted()
     // Stop starting jobs here before another node can start them.
     await local.setOpen(names, false)
+    await context.rates?.flush()
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
       return context.logger.warning(

@@ -104,17 +104,25 @@ actor SharedBacklogs: NodeActor {
     }
     let (found, hasRecovered): (SharedBacklog, Bool)
     let (waiting, truncated): ([RunnerName: [WaitingJob]], Set<RunnerName>)
+    let running: [RunnerName: [RunningJob]]
+    var startedByQueue: [[Backlog.Ticket]] = []
     do throws(SupervisorError) {
+      var unloaded: [JobQueue] = []
+      for reading in readings where await !reading.queue.unloadedRunners.isEmpty { unloaded.append(reading.queue) }
+      try await loadRates(of: unloaded)
       (found, hasRecovered) = try await readAfterRecovery(runners.map(\.settings))
       (waiting, truncated) = try await readWaiting(of: runners.map(\.name), firstPage: found.waiting)
+      running = Dictionary(grouping: found.running, by: \.runner)
+      for reading in readings {
+        startedByQueue.append(
+          try await tickets(of: reading.runners.flatMap { running[$0] ?? [] }, newTo: reading.queue))
+      }
     } catch {
       for reading in readings { await reading.queue.cancelReading(reading.number) }
       throw error
     }
-    let running = Dictionary(grouping: found.running, by: \.runner)
     let now = shared.time.now
-    for reading in readings {
-      let started = await tickets(of: reading.runners.flatMap { running[$0] ?? [] }, newTo: reading.queue)
+    for (reading, started) in zip(readings, startedByQueue) {
       let snapshot = Backlog.Snapshot(
         waiting: reading.runners.flatMap { waiting[$0] ?? [] }.map { Backlog.Ticket($0, at: now) },
         running: reading.runners.flatMap { running[$0] ?? [] }.map { ($0.id, $0.runner) },
@@ -128,15 +136,15 @@ actor SharedBacklogs: NodeActor {
   }
 
   /// Reads the limits of the running jobs that a queue neither holds nor counts yet.
-  private func tickets(of running: [RunningJob], newTo queue: JobQueue) async -> [Backlog.Ticket] {
+  private func tickets(of running: [RunningJob], newTo queue: JobQueue) async throws(SupervisorError) -> [Backlog
+    .Ticket]
+  {
     let counted = await queue.elsewhere
     var ids: [JobID] = []
     for job in running where counted[job.runner]?.contains(job.id) != true {
-      if await !queue.knows(job.id) { ids.append(job.id) }
+      if await !queue.holds(job.id) { ids.append(job.id) }
     }
-    if ids.isEmpty { return [] }
-    let records = await ids.concurrentMap(atOnce: 16) { [shared] in try? await shared.record($0) }
-    return records.compactMap { $0.map(Backlog.Ticket.init(started:)) }
+    return try await Backlog.Ticket.started(ids, in: shared)
   }
 
   /// Reads the waiting jobs of many runners together, so that a failover of thousands of short backlogs needs few
