@@ -18,7 +18,7 @@ from ._async.client import AsyncClient
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._output import DEFAULT_LIMIT, Output
-from .errors import HeroError, HTTPError, OwnerUnreachable, RPCError, Unavailable, WrongState
+from .errors import HeroError, HTTPError, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
 from .types import LeasedJob
 
 log = logging.getLogger("hero_supervisor.worker")
@@ -181,7 +181,8 @@ class Worker:
             try:
                 return list(await self._client.call("work.fetch", params))
             except HeroError as error:
-                if _is_permanent(error):
+                # After an outage, the node that knows the runner may be the last to return.
+                if _is_permanent(error) and not (has_warned and isinstance(error, NotFound)):
                     raise
                 if not has_warned:
                     log.warning("cannot fetch jobs: %s; retrying", error)

@@ -19,7 +19,7 @@ from unittest import mock
 from cluster import eventually
 from fake import LeasingNode, Lost
 
-from hero_supervisor import HeroError, JobFailed, LeasedJob, RequestTooBig, Unauthorized, Unavailable, Worker
+from hero_supervisor import HeroError, JobFailed, LeasedJob, NotFound, RequestTooBig, Unauthorized, Unavailable, Worker
 
 
 class WorkerTests(unittest.TestCase):
@@ -220,6 +220,14 @@ class WorkerTests(unittest.TestCase):
             node.methods["work.fetch"] = stop_and_fetch
             eventually(lambda: node.ends, "it was given back")
             self.assertEqual(node.ends, {"say-1": {"released": True}})
+
+    def test_waits_for_its_runner_after_an_outage(self) -> None:
+        with LeasingNode() as node:
+            node.failures["fetch"] = [Lost(), Lost(), NotFound(-32002, "No runner")]
+            with self.working(node, say=lambda job: "done"):
+                node.add("say-1")
+                eventually(lambda: node.ends, "it has ended")
+            self.assertEqual(node.ends, {"say-1": {"success": "done"}})
 
     def test_ends_when_its_key_is_refused(self) -> None:
         with LeasingNode() as node:
