@@ -26,19 +26,23 @@ struct ClusterTop: AsyncParsableCommand {
     guard Screen.isTerminal, !client.json else {
       let events = try await node.call("events.list", ["limit": 1000, "kinds": ["job.failed", "job.timeout"]])
       failures.add(events["events"]?.elements ?? [])
-      let nodes = try await loads(node, failures.count(now: .now))
+      let (nodes, missing) = try await loads(node, failures.count(now: .now))
+      missing.warn()
       return StandardStreams.out(client.json ? JSON.array(nodes.map(\.json)).pretty() : NodeLoad.table(nodes))
     }
     try await Watch(node: node).run { (events) throws(CommandFailure) in
       failures.add(events)
-      return NodeLoad.table(try await loads(node.silent, failures.count(now: .now)))
+      let (nodes, missing) = try await loads(node.silent, failures.count(now: .now))
+      return (missing.text() ?? "") + NodeLoad.table(nodes)
     }
   }
 
-  private func loads(_ node: NodeConnection, _ failures: [String: Int]) async throws(CommandFailure) -> [NodeLoad] {
+  private func loads(_ node: NodeConnection, _ failures: [String: Int]) async throws(CommandFailure) -> (
+    [NodeLoad], MissingMembers
+  ) {
     let members = try await node.call("cluster.members", .array([]))
-    let runners = try await node.call("get_all_runner_status", .array([]))
-    return NodeLoad.list(members: members, runners: runners, failures: failures)
+    let runners = try await node.answer(to: "get_all_runner_status", .array([]))
+    return (NodeLoad.list(members: members, runners: runners.result, failures: failures), MissingMembers(runners))
   }
 }
 

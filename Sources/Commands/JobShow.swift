@@ -26,6 +26,9 @@ struct JobShow: AsyncParsableCommand {
     if let reason = job["waiting"]?.stringValue { rows.append(("waiting", reason)) }
     let dependents = job["dependents"]?.elements.map(\.cell) ?? []
     if !dependents.isEmpty { rows.append(("needed by", dependents.joined(separator: ", "))) }
+    if let nodes = job["unreachable"]?.elements.map(\.cell) {
+      rows.append(("unreachable", "\(nodes.joined(separator: ", ")) (dependent jobs there are not listed)"))
+    }
     for name in ["runner", "node", "executor", "caller_id", "context_id", "created_at", "started_at", "completed_at"] {
       rows.append((name.replacing("_", with: " "), job[cell: name]))
     }

@@ -107,7 +107,9 @@ struct RunnerStatusCommand: AsyncParsableCommand {
   func run() async throws {
     let node = try NodeConnection.open(client)
     let result =
-      if let name { try await node.call("get_runner_status", ["actor_id": .string(name)]) } else {
+      if let name {
+        try await node.answer(to: "get_runner_status", ["actor_id": .string(name)]).warnIfIncomplete().result
+      } else {
         try await node.answer(to: "get_all_runner_status", .array([])).warnIfIncomplete().result
       }
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }

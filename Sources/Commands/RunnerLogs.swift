@@ -22,7 +22,8 @@ struct RunnerLogs {
   func latest() async throws(CommandFailure) {
     let lines = Int64(min(max(tail ?? 100, 1), 1000))
     if let tail, tail > 1000 { copy.notice("warning: --tail: --runner prints at most 1000 lines, got \(tail)\n") }
-    let answer = try await copy.node.call("get_runner_logs", ["actor_id": .string(runner), "lines": .int(lines)])
+    let answer = try await copy.node.answer(to: "get_runner_logs", ["actor_id": .string(runner), "lines": .int(lines)])
+      .warnIfIncomplete().result
     // No job is followed here; the object only assigns the line prefixes.
     let labels = FollowedJobs(maxConcurrent: 1)
     for line in answer.elements where tail != 0 {
@@ -36,7 +37,7 @@ struct RunnerLogs {
   /// Follows the runner's jobs until the program is terminated.
   func run() async throws {
     // Fail early for an unknown runner, which would never produce events.
-    _ = try await copy.node.call("get_runner_status", ["actor_id": .string(runner)])
+    _ = try await copy.node.answer(to: "get_runner_status", ["actor_id": .string(runner)]).warnIfIncomplete()
     let followed = FollowedJobs(maxConcurrent: Self.maxConcurrent)
     try await withThrowingDiscardingTaskGroup { group in
       func startFollowing(_ job: String, attempt: Int64, byEvent: Bool) {

@@ -74,6 +74,8 @@ package actor JobDependencies {
     var isInOverflow = false
     /// Whether the last lookup found that no such job exists.
     var isMissing = false
+    /// The nodes that a lookup could not reach, since the job was last found.
+    var unreached: [NodeName] = []
     /// Whether the last lookup found that the job has ended, so that only dependents which await its retry are left.
     var hasEnded = false
     var dependents: Set<JobID> = []
@@ -112,6 +114,9 @@ package actor JobDependencies {
 
   /// Returns the first of these watched dependencies that does not exist.
   package func firstMissing(of ids: [JobID]) -> JobID? { ids.first { watches[$0]?.isMissing == true } }
+
+  /// Returns the nodes that may have a watched dependency, and could not be reached.
+  package func unreachedNodes(for id: JobID) -> [NodeName] { watches[id]?.unreached ?? [] }
 
   /// Returns the watched jobs that wait for job `id`, sorted by their ids.
   /// - Parameter limit: how many at most.
@@ -247,9 +252,12 @@ package actor JobDependencies {
     var (status, isMissing): (JobStatus?, Bool) = (nil, false)
     do throws(SupervisorError) { status = try await lookups.status(of: id, waits: waits) } catch {
       isMissing = error == .store(.notFound(id))
+      if case .ownerUnreachable(let nodes, _) = error { watches[id]?.unreached = nodes }
+      if case .callLost(let node, _) = error { watches[id]?.unreached = [node] }
     }
     guard !Task.isCancelled else { return }
     watches[id]?.isMissing = isMissing
+    if status != nil { watches[id]?.unreached = [] }
     watches[id]?.hasEnded = status?.isFinal == true
     if let status, status.isFinal {
       applyEnd(id, isSuccess: status == .completed)

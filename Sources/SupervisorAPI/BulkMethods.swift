@@ -145,11 +145,12 @@ extension SupervisorAPI {
       var selection = JobSelection()
       let searchLimit = order == .dependenciesFirst ? Self.maximumOrdered : Self.maximumJobs
       var isComplete = true
+      var unreachable: Set<NodeName> = []
       for status in query.status.map({ [$0] }) ?? defaultStatuses {
         (query.status, query.cursor) = (status, nil)
         repeat {
           let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
-          call.add(unreachable: page.unreachable)
+          unreachable.formUnion(page.unreachable)
           selection.add(page.jobs)
           query.cursor = page.next
         } while query.cursor != nil && selection.count < searchLimit
@@ -164,7 +165,10 @@ extension SupervisorAPI {
         for case (let id, let error?) in zip(stage, errors) { refused.append(.outcome(id, JSONRPCError(error))) }
       }
       let ids = selection.listing(stages)
-      return ["ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isComplete)]
+      let result: JSON = [
+        "ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isComplete),
+      ]
+      return call.marking(result, lacking: unreachable)
     }
   }
 }

@@ -20,8 +20,7 @@ extension SupervisorAPI {
         let (minutes, unreachable) = try await mapErrors { () async throws(SupervisorError) in
           try await registry.history(of: node)
         }
-        call.add(unreachable: unreachable)
-        return .history(minutes)
+        return call.marking(.history(minutes), lacking: unreachable)
       },
       "webhook.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()

@@ -12,11 +12,14 @@ extension SupervisorAPI {
         let (details, grant) = try await details(params, call)
         // Once a job has completed, no dependent waits for it any more, so the nodes need not be asked.
         let isAwaited = details.record.status != .completed
-        let dependents =
-          isAwaited ? await registry.dependents(of: details.record.job.id, limit: Self.maximumDependents) : []
+        let (dependents, unreachable) =
+          isAwaited
+          ? await registry.searchDependents(of: details.record.job.id, limit: Self.maximumDependents) : ([], [])
         var job = JSON.details(details, dependents: dependents.filter { grant.allows($0.runner) }.map(\.id))
         job["truncated"] = .bool(
           try await mapErrors { () async throws(SupervisorError) in try await registry.isTruncated(details) })
+        // Not in the header, about which clients warn: the job itself is complete.
+        if !unreachable.isEmpty { job["unreachable"] = .nodeNames(unreachable) }
         // Measuring serializes the job a second time. An escaped byte takes at most six, which leaves room for the rest.
         return .object(details.record.approximateBytes * 8 < maximumResponseBytes ? job : fittingResponse(job))
       },

@@ -61,6 +61,8 @@ private actor EventFeed {
   private let filter: EventFilter
   private var cursor: String?
   private var events: [JSON] = []
+  /// The nodes whose events were missing from a page since the last event.
+  private var gaps: Set<NodeName> = []
 
   init(_ registry: RunnerRegistry, _ filter: EventFilter, after cursor: String?) {
     self.registry = registry
@@ -78,9 +80,11 @@ private actor EventFeed {
       if Task.isCancelled { return nil }
       let page = try await page(waiting: .seconds(600), limit: 100)
       cursor = page.cursor
+      gaps.formUnion(page.missing)
       events = page.events.map(JSON.event)
       guard case .object(var last)? = events.popLast() else { continue }
       last["cursor"] = .string(page.cursor)
+      if !gaps.isEmpty { last["gaps"] = .nodeNames(exchange(&gaps, with: [])) }
       events.append(.object(last))
     }
     return events.removeFirst()

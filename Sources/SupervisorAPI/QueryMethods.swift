@@ -50,6 +50,7 @@ extension SupervisorAPI {
     (rest.parts, rest.maximumBytes) = (.all, max(query.maximumBytes, min(JobListing.pageBytes, maximumResponseBytes)))
     let start = bytes.count
     var (reserved, fits) = (0, false)
+    var unreachable: [NodeName] = []
     defer {
       call.release(reserved)
       if !fits { bytes.removeSubrange(start...) }
@@ -67,21 +68,23 @@ extension SupervisorAPI {
           }
           if page.jobs.isEmpty { rest.limit = 0 }
           rest.cursor = page.next
+          unreachable += page.unreachable
         }
       } while rest.limit > 0 && rest.cursor != nil && bytes.count < maximumResponseBytes
     } catch {
       guard error == .budgetExhausted else { throw error }
       return false
     }
-    bytes.append(contentsOf: Self.pageTail(next: rest.cursor, .full))
+    bytes.append(contentsOf: Self.pageTail(next: rest.cursor, .full, lacking: unreachable))
     fits = bytes.count < maximumResponseBytes
     return fits
   }
 
   private static let pageHead = #"{"jobs":["#
 
-  private static func pageTail(next: String?, _ view: JobView) -> [UInt8] {
-    Array(#"],"next":\#((next.map(JSON.string) ?? .null).text),"view":"\#(view.name)"}"#.utf8)
+  private static func pageTail(next: String?, _ view: JobView, lacking nodes: [NodeName]) -> [UInt8] {
+    let mark = nodes.isEmpty ? "" : #","unreachable":\#(JSON.nodeNames(nodes).text)"#
+    return Array(#"],"next":\#((next.map(JSON.string) ?? .null).text),"view":"\#(view.name)"\#(mark)}"#.utf8)
   }
 
   /// Writes as many jobs of a page as fit in a response, and at least one. A job that is too big by itself is written
@@ -101,7 +104,7 @@ extension SupervisorAPI {
     // The closing part holds the cursor after the last job written, so its length depends on that job. Remove jobs from
     // the end until the closing part fits too.
     while true {
-      let tail = Self.pageTail(next: page.cursor(after: jobEndOffsets.count), view)
+      let tail = Self.pageTail(next: page.cursor(after: jobEndOffsets.count), view, lacking: page.unreachable)
       if bytes.count + tail.count <= limit || jobEndOffsets.isEmpty { return bytes.append(contentsOf: tail) }
       jobEndOffsets.removeLast()
       bytes.removeSubrange((jobEndOffsets.last ?? start)...)

@@ -50,8 +50,12 @@ extension SupervisorAPI {
         try await registry.stop(name, force: force)
         return .null
       },
-      "get_runner_status": runnerMethod(scopes: .reading) { (name, _) throws(SupervisorError) in
-        status(try await registry.status(name))
+      "get_runner_status": Method(parameters: ["actor_id"], byName: ["secret"]) {
+        (params, call) async throws(JSONRPCError) in
+        let grant = try authenticator.admit(.reading, params, call)
+        let name: RunnerName = try params.name("actor_id")
+        try grant.require(name)
+        return status(try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }, call)
       },
       "get_runner_logs": Method(parameters: ["actor_id", "lines", "follow"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
@@ -59,7 +63,7 @@ extension SupervisorAPI {
       },
       "get_all_runner_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)
-        return .array(await statuses(call, grant).map(status))
+        return .array(await statuses(call, grant).map { status($0, call) })
       },
       "get_all_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)
@@ -80,8 +84,10 @@ extension SupervisorAPI {
   }
 
   /// Encodes a status, taking the paused flag from the local copy of the replicated record.
-  private func status(_ status: RunnerStatus) -> JSON {
-    .runnerStatus(status, isPaused: registry.overrides[status.name].isPaused)
+  private func status(_ status: RunnerStatus, _ call: APICall) -> JSON {
+    call.marking(
+      .runnerStatus(status, isPaused: registry.overrides[status.name].isPaused),
+      lacking: status.unreachable + (status.state == .unavailable ? [status.node] : []))
   }
 
   /// Returns the statuses of the runners that the key may see, and reports unreachable nodes on the call. A key that is

@@ -47,7 +47,7 @@ function actions({name, state, draining}, refresh) {
 }
 
 const forgetButton = (node, refresh) => actionButton("cluster.forget", "Forget …", async () => {
-  const text = "The cluster stops waiting for this node's jobs. The node can still rejoin.";
+  const text = "With SQLite, its jobs, their history and its undelivered webhooks are lost, unless it rejoins.";
   if (!await ask(`Forget ${node}?`, {text, action: "Forget", danger: true})) return;
   if (await perform("cluster.forget", {node}, `${node} removed from the member list.`)) refresh();
 }, {label: `Forget ${node}`});

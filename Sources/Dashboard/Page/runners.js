@@ -19,15 +19,19 @@ export function show(main, {query}, signal, report) {
   field("Node", h("input", {name: "node", type: "search", value: query.get("node") ?? ""})));
   const none = h("p", {class: "none", hidden: true}, "No runners.");
   const runners = table("Runners", ["Runner", "State", "Node", "Queued", "Running", "Jobs/min", "Completed", "Failed", "Timeout", ""]);
+  const gaps = h("p", {class: "problem", hidden: true});
   const pace = new Pace();
   const pages = h("nav", {class: "pages", "aria-label": "Pages"});
   main.append(h("h1", {}, "Runners"),
     h("div", {class: "bar"}, form, actionButton("register_runner", "Register a runner …", () => register(refresh))),
-    none, runners, pages);
+    gaps, none, runners, pages);
 
   const refresh = keepFresh(async () => {
     const all = await connection.call("get_all_runner_status");
     pace.add(all);
+    const missing = [...new Set(all.flatMap(runner => runner.unreachable ?? []))];
+    gaps.hidden = !missing.length;
+    gaps.textContent = `The counts omit jobs on unreachable nodes: ${missing.join(", ")}.`;
     const name = query.get("name") ?? "";
     const node = query.get("node");
     const matching = all.filter(runner => runner.name.includes(name) && (!node || runner.node === node))

@@ -31,6 +31,8 @@ public struct RunnerStatus: Hashable, Sendable {
   public let ended: EndedJobs
   /// The creation time of the job at the head of its queue; `nil` if the backlog is empty.
   public var waitingSince: Timestamp?
+  /// The nodes whose jobs are missing from the counts. The node that adds up the counts sets it.
+  package var unreachable: [NodeName] = []
 
   package init(
     name: RunnerName, queue: QueueName, node: NodeName, state: RunnerState, epoch: UInt64, concurrency: Int,

@@ -45,6 +45,7 @@ extension LocalJobs {
     // What is known of a watched job may not be stored yet.
     let watched = await context.dependencies.unmet(for: record.job.id)
     let unmet = watched.isEmpty ? (record.unmetDependencies ?? record.job.options?.after ?? []).sorted() : watched
+    if let reason = await lostDependency(among: unmet) { return reason }
     if let missing = await context.dependencies.firstMissing(of: unmet) {
       let others = unmet.filter { $0 != missing }.map(\.rawValue).joined(separator: ", ")
       return "waiting for job \"\(missing)\", which does not exist\(others.isEmpty ? "" : ", and for \(others)")"
@@ -72,6 +73,20 @@ extension LocalJobs {
     let orMore = count == JobQueue.maximumCounted ? " or more" : ""
     if count > 0 { return "behind \(count)\(orMore) of queue \(runner.queue.name), \(limit)" }
     return "next in queue \(runner.queue.name), \(limit)"
+  }
+
+  /// Explains a dependency that no reachable node has, while a node that may have it is down or forgotten.
+  private func lostDependency(among ids: [JobID]) async -> String? {
+    for id in ids {
+      let gone = await context.dependencies.unreachedNodes(for: id).filter { !view.isPresent($0.member) }
+      guard !gone.isEmpty else { continue }
+      let down = gone.filter { view.ownership.members[$0.member] != nil }
+      let names = (down.isEmpty ? gone : down).map(\.rawValue).joined(separator: ", ")
+      return down.isEmpty
+        ? "waiting for job \"\(id)\", which does not exist and may have been on forgotten node \(names); submit it again"
+        : "waiting for job \"\(id)\", which may be on unreachable node \(names)"
+    }
+    return nil
   }
 
   /// Explains why a job that only a remote worker can execute has none. A busy worker does not poll, so it is unknown

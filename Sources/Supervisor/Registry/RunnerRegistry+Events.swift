@@ -84,6 +84,7 @@ extension RunnerRegistry {
     } catch {
       missing = Array(Set(positions.nodes).subtracting(present + absent))
     }
+    if !routing.storeHasAllJobs { missing += await lostLogs(besides: present + absent, &positions) }
     var (oldest, isTruncated) = (positions, false)
     let asked = requests.map { reader, node in
       var part = request
@@ -119,6 +120,18 @@ extension RunnerRegistry {
       if !isRead { unread.append(node) } else if end.isEmpty { positions[node] = nil }
     }
     return unread
+  }
+
+  /// Returns the cursor's nodes that are no longer members and took unread events with them. A decommissioned node is
+  /// removed from the cursor, and so reported once; a forgotten one may still return.
+  private func lostLogs(besides members: [NodeName], _ positions: inout ClusterCursor) async -> [NodeName] {
+    var lost: [NodeName] = []
+    for node in Set(positions.nodes).subtracting(members) {
+      let departure = await view.cluster?.departure(of: node)
+      if departure?.logEnd != positions.position(in: node) { lost.append(node) }
+      if departure?.isDecommissioned == true { positions[node] = nil }
+    }
+    return lost
   }
 
   /// Asks `reader` for a page of a log. If that fails and the store is shared, reads it on this node.

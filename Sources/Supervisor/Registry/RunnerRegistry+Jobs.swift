@@ -61,9 +61,17 @@ extension RunnerRegistry {
   /// Returns the watched jobs that depend on job `id`, sorted by id, from all nodes that respond in time.
   /// - Parameter limit: the maximum number of jobs to return.
   public func dependents(of id: JobID, limit: Int) async -> [JobDependent] {
-    let nodes = view.ownership.peers + [node]
-    let answers = await router.askAll(nodes, within: .milliseconds(500)) { try await $0.dependents(id, limit) }
-    return Array(answers.values.flatMap(\.self).sorted { $0.id < $1.id }.prefix(limit))
+    await searchDependents(of: id, limit: limit).found
+  }
+
+  /// Like `dependents`, and also returns the nodes that may have more.
+  package func searchDependents(of id: JobID, limit: Int) async -> (found: [JobDependent], unreachable: [NodeName]) {
+    let answers = await router.askMembers(within: .milliseconds(500)) { try await $0.dependents(id, limit) }
+    // With a shared store, a node watches jobs only while it owns their runner.
+    let unreachable = answers.unreachable.filter { node in
+      !routing.storeHasAllJobs || view.ownership.claims.values.contains { $0.owner == node.member }
+    }
+    return (Array(answers.values.flatMap(\.self).sorted { $0.id < $1.id }.prefix(limit)), unreachable)
   }
 
   /// Waits for a job to end and returns its result.

@@ -28,7 +28,7 @@ extension RunnerRegistry {
         try await router.ask(target, "history of node \(target)") { try await $0.history() }
       ])
     } else {
-      answers = await router.askAll([node] + view.ownership.peers) { try await $0.history() }
+      answers = await router.askMembers { try await $0.history() }
     }
     let last = HourlyJobStatistics.minute(of: now)
     var minutes = (last - HourlyJobStatistics.minutes + 1...last).map { JobMinute($0) }

@@ -62,7 +62,7 @@ extension RunnerRegistry {
   /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
   public func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let status = try await router.askOwner(of: name) { try await $0.status(name) }
-    return await addingJobsEndedElsewhere([status])[0]
+    return await routing.addingJobsElsewhere([status])[0]
   }
 
   /// Returns a runner's effective settings: run-time overrides on top of its owner's configuration.
@@ -88,7 +88,7 @@ extension RunnerRegistry {
       return known[name] ?? .unavailable(name, claim)
     }
     return (
-      await addingJobsEndedElsewhere(runners),
+      await routing.addingJobsElsewhere(runners),
       answers.unreachable.filter { node in runners.contains { $0.node == node } }
     )
   }
@@ -96,11 +96,6 @@ extension RunnerRegistry {
   /// Returns the local runners' statuses for metrics, counting only jobs that ended since each was hosted here.
   public func localStatuses() async -> [RunnerStatus] {
     await local.ownStatuses().sorted { $0.name < $1.name }
-  }
-
-  private func addingJobsEndedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
-    let counts = await routing.endedElsewhere(statuses)
-    return statuses.map { status in counts[status.name].map { status.with(status.ended + $0) } ?? status }
   }
 }
 

@@ -42,7 +42,7 @@ extension RunnerRegistry {
   /// The webhooks of all nodes, sorted by name and node.
   /// - Returns: the statuses, and the nodes that did not respond.
   public func webhooks() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
-    let answers = await router.askAll([node] + view.ownership.peers) { try await $0.webhooks() }
+    let answers = await router.askMembers { try await $0.webhooks() }
     let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }
     return (webhooks, answers.unreachable)
   }

@@ -107,14 +107,22 @@ actor EmbeddedRouting: NodeActor, JobRouting {
 
   /// Counts the runners' ended jobs on nodes other than their owners. A job stays on the node where it ended, so all
   /// nodes are asked. A short timeout keeps an unresponsive node from holding up a status request.
-  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
+  func addingJobsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
     // A runner that never changed owner has no ended jobs elsewhere.
     let names = statuses.filter { $0.epoch > 1 || $0.state == .unavailable }.map(\.name)
-    guard router.isClustered, !names.isEmpty else { return [:] }
-    let answers = await router.askAll(view.ownership.peers + [node], within: .seconds(1)) {
+    guard router.isClustered, !names.isEmpty else { return statuses }
+    let answers = await router.askMembers(within: .seconds(1)) {
       try await $0.endedJobs(of: names)
     }
-    return Dictionary(answers.values.filter { $0.count == names.count }.flatMap { zip(names, $0) }, uniquingKeysWith: +)
+    let counts = Dictionary(
+      answers.values.filter { $0.count == names.count }.flatMap { zip(names, $0) }, uniquingKeysWith: +)
+    let asked = Set(names)
+    return statuses.map { status in
+      guard asked.contains(status.name) else { return status }
+      var total = status.with(status.ended + (counts[status.name] ?? EndedJobs()))
+      total.unreachable = answers.unreachable
+      return total
+    }
   }
 
   func forget(_ id: JobID) { locations[id] = nil }

@@ -26,8 +26,8 @@ protocol JobRouting: Sendable {
     of job: Job, _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value
 
-  /// Counts the ended jobs that the owners' statuses do not include.
-  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs]
+  /// Adds the ended jobs that the owners' statuses do not include, and names the nodes that could not be counted.
+  func addingJobsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus]
 
   /// Drops what is cached about a deleted job.
   func forget(_ id: JobID) async

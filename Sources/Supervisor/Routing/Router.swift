@@ -85,6 +85,16 @@ actor Router: NodeActor {
     var unreachable: [NodeName] = []
   }
 
+  /// Like `askAll` for all members. Those that are down count as unreachable.
+  func askMembers<Value: Sendable>(
+    within limit: Duration = .seconds(5), _ body: @escaping @Sendable (NodeSupervisor) async throws -> Value
+  ) async -> Answers<Value> {
+    let (peers, absent) = (view.ownership.peers, view.ownership.absent)
+    var answers = await askAll([node] + peers, within: limit, body)
+    answers.unreachable = (answers.unreachable + absent).sorted()
+    return answers
+  }
+
   /// Sends the same request to several nodes concurrently.
   func askAll<Value: Sendable>(
     _ nodes: [NodeName], within limit: Duration = .seconds(5),

@@ -97,10 +97,12 @@ actor SharedRouting: NodeActor, JobRouting {
 
   /// Counts the ended jobs of unavailable runners only. The status from a reachable owner already includes all of the
   /// runner's jobs, because the owner counts them in the shared store.
-  func endedElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerName: EndedJobs] {
+  func addingJobsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
     let names = statuses.filter { $0.state == .unavailable }.map(\.name)
-    guard router.isClustered, !names.isEmpty else { return [:] }
-    return (try? await shared.endedJobs(of: names))?.filter { [names = Set(names)] in names.contains($0.key) } ?? [:]
+    guard router.isClustered, !names.isEmpty, let counts = try? await shared.endedJobs(of: names) else {
+      return statuses
+    }
+    return statuses.map { $0.state == .unavailable ? $0.with(counts[$0.name] ?? EndedJobs()) : $0 }
   }
 
   func forget(_ id: JobID) {}

@@ -261,6 +261,8 @@ class RunnerStatus(Record):
     paused: bool = False
     #: The creation time of the job at the head of the queue.
     waiting_since: Optional[datetime] = _time()
+    #: The nodes whose jobs are missing from the counts.
+    unreachable: tuple[str, ...] = field(default=(), metadata={"read": tuple})
 
 
 @dataclass(frozen=True)
@@ -301,6 +303,7 @@ class ClusterStatus(Record):
     store: Mapping[str, Any]
     links: tuple[Mapping[str, str], ...] = field(default=(), metadata={"read": tuple})
     alone: Optional[str] = None
+    balanced: bool = True
 
 
 @dataclass(frozen=True)

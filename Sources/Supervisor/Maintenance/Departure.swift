@@ -1,0 +1,44 @@
+import Cluster
+import ExactText
+import Gossip
+
+/// What a node held when it stopped. It is a replicated record, since the node cannot be asked afterwards.
+package struct Departure: Hashable, Sendable {
+  package static let kind = RecordKind(rawValue: 25)
+  package static let rule = RecordRule(droppedAt: { $0.version + 30 * 24 * 3_600_000 })
+
+  /// Identifies the run of the node that it describes (`MemberProfile.startedAt`).
+  let run: UInt64
+  let holdings: NodeHoldings
+  /// The last position of its event log.
+  let logEnd: Int64
+  let isDecommissioned: Bool
+
+  static func subject(of node: NodeName) -> Record.Subject {
+    Record.Subject(kind: kind, name: ExactText(node.rawValue))
+  }
+}
+
+extension Departure: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(run)
+    writer.add(holdings)
+    writer.addInteger(logEnd)
+    writer.add(isDecommissioned)
+  }
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    self.init(
+      run: try reader.value(), holdings: try reader.value(), logEnd: try reader.integer(),
+      isDecommissioned: try reader.value())
+  }
+}
+
+extension ClusterNode {
+  /// Returns how a node's latest run ended; `nil` if it still runs, or has crashed.
+  func departure(of node: NodeName) async -> Departure? {
+    guard let record = await record(Departure.subject(of: node)), let departure = try? Departure(wireBytes: record.body)
+    else { return nil }
+    guard let member = await member(node.member) else { return departure }
+    return !member.isPresent && member.profile.startedAt == departure.run ? departure : nil
+  }
+}
