@@ -13,14 +13,17 @@ struct ClusterCommand: ParsableCommand {
         hero-supervisor cluster members
         hero-supervisor cluster status
         hero-supervisor cluster top
-        hero-supervisor cluster drain node-2
+        hero-supervisor cluster drain node-2 --wait
+        hero-supervisor cluster decommission node-3
+        hero-supervisor cluster rebalance
         hero-supervisor cluster forget node-9
         hero-supervisor cluster keygen --file gossip.keys
         hero-supervisor cluster certs init --out authority
       """,
     subcommands: [
       ClusterInit.self, ClusterJoin.self, ClusterToken.self,
-      ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterForget.self,
+      ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterDecommission.self,
+      ClusterForget.self, ClusterRebalance.self,
       ClusterKeygen.self, ClusterCerts.self,
     ])
 }
@@ -74,50 +77,5 @@ struct ClusterMembers: AsyncParsableCommand {
     }
     let table = Table(keys.map { $0.uppercased() }, rightAligned: ["RUNNERS"], rows: rows)
     return lists.isWide ? table.rendered : table.rendered(dropping: ["VERSION", "ZONE", "SINCE", "API"])
-  }
-}
-
-struct ClusterDrain: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "drain", abstract: "Move a node's runners to its peers, and place no new ones on it.",
-    discussion: """
-      Queued jobs move with their runners; running jobs finish where they are. The
-      node stays a member and serves the API; --undo lets it accept runners again.
-      Requires an admin key.
-
-      EXAMPLES
-        hero-supervisor cluster drain node-2
-        hero-supervisor cluster drain node-2 --undo
-      """)
-
-  @OptionGroup var client: ClientOptions
-  @Argument(help: "The node name.", completion: .nodeName) var node: String
-  @Flag(help: "Let the node accept runners again.") var undo = false
-
-  func run() async throws {
-    try await client.perform(
-      "node.drain", ["node": .string(node), "undo": .bool(undo)],
-      confirmation: undo ? "\(node) accepts runners again" : "drained \(node)")
-  }
-}
-
-struct ClusterForget: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "forget", abstract: "Remove a node that has failed or left from the member list.",
-    discussion: """
-      Otherwise nodes remember it for 72 hours: they list it, and assume that it may
-      hold any job that they cannot find. Afterwards such a job is reported as not
-      found. An active member cannot be forgotten; a forgotten node that returns
-      becomes a member again. Requires an admin key.
-
-      EXAMPLES
-        hero-supervisor cluster forget node-9
-      """)
-
-  @OptionGroup var client: ClientOptions
-  @Argument(help: "The node name.", completion: .nodeName) var node: String
-
-  func run() async throws {
-    try await client.perform("cluster.forget", ["node": .string(node)], confirmation: "forgot \(node)")
   }
 }

@@ -45,6 +45,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       ("handover", "\(handover[cell: "jobs"]) jobs pending, \(handover[cell: "in_doubt"]) in doubt"),
       ("store", store(status["store"])),
     ]
+    if status["balanced"] == .bool(false) { rows.append(("queues", "uneven; run `hero-supervisor cluster rebalance`")) }
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }
     if let reason = status["alone"]?.stringValue { rows.append(("alone", reason)) }
     return rows

@@ -47,6 +47,7 @@ package actor Node {
         "cannot use the data directory \(error.path): \(error.reason)",
         hints: ["choose another with --data-dir or HERO_DATA_DIR"])
     }
+    try DecommissionMark(in: configuration.dataDirectory).refuseStart()
     let slots = configuration.runners.reduce(0) { $0 + $1.concurrency }
     let files = OpenFiles.raiseAndDivide(connections: configuration.api.server.maxConnections, slots: slots)
     if files.connections < configuration.api.server.maxConnections {
@@ -123,6 +124,7 @@ package actor Node {
     do {
       // Start webhooks before the API listens and the node joins: a new webhook misses the jobs that ended earlier.
       try await startWebhooks(store, registry)
+      await registry.prepareDecommissioning(webhooks: webhooks) { [weak self] in try await self?.stopForGood() }
       // The guard must precede the first job. It comes no earlier, because loading it keeps a processor busy.
       do throws(UVError) { try await processes.start() } catch {
         throw CommandFailure.failed("cannot start the guard process: \(error)")
@@ -399,6 +401,13 @@ package actor Node {
     // No waiter means that the node is still starting. It may be waiting for DNS or for seeds, so interrupt that.
     if stopWaiters.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
     stopWaiters.resumeAll()
+  }
+
+  /// Shuts a decommissioned node down, and keeps it from starting again.
+  private func stopForGood() async throws {
+    let mark = DecommissionMark(in: configuration.dataDirectory)
+    try await loop.blocking { try mark.write() }
+    if stopRequests == 0 { requestStop() }
   }
 
   /// Shuts the node down with a failure, because it cannot remain a member of its cluster.

@@ -48,7 +48,9 @@ struct NodeRecords {
 
   /// The kinds that describe members. They stay out of a shared store: they must work while it is down, and must not
   /// outlive the members.
-  private static let memberKinds: Set<RecordKind> = [.forgottenMember, .isolatedMember, LabelDirectory.kind]
+  private static let memberKinds: Set<RecordKind> = [
+    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind,
+  ]
 
   /// Loads the records of a shared store, and keeps later changes there.
   func use(_ store: NodeStore) async throws(CommandFailure) {

@@ -52,7 +52,9 @@ struct FinishedJob: Sendable {
   let ended: Int64
 }
 
-extension SQLiteJobStore {
+extension SQLiteJobStore: FinishedJobCounting {
+  package func countFinished() async throws(JobStoreError) -> Int { try await finishedJobs.value().count }
+
   public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let finished = try await finishedJobs.value()
     var found: [RunnerName: EndedJobs] = [:]

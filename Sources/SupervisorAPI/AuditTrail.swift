@@ -74,6 +74,7 @@ public struct AuditTrail: Sendable {
     "job.start": [(["job_id"], "job")], "job.stop": [(["job_id"], "job")], "job.delete": [(["job_id"], "job")],
     "job.retry": [(["job_id"], "job")],
     "runner.move": [(["name"], "runner"), (["node"], "node")], "node.drain": [(["node"], "node")],
+    "node.decommission": [(["node"], "node")], "cluster.rebalance": [],
     "cluster.forget": [(["node"], "node")], "store.confirm_clock": [],
     "runner.update": [(["name"], "runner")], "runner.pause": [(["name"], "runner")],
     "runner.resume": [(["name"], "runner")], "jobs.submit": [(["jobs"], "jobs")], "jobs.start": [(["ids"], "jobs")],

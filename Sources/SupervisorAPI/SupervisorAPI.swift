@@ -56,7 +56,7 @@ public struct SupervisorAPI: Sendable {
     CreatedKey.kind: CreatedKey.rule, RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
     ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
-    ScheduleNotes.triggersKind: Schedule.rule,
+    ScheduleNotes.triggersKind: Schedule.rule, Departure.kind: Departure.rule,
   ])
 
   /// All methods, by name.
@@ -68,7 +68,7 @@ public struct SupervisorAPI: Sendable {
     ]
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, keyMethods, joinMethods, workMethods, discover,
+      queryMethods, clusterMethods, maintenanceMethods, keyMethods, joinMethods, workMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

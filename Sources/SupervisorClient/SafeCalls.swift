@@ -29,7 +29,7 @@ enum SafeCalls {
     "jobs.list": .reads, "jobs.query": .reads, "job.status": .reads, "job.logs": .reads, "get_runner_logs": .reads,
     "job.get": .reads, "job.history": .reads, "events.list": .reads,
     "job.result": .reads,  // The wait can continue at any node.
-    "cluster.members": .reads, "cluster.status": .reads, "node.history": .reads,
+    "cluster.members": .reads, "cluster.status": .reads, "node.history": .reads, "node.status": .reads,
     "webhook.list": .reads, "key.list": .reads,
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,
     "schedule.get": .reads, "schedule.list": .reads,
@@ -64,6 +64,10 @@ enum SafeCalls {
     "schedule.create": .notIdempotent, "schedule.trigger": .notIdempotent,
     // Refused the second time, since the node is forgotten.
     "cluster.forget": .notIdempotent,
+    // It continues with whatever is left.
+    "node.decommission": .idempotent,
+    // A second plan could conflict with moves that are still in flight.
+    "cluster.rebalance": .notIdempotent,
     // Ending or renewing a lease twice is harmless. If a fetch response is lost, its jobs come back when their leases
     // expire.
     "work.fetch": .idempotent, "work.renew": .idempotent, "work.finish": .idempotent,
@@ -87,6 +91,6 @@ enum SafeCalls {
   /// The methods that wait for jobs to end.
   private static let waiting: Set<String> = [
     "job.run", "job.result", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner", "node.drain",
-    "runner.move",
+    "runner.move", "cluster.rebalance", "node.decommission",
   ]
 }

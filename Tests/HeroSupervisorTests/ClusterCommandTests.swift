@@ -107,7 +107,7 @@ struct ClusterCommandTests {
     let node = try await node()
     let forgotten = try await CommandLineTool.run("cluster", "forget", "n3", "--endpoint", node.endpoint)
     #expect(forgotten.status == 0 && forgotten.output == "forgot n3\n")
-    #expect(node.calls.map(\.method) == ["cluster.forget"] && node.calls.first?.params["node"] == "n3")
+    #expect(node.calls.map(\.method) == ["node.status", "cluster.forget"] && node.calls.last?.params["node"] == "n3")
     await node.stop()
   }
 

@@ -62,6 +62,8 @@ struct AuditTrailTests {
       _ = try await node.error("remove_runner", ["x"])
       _ = try await node.error("runner.move", ["secret": .string(Key.admin), "name": "r", "node": "n9"])
       _ = try await node.error("node.drain", ["secret": .string(Key.admin), "node": "n9"])
+      _ = try await node.error("node.decommission", ["secret": .string(Key.admin), "node": "n9"])
+      _ = try await node.call("cluster.rebalance", ["secret": .string(Key.admin)])
       _ = try await node.error("cluster.forget", ["secret": .string(Key.admin), "node": "n9"])
       _ = try await node.call("store.confirm_clock", ["secret": .string(Key.admin)])
       _ = try await node.call("key.create", ["secret": .string(Key.admin), "name": "k", "scopes": ["read"]])
@@ -92,7 +94,7 @@ struct AuditTrailTests {
         ("get_runner_logs", ["r"]),
         ("job.get", ["e"]), ("job.history", ["e"]), ("events.list", []),
         ("cluster.members", []), ("cluster.status", []), ("node.history", []), ("webhook.list", []),
-        ("rpc.discover", []), ("token.list", ["secret": .string(Key.admin)]),
+        ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
         ("key.list", ["secret": .string(Key.admin)]), ("key.current", []),
       ]
       for (method, params) in reading { _ = try await node.call(method, params) }
@@ -108,6 +110,7 @@ struct AuditTrailTests {
           "no key remove_runner runner=x: ok", "no key remove_runner runner=x: -32002",
           "admin key 1 runner.move runner=r node=n9: \(try code(of: "runner.move", in: lines))",
           "admin key 1 node.drain node=n9: \(try code(of: "node.drain", in: lines))",
+          "admin key 1 node.decommission node=n9: -32003", "admin key 1 cluster.rebalance: ok",
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",

@@ -79,6 +79,8 @@ struct KeyTests {
     ("node.history", [.user, .register, .read], [], .cluster),
     ("webhook.list", [.user, .register, .read], [], .cluster),
     ("runner.move", [], ["name": "nobody", "node": "n9"], .nothing), ("node.drain", [], ["node": "n9"], .nothing),
+    ("node.status", [.user, .register, .read], ["node": "n1"], .cluster),
+    ("node.decommission", [], ["node": "n9"], .nothing), ("cluster.rebalance", [], [:], .nothing),
     ("cluster.forget", [], ["node": "n9"], .nothing), ("store.confirm_clock", [], [:], .nothing),
     ("key.create", [], ["name": "x", "scopes": []], .nothing), ("key.list", [], [:], .nothing),
     ("key.revoke", [], ["name": "nobody"], .nothing),

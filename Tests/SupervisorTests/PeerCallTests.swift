@@ -145,6 +145,16 @@ import Testing
     try await node.leaseIsOver(8)
     try await node.noteFaults([PathFault(peer: MemberName("m"), kind: .noUDPTo, reason: "x")], of: other)
 
+    let holdings = NodeHoldings(runners: 1, running: 2, queued: 3, inDoubt: 4, finished: 5, webhooks: 6)
+    try await peer.returning(holdings) { try await node.holdings() }
+    try await peer.returning(Optional(holdings)) { try await node.decommission() }
+    try await node.adoptJobs([WholeJob(record: record, output: nil, history: "h", pieces: [])])
+    let jobEnd = LoggedEvent(
+      position: 1, job: id, runner: runner, callerID: "me", event: JobEvent(.completed, at: time, node: other))
+    try await peer.returning(true) {
+      try await node.adoptWebhooks([PendingWebhook(webhook: "w", node: other, event: jobEnd)])
+    }
+
     let transfer = TransferID(trusted: "0123456789abcdef0123456789abcdef")
     let activity = GiverActivity(running: [id], hasBacklog: true)
     let release = ReleaseRequest(

@@ -22,6 +22,7 @@ public actor RunnerRegistry {
   nonisolated let hosting: RunnerHosting
   nonisolated let placement: PlacementLoop
   nonisolated let faultReports: FaultReports
+  nonisolated let maintenance: NodeMaintenance
   nonisolated let supervisor: NodeSupervisor
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
@@ -68,8 +69,10 @@ public actor RunnerRegistry {
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
     faultReports = FaultReports(services)
+    maintenance = NodeMaintenance(services, hosting, transfers: transfers)
     supervisor = NodeSupervisor(
-      local, jobs, hosting, placement, faultReports, transfers: transfers, leases: leases, actorSystem: system)
+      local, jobs, hosting, placement, faultReports, maintenance, transfers: transfers, leases: leases,
+      actorSystem: system)
     router = Router(services, placement, supervisor, isClustered: isClustered)
     if case .shared(let store) = context.store.kind {
       routing = SharedRouting(services, store, placement, router, jobs)
@@ -137,7 +140,7 @@ public actor RunnerRegistry {
     await context.rates?.flush()
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await context.tasks.cancelAndWait()
-    await view.cluster?.leave()
+    await maintenance.leave()
     await view.cluster?.close()
     await ownership.close()
   }

@@ -15,6 +15,7 @@ public distributed actor NodeSupervisor {
   private let hosting: RunnerHosting
   private let placement: PlacementLoop
   private let faultReports: FaultReports
+  private let maintenance: NodeMaintenance
   /// Only one of these is set: `transfers` with an embedded store, `leases` with a shared one. Calls that need the
   /// other get an empty response.
   private let transfers: GossipOwnership?
@@ -23,13 +24,15 @@ public distributed actor NodeSupervisor {
 
   init(
     _ local: LocalNode, _ jobs: LocalJobs, _ hosting: RunnerHosting, _ placement: PlacementLoop,
-    _ faultReports: FaultReports, transfers: GossipOwnership?, leases: PeerLeases?, actorSystem: ClusterSystem
+    _ faultReports: FaultReports, _ maintenance: NodeMaintenance, transfers: GossipOwnership?, leases: PeerLeases?,
+    actorSystem: ClusterSystem
   ) {
     self.local = local
     self.jobs = jobs
     self.hosting = hosting
     self.placement = placement
     self.faultReports = faultReports
+    self.maintenance = maintenance
     self.transfers = transfers
     self.leases = leases
     self.actorSystem = actorSystem
@@ -166,6 +169,21 @@ public distributed actor NodeSupervisor {
     await self.jobs.accept(jobs, kind)
   }
 
+  // MARK: Maintenance
+
+  distributed func holdings() async throws -> NodeHoldings { try await maintenance.holdings() }
+
+  /// Continues this node's decommissioning. Returns what it still holds, or `nil` once it shuts down.
+  distributed func decommission() async throws -> NodeHoldings? { try await maintenance.decommission() }
+
+  /// Stores the jobs of a peer that is being decommissioned. Returns once they are on disk.
+  distributed func adoptJobs(_ jobs: [WholeJob]) async throws { try await maintenance.adopt(jobs) }
+
+  /// Likewise for webhook messages. Returns `false` if this node lacks their webhook.
+  distributed func adoptWebhooks(_ messages: [PendingWebhook]) async throws -> Bool {
+    try await maintenance.adopt(messages)
+  }
+
   // MARK: Remote workers
 
   /// Leases jobs of a local runner to a long-polling worker.
@@ -209,10 +227,14 @@ public distributed actor NodeSupervisor {
   distributed func stop(_ id: JobID, of scope: JobScope) async throws { try await jobs.stop(id, of: scope) }
 
   /// Deletes a job that is not running, even if its runner no longer exists.
-  distributed func delete(_ id: JobID, of scope: JobScope) async throws { try await jobs.delete(id, of: scope) }
+  distributed func delete(_ id: JobID, of scope: JobScope) async throws {
+    try await maintenance.changingFinishedJob { [jobs] in try await jobs.delete(id, of: scope) }
+  }
 
   /// Queues an ended job for another attempt.
-  distributed func retry(_ id: JobID, of scope: JobScope) async throws { try await jobs.retry(id, of: scope) }
+  distributed func retry(_ id: JobID, of scope: JobScope) async throws {
+    try await maintenance.changingFinishedJob { [jobs] in try await jobs.retry(id, of: scope) }
+  }
 
   /// A job with its history, and why it waits.
   distributed func details(_ id: JobID, of scope: JobScope) async throws -> JobDetails {

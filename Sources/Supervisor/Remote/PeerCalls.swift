@@ -141,6 +141,10 @@ enum PeerCalls {
       "output(_:of:_:)", "$s10Supervisor04NodeA0C6output_2of_AA10OutputPartVAA5JobIDV_AA0G5ScopeVAA0E7RequestVtYaKFTE"
     ) { try await $0.output($1.value(), of: $1.value(), $1.value()) },
     query("storeView(_:)", "store.view") { try await $0.storeView($1.value()) },
+    query("holdings()", "node.holdings") { node, _ in try await node.holdings() },
+    query("decommission()", "node.decommission") { node, _ in try await node.decommission() },
+    command("adoptJobs(_:)", "jobs.adopt") { try await $0.adoptJobs($1.value()) },
+    query("adoptWebhooks(_:)", "webhooks.adopt") { try await $0.adoptWebhooks($1.value()) },
   ]
 
   /// A call that returns a value.

@@ -41,6 +41,8 @@ actor HeldJobs {
   /// - Parameter observer: called on the loop with a lent job's own runner when its holder is done with it.
   func observeLentJobs(_ observer: @escaping @Sendable (RunnerName) -> Void) { lentJobObserver = observer }
 
+  var count: Int { holders.count }
+
   func contains(_ id: JobID) -> Bool { holders[id] != nil }
 
   func holder(of id: JobID) -> Runner? { holders[id]?.runner }

@@ -26,6 +26,7 @@ REPEATABLE = frozenset(
     "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
     "token.list token.revoke cluster.join "
+    "node.status node.decommission "
     # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
     # queue when their leases expire.
     "work.fetch work.renew work.output work.finish work.release".split()
@@ -40,7 +41,9 @@ ONCE = frozenset(
 )
 
 #: Methods that are never repeated and have no timeout, because they wait for jobs to end.
-ONCE_AND_WAITING = frozenset("job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move".split())
+ONCE_AND_WAITING = frozenset(
+    "job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move cluster.rebalance".split()
+)
 
 _ids = itertools.count(1)
 

@@ -493,6 +493,20 @@ class Client:
         """Moves the runners of a node to its peers, as before maintenance; `undo` lets it take runners again."""
         self.call("node.drain", {"node": node, "undo": undo})
 
+    def node_status(self, node: str) -> dict[str, Any]:
+        """Returns a node's state and the work that it holds. A drain is complete once `idle` is true."""
+        return dict(self.call("node.status", {"node": node}))
+
+    def decommission_node(self, node: str) -> None:
+        """Hands a node's work and data to its peers, and returns once it has left. Repeat it after an error."""
+        # Each call works or waits for about a second.
+        while (self.call("node.decommission", {"node": node}))["state"] != "decommissioned":
+            pass
+
+    def rebalance(self, *, dry_run: bool = False) -> list[dict[str, Any]]:
+        """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`."""
+        return list((self.call("cluster.rebalance", {"dry_run": dry_run}))["moves"])
+
     def forget_node(self, node: str) -> None:
         """Forgets a node that is gone for good, with the jobs that only it has."""
         self.call("cluster.forget", {"node": node})

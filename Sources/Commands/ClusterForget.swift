@@ -1,0 +1,60 @@
+import ArgumentParser
+import JSONRPC
+import Terminal
+
+struct ClusterForget: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "forget", abstract: "Remove a node that has failed or left from the member list.",
+    discussion: """
+      Otherwise nodes remember it for 72 hours: they list it, and assume that it may
+      hold any job that they cannot find. Afterwards such a job is reported as not
+      found. A warning says what is lost; `cluster decommission` loses no job.
+
+      An active member cannot be forgotten; a forgotten node that returns becomes a
+      member again. Requires an admin key.
+
+      EXAMPLES
+        hero-supervisor cluster forget node-9 --dry-run
+        hero-supervisor cluster forget node-9
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The node name.", completion: .nodeName) var node: String
+  @Flag(name: [.long, .customShort("n")], help: "Only print what would be lost.") var dryRun = false
+
+  func run() async throws {
+    let connection = try NodeConnection.open(client)
+    let params: JSON = ["node": .string(node)]
+    if dryRun {
+      let status = try await connection.call("node.status", params)
+      guard status["state"] != "alive", status["state"] != "suspect" else {
+        throw CommandFailure(
+          message: "node \(node) is a live member",
+          hints: ["`hero-supervisor cluster decommission \(node)` removes it"],
+          status: .refused)
+      }
+      return StandardStreams.out(
+        client.json ? status.pretty() : warning(status) ?? "forgetting \(node) loses no jobs\n")
+    }
+    // An older node lacks the method, and `cluster.forget` reports any other problem.
+    let status = try? await connection.silent.call("node.status", params, timeout: .seconds(5))
+    let result = try await connection.call("cluster.forget", params)
+    if let warning = status.flatMap(warning) { StandardStreams.error("warning: \(warning)") }
+    StandardStreams.out(client.json ? result.pretty() : "forgot \(node)\n")
+  }
+
+  /// Describes what only the node has; `nil` if that is nothing.
+  private func warning(_ status: JSON) -> String? {
+    let loss =
+      status["holds"]?.objectValue == nil
+      ? "all queued, running and finished jobs and undelivered webhook messages on its disk"
+      : NodeProgress.describe(NodeProgress.Count.allCases.filter { $0 != .runners }, of: status)
+    guard !loss.isEmpty else { return nil }
+    return """
+      forgetting \(node) loses \(loss)
+        their output, history and events are lost too, and jobs that depend on them cannot start
+        to keep the jobs, start \(node) and run `hero-supervisor cluster decommission \(node)`
+
+      """
+  }
+}

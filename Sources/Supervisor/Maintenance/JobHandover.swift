@@ -1,0 +1,94 @@
+import Cluster
+import EventLoop
+
+/// Moves the jobs that follow no runner, above all the finished ones, out of the store of a node that is being retired.
+///
+/// A page is durable at the receiver before it is deleted here. An interruption leaves it in both stores, and storing it
+/// again has no effect.
+actor JobHandover: NodeActor {
+  nonisolated let services: NodeServices
+  private let ownership: GossipOwnership
+  private let store: any EmbeddedJobStore
+  private var isSending = false
+  /// The calls that are in `changing`.
+  private var changes = 0
+  private let turns: Waiters
+
+  private static var pageJobs: Int { 256 }
+  private static var pageBytes: Int { 4 << 20 }
+
+  init(_ services: NodeServices, _ ownership: GossipOwnership, _ store: any EmbeddedJobStore) {
+    self.services = services
+    self.ownership = ownership
+    self.store = store
+    turns = Waiters(on: services.context.loop)
+  }
+
+  /// Runs a change of a finished job between two pages. Otherwise the receiver's copy would undo it.
+  func changing(_ body: @Sendable () async throws -> Void) async throws {
+    changes += 1
+    defer {
+      changes -= 1
+      turns.resumeAll()
+    }
+    await turns.wait(while: { isSending })
+    try await body()
+  }
+
+  /// Moves a page of jobs to `receiver`. Only one call may be in progress.
+  /// - Returns: whether there were any.
+  func sendPage(to receiver: NodeName) async throws(SupervisorError) -> Bool {
+    await turns.wait(while: { changes > 0 })
+    isSending = true
+    defer {
+      isSending = false
+      turns.resumeAll()
+    }
+    var found = try await firstPage(of: .ended)
+    if found.isEmpty, await ownership.giver.entries.isEmpty { found = try await firstPage(of: .created) }
+    if found.isEmpty { return false }
+    let jobs = found
+    try await ownership.names.handOver(
+      jobs.map(\.record.job), to: receiver,
+      copy: { () async throws(SupervisorError) in
+        try await self.peers.ask(receiver, within: nil, "finished jobs") { try await $0.adoptJobs(jobs) }
+      },
+      remove: { () async throws(SupervisorError) in try await self.remove(jobs.map(\.record), movedTo: receiver) })
+    return true
+  }
+
+  /// Stores a peer's page durably.
+  func receive(_ jobs: [WholeJob]) async throws(SupervisorError) {
+    let whole = try wholeJobStore()
+    _ = try await mappingStoreErrors(await whole.adopt(jobs))
+  }
+
+  private func firstPage(of part: ExportPart) async throws(SupervisorError) -> [WholeJob] {
+    let whole = try wholeJobStore()
+    return try await mappingStoreErrors(
+      await whole.wholeJobs(from: ExportPosition(part), limit: Self.pageJobs, maximumBytes: Self.pageBytes)
+    ).jobs
+  }
+
+  private func wholeJobStore() throws(SupervisorError) -> any WholeJobStore {
+    guard let whole = store as? any WholeJobStore else {
+      throw .nodeUnavailable(nil, "the store of node \(node) cannot hand over jobs")
+    }
+    return whole
+  }
+
+  /// Deletes jobs as moved, which logs no `job.deleted` event.
+  private func remove(_ records: [JobRecord], movedTo receiver: NodeName) async throws(SupervisorError) {
+    let moves = records.map {
+      (MovedJob(transfer: .random(), job: $0.job.id, runner: $0.job.runner, receiver: receiver), $0)
+    }
+    let errors = await failures(of: moves) { [store] (move) async throws(JobStoreError) in
+      try await store.move(move.0, from: move.1.status, attempt: move.1.attempt)
+    }
+    try await mappingStoreErrors(await store.forgetMoved(moves.map(\.0.transfer)))
+    // Retention may have deleted a job meanwhile.
+    for case (let record, let error?) in zip(records, errors) where error != .notFound(record.job.id) {
+      throw .store(error)
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import JSONRPC
+import Supervisor
+
+// Methods for planned maintenance.
+
+extension SupervisorAPI {
+  var maintenanceMethods: [String: Method<APICall>] {
+    [
+      "node.status": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        try authenticator.admit(.reading, params, call).requireAllRunners()
+        let node: NodeName = try params.name("node")
+        return .nodeStatus(
+          try await mapErrors { () async throws(SupervisorError) in try await registry.status(ofNode: node) })
+      },
+      "node.decommission": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node"])
+        let node: NodeName = try params.name("node")
+        return .nodeStatus(
+          try await mapErrors { () async throws(SupervisorError) in try await registry.decommission(node) })
+      },
+      "cluster.rebalance": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "dry_run"])
+        let isDryRun = try params.bool("dry_run", default: false)
+        let moves = try await mapErrors { () async throws(SupervisorError) in
+          try await registry.rebalance(isDryRun: isDryRun)
+        }
+        return ["moves": .array(moves.map(JSON.move))]
+      },
+    ]
+  }
+}
+
+extension JSON {
+  fileprivate static func nodeStatus(_ status: NodeStatus) -> JSON {
+    [
+      "node": .string(status.node.rawValue), "state": .string(status.state), "draining": .bool(status.isDraining),
+      "idle": .bool(status.holdings?.isIdle == true), "holds": status.holdings.map(holdings) ?? .null,
+    ]
+  }
+
+  private static func holdings(_ held: NodeHoldings) -> JSON {
+    let counts = [
+      ("runners", held.runners), ("running", held.running), ("queued", held.queued), ("in_doubt", held.inDoubt),
+      ("finished", held.finished), ("webhooks", held.webhooks),
+    ]
+    return .object(JSONObject(members: counts.map { (key: $0, value: JSON.int(Int64($1))) }))
+  }
+
+  fileprivate static func move(_ move: QueueMove) -> JSON {
+    var object: JSONObject = [
+      "queue": .string(move.queue.rawValue), "from": .string(move.from.rawValue), "to": .string(move.to.rawValue),
+    ]
+    if let error = move.error { object["error"] = JSONRPCError(error).json }
+    return .object(object)
+  }
+}

@@ -1,0 +1,77 @@
+"""With SQLite, what a missing member holds is reported as unreachable, never as nonexistent."""
+
+import sys
+
+import pytest
+from harness import Cluster, error_code, members, settled
+from live_nodes import KEY, job, wait_for
+
+WORKER = """
+import sys, hero_supervisor
+worker = hero_supervisor.Worker("r", endpoint=sys.argv[1], key=sys.argv[2])
+worker.executor("shell")(lambda job: "done")
+worker.run()
+"""
+
+
+@pytest.fixture
+def cluster(sandbox, new_store):
+    return Cluster(sandbox, new_store("sqlite"), config={"cluster": {"join_timeout_seconds": 1}})
+
+
+@pytest.mark.parametrize("how", ["stop", "kill"])
+def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
+    n1, n2, n3 = cluster.nodes
+    cluster.runner("r", n3, workers="remote")
+    cluster.runner("registered-last", n3)
+    worker = sandbox.spawn("worker", [sys.executable, "-B", "-c", WORKER, n1.address, KEY])
+    assert n1.call("job.run", job=job("before", "r")) == {"success": "done"}
+    wait_for("the claims on disk", lambda: b"registered-last" in (n1.data / "cluster.peers.state").read_bytes())
+    getattr(cluster, how)(n1, n2, n3)
+    (n2.data / "cluster.peers.state").write_text("damaged")
+
+    cluster.start(n1, n2)
+    for node in (n1, n2):
+        assert node.call("list_runners") == ["r", "registered-last"]
+        assert error_code(node, "job.status", job_id="before") == -32005
+        assert members(node)["n3"] == "failed"
+        assert node.call("cluster.status")["unreachable"] == ["n3"]
+    settled(n2, "jobs.submit", jobs=[job("after", "r")])
+    assert n2.call("job.result", job_id="after") == {"success": "done"}
+    assert worker.poll() is None
+    cluster.start(n3)
+    assert settled(n1, "job.result", job_id="before") == {"success": "done"}
+
+
+def test_results_name_the_node_whose_part_they_lack(cluster):
+    n1, _, n3 = cluster.nodes
+    cluster.runner("r", n3)
+    cluster.runner("here", n1)
+    n1.call("runner.pause", name="r")
+    n1.call("jobs.submit", jobs=[job("stuck", "r"), job("dependent", "here", after=["stuck"])])
+    cursor = n1.call("events.list")["cursor"]
+    calls = {
+        **{f"jobs.{verb}": {"filter": {"runner": "r"}, "dry_run": True} for verb in ("stop", "retry", "delete")},
+        "jobs.query": {},
+        "node.history": {},
+        "get_runner_status": {"actor_id": "r"},
+        "job.get": {"job_id": "dependent"},
+    }
+    for method, params in calls.items():
+        assert "unreachable" not in n1.call(method, **params), method
+
+    cluster.kill(n3)
+    wait_for("n3 to fail", lambda: members(n1)["n3"] == "failed")
+    for method, params in calls.items():
+        assert settled(n1, method, **params)["unreachable"] == ["n3"], method
+    assert [runner.get("unreachable") for runner in n1.call("get_all_runner_status")] == [None, ["n3"]]
+    for command in ("runner status", "runner status r", "webhook list", "job logs --runner r", "cluster top"):
+        assert "n3 cannot be reached" in n1.cli(*command.split()).stderr, command
+
+    def waiting():
+        return n1.call("job.get", job_id="dependent")["waiting"]
+
+    wait_for(waiting, lambda: "unreachable node n3" in waiting())
+    assert "loses all queued, running and finished jobs" in n1.cli("cluster", "forget", "n3").stderr
+    assert "forgotten node n3" in waiting()
+    assert n1.call("events.list", after=cursor)["gaps"] == ["n3"]
