@@ -8,17 +8,17 @@ PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsql
 PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
-.PHONY: help run cluster check test test-long test-upgrade reference build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
+.PHONY: help run cluster check test test-long test-upgrade reference quick build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
 
 help:  ## List the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
 
-run: deps release  ## Build, start a node and run sample jobs
-	@$(if $(filter 1,$(NODES)),scripts/run $(BUILD)/release/hero-supervisor,scripts/cluster $(BUILD)/release/hero-supervisor $(NODES))
+run: quick  ## Build, start a node and run sample jobs
+	@$(if $(filter 1,$(NODES)),scripts/run $(BUILD)/debug/hero-supervisor,scripts/cluster $(BUILD)/debug/hero-supervisor $(NODES))
 
 cluster: NODES = 3
-cluster: deps release  ## Start three nodes and demonstrate failover (options: NODES=5, STORE=postgres)
-	@scripts/cluster $(BUILD)/release/hero-supervisor $(NODES)
+cluster: quick  ## Start three nodes and demonstrate failover (options: NODES=5, STORE=postgres)
+	@scripts/cluster $(BUILD)/debug/hero-supervisor $(NODES)
 
 check: deps  ## Lint, build and run the unit tests
 	@scripts/check
@@ -37,6 +37,11 @@ reference: build  ## Regenerate the API and CLI references in docs/reference
 
 deps:  ## Install missing build dependencies with apt
 	@scripts/deps $(PACKAGES)
+
+quick: deps
+	@scripts/compile --product hero-launcher
+	@scripts/compile --product hero-supervisor
+	@echo 'This build is not optimised. For production and benchmarks, use "make dist" or "make release".'
 
 build: deps  ## Build the debug binaries
 	@scripts/compile
