@@ -6,6 +6,8 @@ import pytest
 from harness import Gates, sql
 from live_nodes import STORES, Sandbox
 
+pytest.register_assert_rewrite("guarantees")
+
 
 @pytest.fixture(scope="session")
 def new_store():

@@ -1,0 +1,1 @@
+"""The rows (features) and columns (events) of docs/guarantees.md."""

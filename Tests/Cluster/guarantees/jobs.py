@@ -1,0 +1,157 @@
+"""Features of a job's identity, attempts and outcome."""
+
+from live_nodes import wait_for
+
+from .scene import Feature
+
+
+class Ids(Feature):
+    title = "An id names one job"
+
+    def arrange(self):
+        self.complete("job")
+
+    def check(self):
+        assert self.call("job.run", job=self.job("job")) == {"success": f"{self.id('job')}\n"}
+        [other] = self.call("jobs.submit", jobs=[self.job("job", payload="true")])
+        assert other["error"]["code"] == -32004
+        assert self.starts() == ["job"]
+
+
+class Unique(Feature):
+    title = "Unique keys"
+    is_busy = True
+
+    def arrange(self):
+        self.hold("first", unique={"key": "k"})
+
+    def check(self):
+        self.wait("first", "running")
+        [second] = self.call("jobs.submit", jobs=[self.job("second", unique={"key": "k"})])
+        assert second["error"]["code"] == -32004
+        self.gates.open(self.id("first"))
+        self.wait("first")
+        self.complete("third", unique={"key": "k"})
+
+
+class Atomic(Feature):
+    title = "Atomic submissions"
+
+    def arrange(self):
+        jobs = [self.job(number) for number in range(3)]
+        self.stored = [outcome["id"] for outcome in self.call("jobs.submit", jobs=jobs, atomic=True, start=False)]
+
+    def check(self):
+        clashing = [self.job("new"), self.job(0, payload="true")]
+        self.scene.node.respond("jobs.submit", {"jobs": clashing, "atomic": True})
+        assert sorted(job["id"] for job in self.call("jobs.query", runner=self.runner)["jobs"]) == self.stored
+
+
+class Retries(Feature):
+    title = "Retries"
+
+    def arrange(self):
+        backoff = {"kind": "constant", "seconds": 3600}
+        self.submit("job", payload="echo tried; exit 3", max_attempts=2, retry_on=["failed"], backoff=backoff)
+        self.due = wait_for("the backoff", lambda: self.get("job").get("not_before"))
+
+    def check(self):
+        assert self.get("job")["not_before"] == self.due
+        self.call("job.start", job_id=self.id("job"), now=True)
+        self.wait("job", "failed")
+        assert [attempt["outcome"] for attempt in self.get("job")["attempts"]] == ["failed", "failed"]
+        assert self.call("job.logs", job_id=self.id("job"), attempt=1)["data"] == "tried\n"
+
+
+class Leases(Feature):
+    title = "Worker leases"
+    settings, is_busy = {"workers": "remote", "lease_seconds": 600}, True
+
+    def fetch(self):
+        return self.call("work.fetch", runner=self.runner, worker="w", executors=["shell"], wait_seconds=1)
+
+    def arrange(self):
+        self.submit("job")
+        self.lease = wait_for("a lease", self.fetch)[0]["lease"]
+
+    def check(self):
+        assert self.call("work.renew", leases=[self.lease])[0]["state"] == "active"
+        self.call("work.finish", lease=self.lease, success="done")
+        assert self.call("job.result", job_id=self.id("job")) == {"success": "done"}
+
+    def check_reset(self):
+        assert self.call("work.renew", leases=[self.lease])[0]["state"] == "lost"
+        self.lease = wait_for("a new lease", self.fetch)[0]["lease"]
+        self.check()
+
+
+class Peers(Feature):
+    title = "Jobs that run on peers"
+    settings, is_busy = {"workers": "cluster", "lease_seconds": 10}, True
+
+    def arrange(self):
+        for number in range(3):
+            self.hold(number)
+        assert len({self.get(number)["attempts"][0]["node"] for number in range(3)}) == 3
+
+    def check(self):
+        self.gates.open(*self.stored)
+        for number in range(3):
+            self.wait(number)
+            assert [attempt["outcome"] for attempt in self.get(number)["attempts"]].count("completed") == 1
+
+
+class History(Feature):
+    title = "Results, logs and history"
+
+    def read(self):
+        job_id = self.id("job")
+        logs = [self.call("job.logs", job_id=job_id, stream=stream)["data"] for stream in ("stdout", "stderr")]
+        events = [event for event in self.call("job.history", job_id=job_id) if event["event"] != "job.moved"]
+        return logs, self.call("job.result", job_id=job_id), events, self.get("job")["attempts"]
+
+    def arrange(self):
+        self.complete("job", payload="echo out; echo err >&2")
+        self.before = self.read()
+        assert self.before[0] == ["out\n", "err\n"]
+
+    def check(self):
+        assert self.read() == self.before
+
+
+class Cursors(Feature):
+    title = "Event cursors"
+
+    def arrange(self):
+        self.filter = {"runner": self.runner, "kinds": ["job.completed"]}
+        self.complete("seen")
+        self.cursor = self.call("events.list", **self.filter)["cursor"]
+        self.complete("unseen")
+
+    def check(self):
+        self.complete("later")
+        page = self.call("events.list", after=self.cursor, **self.filter)
+        assert sorted(event["job"] for event in page["events"]) == [self.id("later"), self.id("unseen")]
+        assert page["gaps"] == []
+
+    def check_waiting(self):
+        assert self.call("events.list", after=self.cursor, **self.filter)["gaps"] == ["n1"]
+
+    def check_reset(self):
+        response = self.scene.node.respond("events.list", {"after": self.cursor, **self.filter})
+        if "error" in response:
+            assert response["error"]["code"] == -32003
+        else:
+            assert "n1" in response["result"]["gaps"], response
+
+
+class Webhooks(Feature):
+    title = "Pending webhooks"
+
+    def arrange(self):
+        self.complete("job")
+        wait_for("a failed delivery", lambda: (self.id("job"), 500) in self.scene.receiver.requests)
+
+    def check(self):
+        self.scene.receiver.is_up = True
+        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.receiver.requests)

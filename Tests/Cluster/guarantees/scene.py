@@ -1,0 +1,106 @@
+"""Three nodes with a webhook receiver. The first node owns every runner, and the events happen to it."""
+
+import http.server
+import json
+import threading
+
+from harness import Cluster, Gates, settled
+from live_nodes import job, wait_for
+
+CALLER_LIMIT = 2
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        status = 204 if self.server.is_up else 500
+        self.server.requests.append((message["data"]["job"], status))
+        self.send_response_only(status)
+        self.end_headers()
+
+
+class Scene:
+    def __init__(self, sandbox, kind, new_store):
+        self.sandbox, self.is_shared, self.gates = sandbox, kind == "postgres", Gates(sandbox)
+        self.new_store, self.runners = lambda: new_store(kind), []
+        self.receiver = sandbox.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        self.receiver.is_up, self.receiver.requests = False, []
+        threading.Thread(target=self.receiver.serve_forever, args=(0.1,), daemon=True).start()
+        sandbox.callback(self.receiver.shutdown)
+        webhook = {
+            "name": "hook",
+            "url": f"http://127.0.0.1:{self.receiver.server_port}/",
+            "secret": "whsec_" + "A" * 32,
+            "runner": "webhooks",
+            "allow_private": True,
+        }
+        jobs = {"drain_seconds": 0, "max_running_per_caller": CALLER_LIMIT}
+        config = {"webhooks": [webhook], "jobs": jobs}
+        self.cluster = Cluster(sandbox, self.new_store(), config=config)
+        self.owner = self.cluster.nodes[0]
+
+    @property
+    def node(self):
+        """The node that clients call."""
+        return self.cluster.running[-1]
+
+    def call(self, method, /, **params):
+        return settled(self.node, method, **params)
+
+
+class Feature:
+    """`arrange` runs before the event and `check` after it. Each feature has its own runner, named like its class."""
+
+    title = None
+    settings = {}
+    # Whether jobs run until `check` ends them, which a drain waits for.
+    is_busy = False
+
+    def __init__(self, scene):
+        self.scene, self.gates, self.call = scene, scene.gates, scene.call
+        self.runner, self.stored = type(self).__name__.lower(), []
+        scene.cluster.runner(self.runner, scene.owner, **self.settings)
+        scene.runners.append(self.runner)
+
+    def id(self, name):
+        return f"{self.runner}-{name}"
+
+    def job(self, name, held=False, payload=None, **options):
+        options = {"caller_id": self.id(name)} | options
+        if payload:
+            return job(self.id(name), self.runner, payload, **options)
+        return self.gates.job(self.id(name), self.runner, held, **options)
+
+    def submit(self, name, **options):
+        [outcome] = self.call("jobs.submit", jobs=[self.job(name, **options)])
+        assert "error" not in outcome, outcome
+        self.stored.append(self.id(name))
+
+    def hold(self, name, **options):
+        self.submit(name, held=True, **options)
+        self.gates.wait_for_start(self.id(name))
+
+    def get(self, name):
+        return self.call("job.get", job_id=self.id(name))
+
+    def wait(self, name, status="completed"):
+        wait_for(lambda: f"{status}: {self.get(name)}", lambda: self.get(name)["status"] == status)
+
+    def complete(self, name, **options):
+        self.submit(name, **options)
+        self.wait(name)
+
+    def starts(self):
+        return [start.removeprefix(self.id("")) for start in self.gates.starts(self.id(""))]
+
+    def check_jobs_fail_with(self, code):
+        def responses():
+            return [self.scene.node.respond("job.get", {"job_id": job_id}) for job_id in self.stored]
+
+        wait_for(responses, lambda: {response.get("error", {}).get("code") for response in responses()} == {code})
+
+    def check_waiting(self):
+        self.check_jobs_fail_with(-32005)
+
+    def check_lost(self):
+        self.check_jobs_fail_with(-32002)

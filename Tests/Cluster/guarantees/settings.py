@@ -1,0 +1,95 @@
+"""Features that describe the cluster rather than a job."""
+
+import itertools
+from datetime import datetime
+
+from live_nodes import wait_for
+
+from .scene import Feature
+
+
+class Keys(Feature):
+    title = "API keys and revocations"
+
+    def arrange(self):
+        owner = self.scene.owner
+        self.valid, self.revoked = (owner.call("key.create", name=name, scopes=["read"])["key"] for name in "ab")
+        owner.call("key.revoke", name="b")
+
+    def check(self):
+        assert {key["name"]: key["state"] for key in self.call("key.list")} == {"a": "valid", "b": "revoked"}
+        assert self.scene.node.respond("key.current", {}, self.valid)["result"]["name"] == "a"
+        assert "error" in self.scene.node.respond("key.current", {}, self.revoked)
+
+
+class Settings(Feature):
+    title = "Runners, settings and pauses"
+    settings = {"concurrency": 7, "workers": "remote", "max_attempts": 9}
+
+    def arrange(self):
+        self.call("runner.pause", name=self.runner)
+
+    def check(self):
+        assert self.call("runner.get", name=self.runner).items() >= (self.settings | {"paused": True}).items()
+
+
+class Schedules(Feature):
+    title = "Schedules"
+    payload = "echo large #".ljust(15_000, "x")
+
+    def arrange(self):
+        job = {"runner": self.runner, "payload": self.payload, "caller_id": self.runner}
+        self.scene.owner.call("schedule.create", name=self.runner, every_seconds=86400, job=job)
+
+    def check(self):
+        assert self.call("schedule.get", name=self.runner)["job"]["payload"] == self.payload
+        job_id = self.call("schedule.trigger", name=self.runner)
+        assert self.call("job.result", job_id=job_id) == {"success": "large\n"}
+
+
+class Firings(Feature):
+    title = "One job for each firing"
+
+    def arrange(self):
+        job = {"runner": self.runner, "executor": "echo", "payload": "", "caller_id": self.runner}
+        self.call("schedule.create", name=self.runner, every_seconds=1, catch_up="all", job=job)
+        self.stored = wait_for("a firing", lambda: self.ids(status="completed"))
+
+    def ids(self, **filters):
+        page = self.call("jobs.query", runner=self.runner, fields=["status"], limit=1000, **filters)
+        return sorted(job["id"] for job in page["jobs"])
+
+    def wait_for_more(self):
+        before = set(self.ids())
+        wait_for("two more firings", lambda: len(set(self.ids(status="completed")) - before) >= 2)
+
+    def check(self):
+        def steps():
+            times = [datetime.fromisoformat(job_id.partition("@")[2]) for job_id in self.ids()]
+            return {(later - earlier).total_seconds() for earlier, later in itertools.pairwise(times)}
+
+        wait_for(self.ids, lambda: steps() == {1})
+        assert self.ids()[0] == self.stored[0]
+        for job_id in self.ids(status="completed"):
+            events = [event["event"] for event in self.call("job.history", job_id=job_id)]
+            assert events.count("job.completed") == 1, (job_id, events)
+
+
+class Overlap(Feature):
+    title = "Schedule overlap"
+    settings, is_busy = {"concurrency": 4}, True
+
+    def arrange(self):
+        run, clash = (self.job(name, held=name == "run")["payload"] for name in ("run", "clash"))
+        # The wait covers the moment in which the guard of a killed node kills its jobs.
+        payload = f"exec 9>{self.gates.path}/overlap.lock; flock -w 1 9 || {{ {clash}; }}; {run}"
+        job = {"runner": self.runner, "payload": payload, "caller_id": self.runner}
+        self.call("schedule.create", name=self.runner, every_seconds=1, overlap="skip", job=job)
+        self.gates.wait_for_start(self.id("run"))
+
+    def check(self):
+        before = len(self.starts())
+        self.gates.open(self.id("run"))
+        self.gates.wait_for_start(self.id("run"), before + 1)
+        self.call("schedule.delete", name=self.runner)
+        assert "clash" not in self.starts()

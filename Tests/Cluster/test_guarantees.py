@@ -1,0 +1,75 @@
+"""Checks every cell of the tables in docs/guarantees.md. Each event gets one cluster with all features in use."""
+
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from guarantees import jobs, queues, settings
+from guarantees.events import EVENTS
+from guarantees.scene import Feature, Scene
+from live_nodes import ROOT, STORES
+
+FEATURES = {
+    value.title: value
+    for module in (settings, queues, jobs)
+    for value in vars(module).values()
+    if isinstance(value, type) and issubclass(value, Feature) and value.title
+}
+CHECKS = {"Holds": "check", "Waits": "check_waiting", "Lost": "check_lost", "Reset": "check_reset"}
+
+
+def promises(kind):
+    """Returns the manual's table for a store, as {feature: {event: cell}}."""
+    heading = {"sqlite": "SQLite", "postgres": "PostgreSQL"}[kind]
+    section = (ROOT / "docs/guarantees.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    lines = [line.strip("|").split("|") for line in section.splitlines() if line.startswith("|")]
+    (_, *events), _, *rows = [[cell.strip(" *") for cell in line] for line in lines]
+    return {title: dict(zip(events, cells, strict=True)) for title, *cells in rows}
+
+
+def each(features, step):
+    """Runs a step of all features concurrently, and returns the failures."""
+
+    def attempt(feature):
+        try:
+            step(feature)
+        except Exception:
+            return f"{feature.title}: {traceback.format_exc(-3)}"
+
+    with ThreadPoolExecutor(len(FEATURES)) as pool:
+        return list(filter(None, pool.map(attempt, features)))
+
+
+@pytest.mark.parametrize("kind", STORES)
+def test_the_manual_lists_every_feature_and_event(kind):
+    assert {title: list(row) for title, row in promises(kind).items()} == dict.fromkeys(FEATURES, list(EVENTS))
+
+
+@pytest.mark.parametrize("kind", STORES)
+@pytest.mark.parametrize("event", EVENTS)
+def test_guarantees(sandbox, new_store, kind, event):
+    scene = Scene(sandbox, kind, new_store)
+    promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}
+    [firings] = [feature for feature in promised if isinstance(feature, settings.Firings)]
+
+    def check(feature):
+        getattr(feature, CHECKS[promised[feature]])()
+
+    def report(failures):
+        if failures:
+            pytest.fail("\n".join(failures), pytrace=False)
+
+    report(each(promised, lambda feature: feature.arrange()))
+    finish = EVENTS[event](scene)
+    # The cluster works again, and a job that should wait has had the time to start wrongly.
+    firings.wait_for_more()
+    early = [feature for feature in promised if finish and feature.is_busy]
+    report(each(early, check))
+    if finish:
+        finish()
+    failures = each([feature for feature in promised if feature not in early], check)
+    if waiting := [feature for feature, cell in promised.items() if cell == "Waits"]:
+        scene.cluster.start(scene.owner)
+        firings.wait_for_more()
+        failures += each(waiting, lambda feature: feature.check())
+    report(failures)
