@@ -180,8 +180,9 @@ let package = Package(
     .target(
       name: "StoreTransfer",
       dependencies: [
-        "COpenSSL", "Configuration", "EventLoop", "ExactText", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
-        "SQLiteJobStore", "Supervisor", "TLS", "Terminal", .product(name: "Logging", package: "swift-log"),
+        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "JobStoreSupport", "JSONRPC",
+        "PostgresJobStore", "SQLiteJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal",
+        .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Notifies HTTP endpoints when jobs end.
     .target(
@@ -195,7 +196,7 @@ let package = Package(
       name: "Node",
       dependencies: [
         "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC",
-        "PostgresJobStore",
+        "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),

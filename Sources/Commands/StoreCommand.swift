@@ -7,10 +7,10 @@ import StoreTransfer
 import Terminal
 
 /// `hero-supervisor store …`: the commands for a job store. `export` and `import` open the store directly, while
-/// `confirm-clock` calls a running node.
+/// `export --cluster`, `resume` and `confirm-clock` call a running node.
 struct StoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "store", abstract: "Back up a store, or move its jobs to another store.",
+    commandName: "store", abstract: "Back up and restore data, or move it to another store.",
     discussion: """
       EXAMPLES
         hero-supervisor store export --output jobs.jsonl
@@ -18,7 +18,7 @@ struct StoreCommand: ParsableCommand {
         hero-supervisor store export | hero-supervisor store import --config b.json -
         hero-supervisor store confirm-clock
       """,
-    subcommands: [StoreExport.self, StoreImport.self, StoreConfirmClock.self])
+    subcommands: [StoreExport.self, StoreImport.self, StoreResume.self, StoreConfirmClock.self])
 }
 
 /// Selects the store that a node with the same flags would use.
@@ -51,7 +51,7 @@ struct StoreOptions: ParsableArguments {
   /// Opens the store on its own event loop, runs `body`, and closes the store.
   func withStore<Value>(
     _ open: (NodeConfiguration, EventLoop, Logger) async throws -> MovableStore,
-    _ body: (MovableStore) async throws -> Value
+    _ body: (MovableStore, NodeConfiguration) async throws -> Value
   ) async throws -> Value {
     let configuration = try load()
     var log = configuration.log
@@ -61,7 +61,7 @@ struct StoreOptions: ParsableArguments {
     loop.start()
     let result = await Result<Value, any Error>.of {
       let store = try await open(configuration, loop, logger)
-      let result = await Result<Value, any Error>.of { try await body(store) }
+      let result = await Result<Value, any Error>.of { try await body(store, configuration) }
       await store.close()
       return try result.get()
     }

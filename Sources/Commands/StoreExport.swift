@@ -1,26 +1,31 @@
 import ArgumentParser
+import Glibc
 import JSONRPC
 import StoreTransfer
 import Supervisor
 import Terminal
 
-/// `hero-supervisor store export`: all runners and jobs, as lines of JSON.
+/// `hero-supervisor store export`: everything that users stored, as lines of JSON.
 struct StoreExport: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "export", abstract: "Write all runners and jobs of a store to a file.",
+    commandName: "export", abstract: "Write a backup of a store or a cluster.",
     discussion: """
-      Reads the store directly and never changes it; nodes can keep running. The
-      export holds each job's payload, variables and last output, so the file gets
-      mode 0600. It does not hold API keys, schedules, runner settings or job
-      histories. With SQLite it covers one node. See docs/operations/backup.md.
+      The export is a snapshot of jobs, histories, output, runners, settings, API
+      keys, schedules and pending webhooks. Nodes can keep running. The file gets
+      mode 0600. See docs/operations/backup.md.
+
+      By default it reads the store directly, which with SQLite covers one node.
+      With --cluster it calls a node with an admin key, and covers all members.
 
       EXAMPLES
         hero-supervisor store export --output jobs.jsonl
         hero-supervisor store export --output jobs.jsonl --resume
+        hero-supervisor store export --cluster --output jobs.jsonl
         hero-supervisor store export --config cluster.json | zstd > jobs.zst
 
       EXIT STATUS
-        0 complete; 1 incomplete; 2 invalid usage or configuration.
+        0 complete; 1 incomplete; 2 invalid usage or configuration. With
+        --cluster also: 3 no node is reachable; 4 the node rejected the request.
       """)
 
   @OptionGroup var store: StoreOptions
@@ -31,34 +36,88 @@ struct StoreExport: AsyncParsableCommand {
   var output: String?
 
   @Flag(help: "Resume an interrupted export to this file, if there is one.") var resume = false
-  @Flag(help: "Print the summary as JSON.") var json = false
+  @Flag(help: "Export the whole cluster through a running node. Fails if a member is missing.") var cluster = false
+  @OptionGroup var client: ClientOptions
 
   func validate() throws {
-    if output == nil && (resume || json) { throw ValidationError("--\(resume ? "resume" : "json") needs --output") }
+    if output == nil && (resume || client.json) {
+      throw ValidationError("--\(resume ? "resume" : "json") needs --output")
+    }
+    if cluster && (resume || store.file != nil) {
+      throw ValidationError("--cluster cannot be combined with --\(resume ? "resume" : "config")")
+    }
+    let remote = [
+      ("endpoint", client.endpoint.first), ("profile", client.profile), ("secret-file", client.secretFile),
+      ("ca-file", client.caFile), ("tls-certificate", client.tlsCertificate), ("tls-key", client.tlsKey),
+    ]
+    if !cluster, let (flag, _) = remote.first(where: { $0.1 != nil }) {
+      throw ValidationError("--\(flag) needs --cluster")
+    }
   }
 
   func run() async throws {
-    try await store.withStore(MovableStore.openForExport) { store in
+    if cluster { return try await exportCluster() }
+    try await store.withStore(MovableStore.openForExport) { store, configuration in
+      let run = try await ExportRun(store, configuration)
       var (file, alreadyExported): (ExportFile, ExportFile.Beginning?) = (.standardOutput, nil)
       if let output {
         (file, alreadyExported) =
           try resume ? ExportFile.resume(output, of: store.identity) : (ExportFile.make(output), nil)
       }
-      var run = ExportRun(store, into: file, after: alreadyExported)
-      do { try await run.run() } catch let error as JobStoreError {
-        throw CommandFailure(message: "cannot read the store after \(run.jobCount) jobs", error)
-      }
-      report(run, wasComplete: alreadyExported?.isComplete ?? false)
+      let counts = try await run.write(into: file, after: alreadyExported)
+      report(counts, wasComplete: alreadyExported?.isComplete ?? false, missing: run.missingNodes)
     }
   }
 
-  private func report(_ run: ExportRun, wasComplete: Bool) {
-    if json {
+  private func exportCluster() async throws {
+    if let directory = store.dataDir { setenv("HERO_DATA_DIR", directory, 1) }
+    let node = try NodeConnection.open(client)
+    let file = try output.map(ExportFile.make) ?? .standardOutput
+    do throws(CommandFailure) { report(try await download(from: node, into: file)) } catch {
+      if let output { unlink(output) }
+      var failure = error
+      failure.message = "the export failed: \(error.message)"
+      failure.hints.removeAll { $0.contains("--resume") }
+      if [ErrorCode.unreachable, ErrorCode.wrongState].contains(error.code) { failure.status = .failed }
+      throw failure
+    }
+  }
+
+  private func download(
+    from node: NodeConnection, into file: ExportFile
+  ) async throws(CommandFailure) -> (jobs: Int, runners: Int) {
+    var progress = ProgressLine()
+    defer { progress.clear() }
+    var (params, bytes): (JSON, Int) = ([:], 0)
+    while true {
+      let chunk = try await node.call("store.export", params, timeout: .seconds(300))
+      guard let text = chunk["data"]?.stringValue, let cursor = chunk["cursor"], let jobs = chunk["jobs"]?.intValue,
+        let runners = chunk["runners"]?.intValue
+      else { throw .unexpected("store.export", chunk) }
+      try file.write(Array(text.utf8))
+      bytes += text.utf8.count
+      progress.show("\(jobs) jobs, \(bytes >> 20) MiB")
+      if cursor.isNull {
+        try file.close()
+        return (Int(jobs), Int(runners))
+      }
+      params = ["cursor": cursor]
+    }
+  }
+
+  private func report(_ counts: (jobs: Int, runners: Int), wasComplete: Bool = false, missing: [String] = []) {
+    if !missing.isEmpty {
+      StandardStreams.error(
+        "warning: the export lacks the jobs on \(missing.joined(separator: ", ")), and any in transfer to there; "
+          + "--cluster exports all nodes\n")
+    }
+    if client.json {
       return StandardStreams.out(json: [
-        "file": .string(output ?? "-"), "runners": .int(Int64(run.runnerCount)), "jobs": .int(Int64(run.jobCount)),
+        "file": .string(output ?? "-"), "runners": .int(Int64(counts.runners)), "jobs": .int(Int64(counts.jobs)),
+        "missing_nodes": .array(missing.map(JSON.string)),
       ])
     }
-    let count = "\(counted(run.jobCount, "job")) and \(counted(run.runnerCount, "runner"))"
+    let count = "\(counted(counts.jobs, "job")) and \(counted(counts.runners, "runner"))"
     guard let output else { return StandardStreams.error("exported \(count)\n") }
     StandardStreams.out(
       wasComplete ? "\(output) is already complete, with \(count)\n" : "exported \(count) to \(output)\n")

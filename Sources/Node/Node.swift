@@ -6,6 +6,7 @@ import HTTPServer
 import JSONRPC
 import Logging
 import PostgresJobStore
+import StoreTransfer
 import Supervisor
 import SupervisorAPI
 import TLS
@@ -94,6 +95,7 @@ package actor Node {
     let processes = ProcessGuard(
       loop: loop, command: ["/proc/self/exe", GuardProcess.argument, store.instance], logger: logger)
     var keeper: RecordKeeper?
+    var exports: ExportService?
     var startError: (any Error)?
     do {
       let records = try NodeRecords(configuration, createdKeys: createdKeys, on: loop, logger: logger)
@@ -103,10 +105,14 @@ package actor Node {
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
+      exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
+      await exports?.start()
+      if registry.overrides.isHeld { logger.warning("\(RestoreHold.notice)") }
       try await serve(registry, store, records, processes, auth, system)
     } catch {
       startError = error
     }
+    await exports?.stop()
     await processes.close()
     groups?.remove()
     await keeper?.close()
@@ -203,6 +209,7 @@ package actor Node {
     let hooks = configuration.webhooks.map { hook in
       var options = hook.options
       options.secrets = hook.secrets.map { $0.reveal() }
+      options.isHeld = { [overrides = registry.overrides] in overrides.isHeld }
       options.userAgent += "/\(Program.version)"
       return options
     }
@@ -250,10 +257,10 @@ package actor Node {
         return await store.jobs.unavailability()
       },
       notice: { [weak self] in
-        // These report queues on hold, clock jumps, connectivity problems and TLS file problems, in that order.
+        // These report queues on hold, clock jumps, connectivity problems, TLS file problems and a paused import.
         let notices = [
           await registry.gate.summary, await store.clockNotice(), await registry.remark,
-          await self?.certificateNotice(),
+          await self?.certificateNotice(), registry.overrides.isHeld ? RestoreHold.notice : nil,
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })

@@ -44,6 +44,9 @@ enum NodeStore: Sendable {
     }
   }
 
+  /// The store, if it belongs to this node alone.
+  var embedded: SQLiteJobStore? { if case .sqlite(let store) = self { store } else { nil } }
+
   var jobs: any JobStore {
     switch self {
     case .sqlite(let store): store
@@ -137,23 +140,4 @@ enum NodeStore: Sendable {
       .counter("hero_store_expired_jobs_total", "Finished jobs that retention has deleted.", counts.expiredJobs),
     ]
   }
-}
-
-extension PostgresConfiguration {
-  /// A function that reads the connection string from its file again; `nil` if it does not come from a file. The store
-  /// calls it for each new connection, since the password may have changed.
-  fileprivate var freshURL: (@Sendable () throws -> String)? {
-    guard case .file = source else { return nil }
-    return { [source] in
-      do throws(SecretReference.Failure) {
-        return try source.resolve(relativeTo: "/", environment: [:]).secrets[0].reveal()
-      } catch {
-        throw UnreadableURL(description: error.reason)
-      }
-    }
-  }
-}
-
-private struct UnreadableURL: Error, CustomStringConvertible {
-  let description: String
 }

@@ -162,7 +162,9 @@ final class ConnectionPool {
     for sql in statements { _ = try await read([Statement(sql: sql)], in: connection) }
   }
 
-  private func read(_ statements: [Statement], in snapshot: PostgresConnection) async throws(JobStoreError) -> [QueryResult] {
+  private func read(_ statements: [Statement], in snapshot: PostgresConnection) async throws(JobStoreError)
+    -> [QueryResult]
+  {
     switch await snapshot.run(statements, within: .seconds(300), isRead: true) {
     case .success(let results): return results
     case .failure(let error):

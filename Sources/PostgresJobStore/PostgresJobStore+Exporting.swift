@@ -58,7 +58,8 @@ extension PostgresJobStore {
         if !isInRow, !latest.isEmpty { output = JobOutput(pieces: latest.map(\.piece.output)) }
         pieces.removeAll { $0.attempt == record.attempt }
       }
-      jobs.append(WholeJob(record: record, output: output, history: row.text(JobColumns.count + 6) ?? "", pieces: pieces))
+      jobs.append(
+        WholeJob(record: record, output: output, history: row.text(JobColumns.count + 6) ?? "", pieces: pieces))
       // The sort key: `queue_order` or `created_at`, then `seq` (`JobColumns.list`).
       last = [part == .queuedOrRunning ? row.int(18)! : row.time(10)!, row.int(19)!]
     }

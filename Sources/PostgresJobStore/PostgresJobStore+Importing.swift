@@ -58,6 +58,7 @@ extension PostgresJobStore: WholeJobStore {
     add("options", .texts(jobs.map { $0.options?.text }))
     add("status", .ints(records.map { $0.status.number }))
     add("attempt", .ints(records.map { Int64($0.attempt) }))
+    add("interruptions", .ints(records.map { Int64($0.interruptions) }))
     add("created_at", .times(records.map { $0.createdAt.milliseconds }))
     add("updated_at", .times(records.map { $0.updatedAt.milliseconds }))
     add("started_at", .times(records.map { $0.startedAt?.milliseconds }))
@@ -137,7 +138,8 @@ extension PostgresJobStore: WholeJobStore {
 
   /// Whether another process has a lease that nobody has ended.
   package func hasOtherSessions() async throws(JobStoreError) -> Bool {
-    let query = Statement(sql: "SELECT 1 FROM hero_nodes WHERE NOT is_over AND session <> $1", parameters: [.int(session)])
+    let query = Statement(
+      sql: "SELECT 1 FROM hero_nodes WHERE NOT is_over AND session <> $1", parameters: [.int(session)])
     return try await pool.read([query])[0].first != nil
   }
 }

@@ -1,4 +1,3 @@
-import EventLoop
 import JobModel
 import JobStoreSupport
 
@@ -28,45 +27,19 @@ extension SQLiteJobStore: WholeJobStore {
   }
 
   private func store(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobCreation] {
-    let ids = Set(jobs.map(\.job.record.job.id))
-    try await lockAll(ids)
-    connections.beginUse()
-    defer {
-      for id in ids { records.unlock(id) }
-      finishedJobs.invalidate()
-      waitingJobs.invalidate()
-      if jobs.contains(where: { $0.renaming != nil }) { logSignal.signal() }
-      connections.endUse()
-    }
     let (first, time) = (reservePositions(jobs.count), clock.read().time)
-    do {
-      return try await connections.writing { database in
-        try database.transaction {
-          try jobs.enumerated().map { try Self.store($1, position: first + Int64($0), at: time, in: database) }
-        }
-      }
-    } catch {
-      throw .unavailable(error.storeReason)
+    let changes = try await transaction(locking: Array(Set(jobs.map(\.job.record.job.id)))) { database in
+      try jobs.enumerated().map { try Self.store($1, position: first + Int64($0), at: time, in: database) }
     }
-  }
-
-  /// Makes steps and lookups of these jobs wait. It takes all locks or none, so that two callers cannot deadlock.
-  private func lockAll(_ ids: Set<JobID>) async throws(JobStoreError) {
-    while !isClosed {
-      let locked = ids.filter { records.lockIfIdle($0) }
-      if locked.count == ids.count { return }
-      for id in locked { records.unlock(id) }
-      do { try await loop.sleep(for: .milliseconds(2)) } catch { throw .cancelled }
-    }
-    throw .closed
+    return changes.map { $0.before.map(JobCreation.existed) ?? .created($0.after!) }
   }
 
   private nonisolated static func store(
     _ newcomer: Newcomer, position: Int64, at time: Int64, in database: Database
-  ) throws -> JobCreation {
+  ) throws -> RecordReplacement {
     let (whole, job) = (newcomer.job, newcomer.job.record.job)
     if let present = try database.fetch(JobRow.select, [.text(job.id.rawValue)], JobRow.record).first {
-      return .existed(present)
+      return RecordReplacement(before: present, after: present)
     }
     var record = whole.record
     record.position = record.status == .queued ? position : nil
@@ -84,6 +57,6 @@ extension SQLiteJobStore: WholeJobStore {
           .text(event.text()), .text(job.options?.trace?.text),
         ])
     }
-    return .created(record)
+    return RecordReplacement(before: nil, after: record)
   }
 }

@@ -71,6 +71,12 @@ struct ExportFields {
     try ExportFields(require(key, object[key]), "\(label)'s \(key)")
   }
 
+  func list(_ key: String) throws(ExportLineError) -> [ExportFields] {
+    try require(key, object[key]?.arrayValue).map { element throws(ExportLineError) in
+      try ExportFields(element, "one of \(label)'s \(key)")
+    }
+  }
+
   /// Reads environment variables without validating their names, since older versions accepted more.
   func variables(_ key: String) throws(ExportLineError) -> [VariableName: String] {
     var variables: [VariableName: String] = [:]

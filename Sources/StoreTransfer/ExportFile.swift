@@ -79,7 +79,7 @@ package struct ExportFile {
           last = Beginning(
             header: header!, checkpoint: checkpoint, seal: reader.seal.copy(), byteCount: reader.byteCount,
             isComplete: reader.isComplete)
-        case .runner, .job: break
+        case .record, .runner, .job, .webhook: break
         }
       }
     } catch .truncated {
@@ -93,7 +93,7 @@ package struct ExportFile {
     return (header, last)
   }
 
-  func write(_ bytes: [UInt8]) throws(CommandFailure) {
+  package func write(_ bytes: [UInt8]) throws(CommandFailure) {
     guard path != nil else { return StandardStreams.out(bytes) }
     var written = 0
     while written < bytes.count {
@@ -103,7 +103,7 @@ package struct ExportFile {
   }
 
   /// Syncs the file to disk and closes it.
-  func close() throws(CommandFailure) {
+  package func close() throws(CommandFailure) {
     guard path != nil else { return }
     guard fsync(descriptor) == 0 else { throw failure("write", errno) }
     Glibc.close(descriptor)

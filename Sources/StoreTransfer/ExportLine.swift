@@ -1,21 +1,26 @@
 import ExactText
+import Gossip
 import JSONRPC
 import Supervisor
 import Terminal
 
-/// One line of an export (docs/operations/backup.md).
+/// One line of an export (docs/internals/export.md).
 ///
 ///     {"format":"hero-supervisor-export","version":2,…}      the header
+///     {"record":{…}}                                         one per key, schedule, setting and the like
 ///     {"runner":{…}}                                         one per runner
-///     {"job":{…}}                                            one per job, in the order of `ExportPart`
+///     {"job":{…}}                                            one per job, grouped by `ExportPart`
 ///     {"checkpoint":{…}}                                     after each page; an export can resume here
+///     {"webhook":{…}}                                        one per undelivered message
 ///     {"end":{…}}                                            the last line
 ///
 /// `ExportSeal` adds a checksum, the member `mark`, to each line.
 enum ExportLine {
   case header(ExportHeader)
   case runner(RegisteredRunner)
-  case job(ExportedJob)
+  case record(Record)
+  case job(WholeJob)
+  case webhook(PendingWebhook)
   case checkpoint(ExportCheckpoint)
   case end(ExportCheckpoint)
 }
@@ -29,8 +34,7 @@ struct ExportLineError: Error, Equatable {
 struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   /// Readers ignore the members and job options that they do not know, so raise this whenever one is added.
-  /// Version 2 has the same members as late exports of version 1, whose `options`, `not_before` and `unmet` early
-  /// readers drop.
+  /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
   static let version: Int64 = 2
 
   /// When the export started.
@@ -43,7 +47,7 @@ struct ExportHeader: Hashable {
 package struct StoreIdentity: Hashable {
   enum Kind: String, CaseIterable { case sqlite, postgres }
   let kind: Kind
-  /// The random identity of an SQLite file; `nil` for PostgreSQL.
+  /// The random identity of an SQLite file; `nil` for PostgreSQL; `cluster` for an export through the API.
   var instance: String?
 }
 
@@ -69,6 +73,8 @@ extension ExportLine {
         "store": .object(store),
       ]
     case .runner(let runner): return ["runner": .exported(runner)]
+    case .record(let record): return ["record": .exported(record)]
+    case .webhook(let message): return ["webhook": .exported(message)]
     case .job(let job): return ["job": .exported(job)]
     case .checkpoint(let checkpoint): return ["checkpoint": checkpoint.json]
     case .end(let checkpoint): return ["end": checkpoint.json]
@@ -84,7 +90,9 @@ extension ExportLine {
     switch ExactText(first.key) {
     case "format": self = .header(try ExportHeader(ExportFields(json, "the header")))
     case "runner": self = .runner(try RegisteredRunner(ExportFields(first.value, "the runner")))
-    case "job": self = .job(try ExportedJob(ExportFields(first.value, "the job")))
+    case "record": self = .record(try Record(ExportFields(first.value, "the record")))
+    case "webhook": self = .webhook(try PendingWebhook(ExportFields(first.value, "the message")))
+    case "job": self = .job(try WholeJob(ExportFields(first.value, "the job")))
     case "checkpoint": self = .checkpoint(try ExportCheckpoint(ExportFields(first.value, "the checkpoint")))
     case "end": self = .end(try ExportCheckpoint(ExportFields(first.value, "the end")))
     default: throw ExportLineError(reason: "is of an unknown kind, \(quoted(first.key))")

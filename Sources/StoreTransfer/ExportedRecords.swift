@@ -16,7 +16,7 @@ extension JSON {
     return .object(object)
   }
 
-  static func exported(_ exported: ExportedJob) -> JSON {
+  static func exported(_ exported: WholeJob) -> JSON {
     let (record, job) = (exported.record, exported.record.job)
     // Build an array, because `JSONObject` searches for the key on every insertion.
     var members: [(key: String, value: JSON)] = [
@@ -35,6 +35,7 @@ extension JSON {
     add("unmet", record.unmetDependencies.map { .string($0.text) })
     add("status", .string(record.status.rawValue))
     add("attempt", .int(Int64(record.attempt)))
+    if record.interruptions > 0 { add("interruptions", .int(Int64(record.interruptions))) }
     add("created_at", .string("\(record.createdAt)"))
     add("updated_at", .string("\(record.updatedAt)"))
     add("started_at", record.startedAt.map { .string("\($0)") })
@@ -44,15 +45,9 @@ extension JSON {
     case .error(let text)?: add("error", .string(text))
     case nil: break
     }
-    if let output = exported.output {
-      add("stdout", output.storedStdout(result: record.result).map { .string(Base64.encode($0)) })
-      if !output.stderr.isEmpty { add("stderr", .string(Base64.encode(output.stderr))) }
-      if output.stdoutDropped > 0 { add("stdout_dropped", .int(Int64(output.stdoutDropped))) }
-      if output.stderrDropped > 0 { add("stderr_dropped", .int(Int64(output.stderrDropped))) }
-      // These count the bytes at the end of each stream that were kept after the dropped ones.
-      if output.stdoutTailBytes > 0 { add("stdout_end", .int(Int64(output.stdoutTailBytes))) }
-      if output.stderrTailBytes > 0 { add("stderr_end", .int(Int64(output.stderrTailBytes))) }
-    }
+    members += exported.output?.exportedMembers(result: record.result) ?? []
+    if !exported.history.isEmpty { add("history", .string(exported.history)) }
+    if !exported.pieces.isEmpty { add("pieces", .array(exported.pieces.map { .exported($0) })) }
     return .object(JSONObject(members: members))
   }
 }
@@ -66,7 +61,7 @@ extension RegisteredRunner {
   }
 }
 
-extension ExportedJob {
+extension WholeJob {
   init(_ fields: ExportFields) throws(ExportLineError) {
     let job = Job(
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),
@@ -87,32 +82,40 @@ extension ExportedJob {
     }
     let completedAt = try fields.optional("completed_at", fields.time)
     guard (completedAt != nil) == status.isFinal else { throw fields.invalid("completed_at") }
-    let record = JobRecord(
+    var record = JobRecord(
       job: job, status: status, attempt: Int(try fields.integer("attempt")), createdAt: try fields.time("created_at"),
       updatedAt: try fields.time("updated_at"), startedAt: try fields.optional("started_at", fields.time),
       completedAt: completedAt, result: result, notBefore: try fields.optional("not_before", fields.time),
       unmetDependencies: try fields.optional("unmet", fields.text).map([JobID].init(text:)))
-    var output: JobOutput?
-    if status.isFinal {
-      func count(_ key: String) throws(ExportLineError) -> Int { Int(try fields.optional(key, fields.integer) ?? 0) }
-      let stdout = try fields.optional("stdout", fields.bytes) ?? JobOutput(impliedBy: result).stdout
-      let stderr = try fields.optional("stderr", fields.bytes) ?? []
-      output = JobOutput(
-        stdout: stdout, stderr: stderr, stdoutDropped: try count("stdout_dropped"),
-        stderrDropped: try count("stderr_dropped"),
-        stdoutTailBytes: min(try count("stdout_end"), stdout.count),
-        stderrTailBytes: min(try count("stderr_end"), stderr.count))
-    }
-    self.init(record: record, output: output)
+    record.interruptions = Int(try fields.optional("interruptions", fields.integer) ?? 0)
+    self.init(
+      record: record, output: status.isFinal ? try JobOutput(fields, result: result) : nil,
+      history: try fields.optional("history", fields.text) ?? "")
+    for piece in try fields.optional("pieces", fields.list) ?? [] { pieces.append(try AttemptPiece(piece)) }
+  }
+}
+
+extension JobOutput {
+  func exportedMembers(result: JobResult?) -> [(key: String, value: JSON)] {
+    var members: [(key: String, value: JSON)] = []
+    func add(_ key: String, _ count: Int) { if count > 0 { members.append((key, .int(Int64(count)))) } }
+    if let stdout = storedStdout(result: result) { members.append(("stdout", .string(Base64.encode(stdout)))) }
+    if !stderr.isEmpty { members.append(("stderr", .string(Base64.encode(stderr)))) }
+    add("stdout_dropped", stdoutDropped)
+    add("stderr_dropped", stderrDropped)
+    // These count the bytes at the end of each stream that were kept after the dropped ones.
+    add("stdout_end", stdoutTailBytes)
+    add("stderr_end", stderrTailBytes)
+    return members
   }
 
-  /// The job as it should be imported: one that was running in the source store is queued again.
-  var normalized: ExportedJob {
-    guard record.status == .running else { return self }
-    var record = record
-    record.status = .queued
-    record.startedAt = nil
-    record.process = nil
-    return ExportedJob(record: record, output: nil)
+  init(_ fields: ExportFields, result: JobResult?) throws(ExportLineError) {
+    func count(_ key: String) throws(ExportLineError) -> Int { Int(try fields.optional(key, fields.integer) ?? 0) }
+    let stdout = try fields.optional("stdout", fields.bytes) ?? JobOutput(impliedBy: result).stdout
+    let stderr = try fields.optional("stderr", fields.bytes) ?? []
+    self.init(
+      stdout: stdout, stderr: stderr, stdoutDropped: try count("stdout_dropped"),
+      stderrDropped: try count("stderr_dropped"), stdoutTailBytes: min(try count("stdout_end"), stdout.count),
+      stderrTailBytes: min(try count("stderr_end"), stderr.count))
   }
 }

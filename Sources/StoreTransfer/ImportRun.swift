@@ -1,19 +1,28 @@
+import Configuration
+import Gossip
 import Supervisor
 import Terminal
 
 /// Imports an export into a store, in order, verifying each line before using it.
+///
+/// Records are stored first, so that no job is ever there without its runner's settings.
 ///
 /// Runners are registered last. In a shared database, registering a runner makes this process its owner until the
 /// process exits, and no node would run that runner's jobs during the import.
 package struct ImportRun {
   private let store: MovableStore
   private var reader: ExportReader
+  private let configuration: NodeConfiguration
+  private let pauses: Bool
+  /// The records to store; `nil` before the header, and once they are stored.
+  private var records: [Record]?
+  private var webhooks: WebhookImport?
   /// The progress so far, and any error that stopped the import.
   package private(set) var summary = ImportSummary()
   private var runners: [RegisteredRunner] = []
   /// The runners of the queued jobs, whose owners must be notified.
   private var runnersWithBacklog: Set<RunnerName> = []
-  private var batch: [ExportedJob] = []
+  private var batch: [WholeJob] = []
   private var batchBytes = 0
 
   /// The limits of one transaction, in jobs and approximate bytes.
@@ -21,7 +30,10 @@ package struct ImportRun {
   private static let maximumBatchBytes = 8 << 20
 
   /// Prepares an import into a store opened with `MovableStore.openForImport`.
-  package init(_ reader: ExportReader, into store: MovableStore) {
+  /// - Parameter pauses: whether to hold runners, schedules and webhooks until `store.resume`.
+  package init(_ reader: ExportReader, into store: MovableStore, _ configuration: NodeConfiguration, pauses: Bool) {
+    self.configuration = configuration
+    self.pauses = pauses
     self.reader = reader
     self.store = store
   }
@@ -29,64 +41,81 @@ package struct ImportRun {
   /// Imports until the end of the export, a damaged line or a store error. `summary` holds the outcome.
   package mutating func run() async {
     var progress = ProgressLine()
-    do throws(ExportDamage) {
-      while summary.refusal == nil, let line = try reader.next() {
-        switch line {
-        case .header, .checkpoint, .end: break
-        case .runner(let runner): runners.append(runner)
-        case .job(let job):
-          add(job.normalized)
-          guard batch.count == Self.maximumBatchJobs || batchBytes > Self.maximumBatchBytes else { continue }
-          await writeBatch()
-          progress.show("\(reader.jobCount) jobs")
-        }
+    do throws(JobStoreError) {
+      while let line = nextLine() {
+        try await take(line)
+        if batch.count == 1 { progress.show("\(reader.jobCount - 1) jobs") }
       }
+      try await writeBatch()
+      try await webhooks?.finish()
+      summary.webhooks = webhooks?.count ?? 0
+      try await registerRunners()
     } catch {
-      summary.damage = error
+      summary.refusal = error
     }
     progress.clear()
-    if summary.refusal == nil { await writeBatch() }
-    if summary.refusal == nil { await registerRunners() }
     await store.notifyOwners(of: runnersWithBacklog)
   }
 
-  private mutating func add(_ job: ExportedJob) {
-    batch.append(job)
-    // Standard output counts twice, because the result usually repeats it.
-    batchBytes += job.record.job.payload.utf8.count + (job.output.map { 2 * $0.stdout.count + $0.stderr.count } ?? 0)
-  }
-
-  private mutating func writeBatch() async {
-    let jobs = batch
-    (batch, batchBytes) = ([], 0)
-    guard !jobs.isEmpty else { return }
-    for (job, result) in zip(jobs, await store.put(jobs)) {
-      let id = job.record.job.id
-      switch result {
-      case .success(let creation):
-        if creation.isNew { summary.jobs += 1 } else { summary.presentJobs += 1 }
-        // Include existing jobs: an earlier import may have been interrupted before it notified the owners.
-        if job.record.status == .queued { runnersWithBacklog.insert(job.record.job.runner) }
-      case .failure(.conflict): summary.addConflict("job \(id)")
-      case .failure(let error): summary.refusal = summary.refusal ?? error
-      }
+  private mutating func nextLine() -> ExportLine? {
+    do throws(ExportDamage) { return try reader.next() } catch {
+      summary.damage = error
+      return nil
     }
   }
 
-  private mutating func registerRunners() async {
-    do throws(JobStoreError) {
-      var present: [RunnerName: QueueName] = [:]
-      for runner in try await store.runners() { present[runner.name] = runner.queue }
-      for runner in runners {
-        if let queue = present[runner.name] {
-          if queue == runner.queue { summary.presentRunners += 1 } else { summary.addConflict("runner \(runner.name)") }
-        } else {
-          try await store.jobs.save(runner)
-          summary.runners += 1
-        }
+  private mutating func take(_ line: ExportLine) async throws(JobStoreError) {
+    switch line {
+    case .header(let header):
+      records = []
+      webhooks = WebhookImport(into: store, exportedAt: header.createdAt)
+      summary.lacksRecords = header.version == 1
+    case .record(let record): records = (records.take() ?? []) + [record]
+    case .runner(let runner): runners.append(runner)
+    case .job(let job):
+      batch.append(job)
+      batchBytes += job.approximateBytes
+      if batch.count == Self.maximumBatchJobs || batchBytes > Self.maximumBatchBytes { try await writeBatch() }
+    case .webhook(let message):
+      try await writeBatch()
+      try await webhooks?.add(message)
+    case .checkpoint, .end: break
+    }
+  }
+
+  private mutating func writeBatch() async throws(JobStoreError) {
+    if let records = records.take() {
+      let (stored, outdated) = try await store.merge(records, pauses: pauses, configuration)
+      summary.records += stored
+      summary.outdatedRecords += outdated.map(\.name.rawValue)
+      summary.isPaused = pauses
+    }
+    let jobs = batch
+    (batch, batchBytes) = ([], 0)
+    for (record, adoption) in zip(jobs.map(\.record), try await store.jobs.adopt(jobs)) {
+      switch adoption {
+      case .added: summary.jobs += 1
+      case .present: summary.presentJobs += 1
+      case .renamed(let id):
+        summary.addConflict("job \(record.job.id)")
+        summary.addRenamed(id)
+      case .otherResult(let id): summary.addRenamed(id)
       }
-    } catch {
-      summary.refusal = error
+      // Include existing jobs: an earlier import may have been interrupted before it notified the owners.
+      if record.status == .queued || record.status == .running { runnersWithBacklog.insert(record.job.runner) }
+    }
+  }
+
+  private mutating func registerRunners() async throws(JobStoreError) {
+    var present: [RunnerName: QueueName] = [:]
+    for runner in try await store.runners() { present[runner.name] = runner.queue }
+    for runner in runners {
+      if let queue = present[runner.name] {
+        if queue == runner.queue { summary.presentRunners += 1 } else { summary.addConflict("runner \(runner.name)") }
+      } else {
+        try await store.jobs.save(runner)
+        summary.runners += 1
+      }
     }
   }
 }
@@ -101,7 +130,20 @@ package struct ImportSummary {
   package var presentRunners = 0
   /// The number of jobs that already existed with the same definition.
   package var presentJobs = 0
-  /// The number of jobs and runners skipped because a different one has the same ID or name.
+  /// The number of records stored: keys, schedules, settings and the like.
+  package var records = 0
+  /// The names of the records of which the store has a later version.
+  package var outdatedRecords: [String] = []
+  /// Whether the export's format has no records.
+  package var lacksRecords = false
+  /// The number of undelivered webhook messages in the export.
+  package var webhooks = 0
+  /// Whether this import has paused the store.
+  package var isPaused = false
+  /// The number of jobs that are kept under a derived ID, and the first ten of these IDs.
+  package private(set) var renamed = 0
+  package private(set) var firstRenamed: [JobID] = []
+  /// The number of jobs and runners whose ID or name a different one has. Such a runner is skipped.
   package private(set) var conflicts = 0
   /// The names of the first ten conflicts.
   package private(set) var firstConflicts: [String] = []
@@ -109,6 +151,11 @@ package struct ImportSummary {
   package var damage: ExportDamage?
   /// The store error that stopped the import, if any.
   package var refusal: JobStoreError?
+
+  mutating func addRenamed(_ id: JobID) {
+    renamed += 1
+    if firstRenamed.count < 10 { firstRenamed.append(id) }
+  }
 
   mutating func addConflict(_ name: String) {
     conflicts += 1

@@ -65,10 +65,10 @@ package enum MovableStore: Sendable {
     let identity = "\(purpose)-\(String(UInt64.random(in: .min ... .max), radix: 16))"
     var options = PostgresJobStore.Options(
       url: postgres.url.reveal(), node: NodeName(trusted: identity), instance: identity)
-    options.connections = postgres.options.connections
+    // The minimum: neither an export nor an import reads concurrently.
+    options.connections = 3
+    options.freshURL = postgres.freshURL
     options.retention = .keepingAll
-    options.skipsOwnerCheck = isForImport
-    options.keepsTimes = isForImport
     options.isReadOnly = !isForImport
     // A schema that excludes this program's writes may hold data that its export would leave out.
     options.requiresWritableSchema = true
@@ -80,7 +80,7 @@ package enum MovableStore: Sendable {
   }
 
   /// The underlying store, of either kind.
-  var jobs: any JobStore {
+  var jobs: any WholeJobStore {
     switch self {
     case .sqlite(let store): store
     case .postgres(let store): store
@@ -100,15 +100,6 @@ package enum MovableStore: Sendable {
     switch self {
     case .sqlite(let store): try await store.registeredRunners()
     case .postgres(let store): try await store.ownedRunners().map(\.runner)
-    }
-  }
-
-  /// Stores jobs in the given order.
-  /// - Returns: the result of `JobStore.create` for each job.
-  func put(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    switch self {
-    case .sqlite(let store): await store.importJobs(jobs)
-    case .postgres(let store): await store.importJobs(jobs)
     }
   }
 

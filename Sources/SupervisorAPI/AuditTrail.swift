@@ -75,7 +75,7 @@ public struct AuditTrail: Sendable {
     "job.retry": [(["job_id"], "job")],
     "runner.move": [(["name"], "runner"), (["node"], "node")], "node.drain": [(["node"], "node")],
     "node.decommission": [(["node"], "node")], "cluster.rebalance": [],
-    "cluster.forget": [(["node"], "node")], "store.confirm_clock": [],
+    "cluster.forget": [(["node"], "node")], "store.confirm_clock": [], "store.export": [], "store.resume": [],
     "runner.update": [(["name"], "runner")], "runner.pause": [(["name"], "runner")],
     "runner.resume": [(["name"], "runner")], "jobs.submit": [(["jobs"], "jobs")], "jobs.start": [(["ids"], "jobs")],
     "jobs.stop": filterSubjects, "jobs.retry": filterSubjects, "jobs.delete": filterSubjects,
@@ -93,8 +93,8 @@ public struct AuditTrail: Sendable {
     Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
 
   /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
-  /// known while the job runs, and again only if they fail.
-  private static let longRunning: Set = ["job.run"]
+  /// known while the job runs, and again only if they fail. So is an export, whose first call stands for all.
+  private static let longRunning: Set = ["job.run", "store.export"]
 
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {

@@ -40,6 +40,9 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let name = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
+      if !isPaused, registry.overrides.isHeld {
+        throw .wrongState("Not possible: \(RestoreHold.notice)", data: ["reason": .string(RestoreHold.notice)])
+      }
       try await updateOverrides(of: name) { present in
         var overrides = present
         overrides.isPaused = isPaused

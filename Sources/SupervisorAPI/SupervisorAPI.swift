@@ -53,7 +53,8 @@ public struct SupervisorAPI: Sendable {
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
     IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
-    CreatedKey.kind: CreatedKey.rule, RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
+    CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
+    RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
     ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
     ScheduleNotes.triggersKind: Schedule.rule, Departure.kind: Departure.rule,
@@ -68,7 +69,7 @@ public struct SupervisorAPI: Sendable {
     ]
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, maintenanceMethods, keyMethods, joinMethods, workMethods, discover,
+      queryMethods, clusterMethods, maintenanceMethods, keyMethods, backupMethods, joinMethods, workMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

@@ -86,11 +86,16 @@ enum SafeCalls {
     "key.revoke": .notIdempotent,
     // It applies only to the node that receives it, so a retry at the next endpoint would act on the wrong node.
     "store.confirm_clock": .notIdempotent,
+    // The cursor names the node that assembles the export, which can repeat its latest chunk.
+    "store.export": .reads,
+    // Another import may have paused the store again.
+    "store.resume": .notIdempotent,
   ]
 
-  /// The methods that wait for jobs to end.
+  /// The methods that wait for jobs to end, or for other nodes.
   private static let waiting: Set<String> = [
-    "job.run", "job.result", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner", "node.drain",
+    "job.run", "job.result", "store.export", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner",
+    "node.drain",
     "runner.move", "cluster.rebalance", "node.decommission",
   ]
 }

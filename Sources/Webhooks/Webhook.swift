@@ -19,6 +19,8 @@ public struct Webhook: Sendable {
   public var authorities: String?
   /// The value of the `User-Agent` header.
   package var userAgent = "hero-supervisor"
+  /// Returns whether the `RestoreHold` is in force.
+  package var isHeld: @Sendable () -> Bool = { false }
 
   /// Creates a webhook with the default options. The caller has validated `name` and `url`.
   public init(name: String, url: String) {

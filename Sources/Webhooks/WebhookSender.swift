@@ -84,7 +84,7 @@ actor WebhookSender {
   var status: WebhookStatus {
     WebhookStatus(
       name: hook.name, node: node, server: hook.server, delivered: delivered, failures: failures, givenUp: givenUp,
-      waiting: undelivered.count, problem: problem)
+      waiting: undelivered.count, problem: hook.isHeld() ? RestoreHold.notice : problem)
   }
 
   /// Reads the log and sends, until it is cancelled.
@@ -112,7 +112,9 @@ actor WebhookSender {
         position = oldest
       } else {
         for event in page.events where place != .end && hook.filter.matches(event) {
-          enqueue(PendingWebhook(webhook: hook.name, node: node, event: event), from: .log(event.position))
+          enqueue(
+            PendingWebhook(webhook: hook.name, node: RestoredLog.origin(of: node), event: event),
+            from: .log(event.position))
         }
         position = page.last
       }
@@ -137,7 +139,10 @@ actor WebhookSender {
         try? await loop.sleep(for: .seconds(1))
         continue
       }
-      for (key, message) in page { enqueue(message, from: .outbox(key)) }
+      // An export that was taken without the configuration has the ends of all jobs.
+      let unwanted = page.filter { !hook.filter.matches($0.message.event) }.map(\.key)
+      if !unwanted.isEmpty { try? await outbox.removeFromOutbox(unwanted) }
+      for (key, message) in page where !unwanted.contains(key) { enqueue(message, from: .outbox(key)) }
       if let key = page.last?.key { last = key } else { await outboxSignal.wait(after: seen) }
       await deliveryEnded.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
     }
@@ -205,6 +210,9 @@ actor WebhookSender {
   private func attempt(_ delivery: Delivery) async {
     while let heldUntil, heldUntil > .now {
       guard (try? await loop.sleep(for: ContinuousClock.now.duration(to: heldUntil))) != nil else { return }
+    }
+    while hook.isHeld() {
+      guard (try? await loop.sleep(for: .milliseconds(200))) != nil else { return }
     }
     let (event, failure) = (delivery.event, await send(delivery.message))
     requestsInFlight -= 1

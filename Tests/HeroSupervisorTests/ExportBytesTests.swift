@@ -38,22 +38,22 @@ struct ExportBytesTests {
   @Test("of a job that waits, of one that completed, and of one that failed")
   func jobs() throws {
     try isWritten(
-      .job(ExportedJob(record: job(.queued), output: nil)),
+      .job(WholeJob(record: job(.queued), output: nil)),
       #"{"job":{\#(Self.job),"status":"queued","attempt":2,\#(Self.dates)}}"#)
     var released = job(.queued)
     released.unmetDependencies = []
     try isWritten(
-      .job(ExportedJob(record: released, output: nil)),
+      .job(WholeJob(record: released, output: nil)),
       #"{"job":{\#(Self.job),"unmet":"","status":"queued","attempt":2,\#(Self.dates)}}"#)
     let (started, completed) = (Timestamp(milliseconds: 3), Timestamp(milliseconds: 4))
     let success = job(.completed, startedAt: started, completedAt: completed, result: .success("out"))
     try isWritten(
-      .job(ExportedJob(record: success, output: JobOutput(stdout: Array("out".utf8)))),
+      .job(WholeJob(record: success, output: JobOutput(stdout: Array("out".utf8)))),
       #"{"job":{\#(Self.job),"status":"completed","attempt":2,\#(Self.dates),\#(Self.ended),"success":"out"}}"#)
     let failure = job(.failed, startedAt: started, completedAt: completed, result: .error("late"))
     let output = JobOutput(stdout: [0, 255], stderr: [10], stdoutDropped: 1, stderrDropped: 2, stdoutTailBytes: 1)
     try isWritten(
-      .job(ExportedJob(record: failure, output: output)),
+      .job(WholeJob(record: failure, output: output)),
       #"{"job":{\#(Self.job),"status":"failed","attempt":2,\#(Self.dates),\#(Self.ended),"error":"late","#
         + #""stdout":"AP8=","stderr":"Cg==","stdout_dropped":1,"stderr_dropped":2,"stdout_end":1}}"#)
   }

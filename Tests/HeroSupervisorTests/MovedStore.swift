@@ -86,7 +86,9 @@ struct MovedStore {
       var position: ExportPosition? = .start
       while let from = position {
         let page = try await store.export(from: from, limit: 1000, maximumBytes: .max)
-        jobs += page.jobs.map { ExportedJob(record: $0.normalized.record.unplaced, output: $0.normalized.output) }
+        jobs += page.jobs.map {
+          ExportedJob(record: WholeJob(record: $0.record).normalized.record.unplaced, output: $0.output)
+        }
         position = page.next
       }
       var runners = try await store.registeredRunners()

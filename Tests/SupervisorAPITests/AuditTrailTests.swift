@@ -66,6 +66,8 @@ struct AuditTrailTests {
       _ = try await node.call("cluster.rebalance", ["secret": .string(Key.admin)])
       _ = try await node.error("cluster.forget", ["secret": .string(Key.admin), "node": "n9"])
       _ = try await node.call("store.confirm_clock", ["secret": .string(Key.admin)])
+      _ = try await node.error("store.export", ["secret": .string(Key.admin)])
+      _ = try await node.call("store.resume", ["secret": .string(Key.admin)])
       _ = try await node.call("key.create", ["secret": .string(Key.admin), "name": "k", "scopes": ["read"]])
       _ = try await node.call("key.revoke", ["secret": .string(Key.admin), "name": "k"])
       _ = try await node.error("token.create", ["secret": .string(Key.admin)])
@@ -112,6 +114,7 @@ struct AuditTrailTests {
           "admin key 1 node.drain node=n9: \(try code(of: "node.drain", in: lines))",
           "admin key 1 node.decommission node=n9: -32003", "admin key 1 cluster.rebalance: ok",
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
+          "admin key 1 store.export: accepted", "admin key 1 store.export: -32003", "admin key 1 store.resume: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
           "no key cluster.join node=n9 token=ba7816bf8f01: -32001",

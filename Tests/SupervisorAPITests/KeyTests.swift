@@ -82,6 +82,7 @@ struct KeyTests {
     ("node.status", [.user, .register, .read], ["node": "n1"], .cluster),
     ("node.decommission", [], ["node": "n9"], .nothing), ("cluster.rebalance", [], [:], .nothing),
     ("cluster.forget", [], ["node": "n9"], .nothing), ("store.confirm_clock", [], [:], .nothing),
+    ("store.export", [], [:], .nothing), ("store.resume", [], [:], .nothing),
     ("key.create", [], ["name": "x", "scopes": []], .nothing), ("key.list", [], [:], .nothing),
     ("key.revoke", [], ["name": "nobody"], .nothing),
     ("token.create", [], [:], .nothing), ("token.list", [], [:], .nothing),

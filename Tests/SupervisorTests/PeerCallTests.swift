@@ -109,6 +109,7 @@ import Testing
     try await peer.returning(StoreView(identity: "s", hasCaller: true, isJoining: false)) {
       try await node.storeView(3)
     }
+    try await peer.returning(WireBytes([1])) { try await node.export(ExportCall(.suspend, of: 7, 500)) }
     let time = Timestamp(milliseconds: 1)
     let record = JobRecord(
       job: job, status: .queued, attempt: 2, createdAt: time, position: 7, notBefore: Timestamp(milliseconds: 3),

@@ -40,7 +40,8 @@ package struct WholeJob: Hashable, Sendable {
     job.record.process = nil
     job.record.lease = nil
     let reason = "restored from an export that was taken while it ran"
-    job.history += JobEvent(.requeued, at: record.updatedAt, node: lastNode, attempt: record.attempt, reason: reason).text()
+    job.history += JobEvent(.requeued, at: record.updatedAt, node: lastNode, attempt: record.attempt, reason: reason)
+      .text()
     return job
   }
 }
@@ -76,6 +77,7 @@ extension WholeJob: WireValue {
     writer.add(record)
     writer.add(record.position.map { Int($0) })
     writer.add(record.unmetDependencies)
+    writer.add(record.interruptions)
     writer.add(output.map { OutputPiece(number: 0, output: $0) })
     writer.add(history)
     writer.add(pieces)
@@ -84,6 +86,7 @@ extension WholeJob: WireValue {
     var record: JobRecord = try reader.value()
     record.position = try reader.value(Int?.self).map { Int64($0) }
     record.unmetDependencies = try reader.value([JobID]?.self)
+    record.interruptions = try reader.value()
     self.init(
       record: record, output: try reader.value(OutputPiece?.self)?.output, history: try reader.value(),
       pieces: try reader.value())

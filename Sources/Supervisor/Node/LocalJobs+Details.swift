@@ -38,6 +38,7 @@ extension LocalJobs {
       return "queue \(runner.queue.name) is on hold: \(reason)"
     }
     guard await runner.state == .running else { return "runner \(name) is stopped" }
+    if context.overrides.isHeld { return RestoreHold.notice }
     if context.overrides[name].isPaused { return "runner \(name) is paused" }
     if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
       return "runner \(other) requires labels that this node lacks: \(settings.nodes.text)"

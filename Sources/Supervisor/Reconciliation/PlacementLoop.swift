@@ -43,6 +43,12 @@ actor PlacementLoop: NodeActor {
       loop.execute { reconciliation.request() }
     }
     for name in Set(local.configured.keys).union(context.overrides.names) { refreshConstraints(of: name) }
+    context.overrides.observeHold { [weak local, view, loop = context.loop] in
+      // Wakes the scheduler.
+      loop.execute { view.changed() }
+      guard let local else { return }
+      Task(executorPreference: loop) { for name in await local.runners.keys { await local.adjust(name) } }
+    }
     context.overrides.observe { [weak self, local, context] name in
       Task(executorPreference: context.loop) {
         await local.adjust(name)

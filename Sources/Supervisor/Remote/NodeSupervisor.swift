@@ -20,6 +20,9 @@ public distributed actor NodeSupervisor {
   /// other get an empty response.
   private let transfers: GossipOwnership?
   private let leases: PeerLeases?
+  private var exports: ExportCall.Handler = { _ async throws(SupervisorError) in
+    throw .nodeUnavailable(nil, "this node serves no exports")
+  }
   private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
 
   init(
@@ -39,6 +42,8 @@ public distributed actor NodeSupervisor {
   }
 
   func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
+
+  func provideExports(by handler: @escaping ExportCall.Handler) { exports = handler }
 
   static func id(at node: NodeName) -> ClusterActorID { ClusterActorID(node: node.member, kind: "\(Self.self)") }
 
@@ -183,6 +188,11 @@ public distributed actor NodeSupervisor {
   distributed func adoptWebhooks(_ messages: [PendingWebhook]) async throws -> Bool {
     try await maintenance.adopt(messages)
   }
+
+  // MARK: Exports
+
+  /// Carries out one step of an export. The result's type depends on the step.
+  distributed func export(_ call: ExportCall) async throws -> WireBytes { WireBytes(try await exports(call).wireBytes) }
 
   // MARK: Remote workers
 

@@ -22,6 +22,7 @@ enum PeerCalls {
     command("stopRunner(_:force:)", "$s10Supervisor04NodeA0C10stopRunner_5forceyAA0D4NameV_SbtYaKFTE") {
       try await $0.stopRunner($1.value(), force: $1.value())
     },
+    query("export(_:)", "store.export") { try await $0.export($1.value()) },
     query("status(_:)", "$s10Supervisor04NodeA0C6statusyAA12RunnerStatusVAA0D4NameVYaKFTE") {
       try await $0.status($1.value())
     },

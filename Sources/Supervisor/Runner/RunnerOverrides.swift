@@ -120,6 +120,8 @@ public final class RunnerDirectory: Sendable {
 
   private struct State {
     var overrides: [RunnerName: RunnerOverrides] = [:]
+    var isHeld = false
+    var holdObserver: (@Sendable () -> Void)?
     var observer: (@Sendable (RunnerName) -> Void)?
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
@@ -128,10 +130,20 @@ public final class RunnerDirectory: Sendable {
   /// Creates an empty directory.
   public init() {}
 
-  /// The overrides of a runner; empty if it has none.
+  /// The overrides of a runner; empty if it has none. The `RestoreHold` pauses every runner.
   public subscript(name: RunnerName) -> RunnerOverrides {
-    state.withLock { $0.overrides[name] } ?? RunnerOverrides()
+    state.withLock { state in
+      var overrides = state.overrides[name] ?? RunnerOverrides()
+      if state.isHeld { overrides.isPaused = true }
+      return overrides
+    }
   }
+
+  /// Whether the `RestoreHold` is in force.
+  package var isHeld: Bool { state.withLock { $0.isHeld } }
+
+  /// - Parameter observer: called when the `RestoreHold` begins or ends.
+  func observeHold(_ observer: @escaping @Sendable () -> Void) { state.withLock { $0.holdObserver = observer } }
 
   /// The runners that have overrides.
   var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
@@ -139,8 +151,15 @@ public final class RunnerDirectory: Sendable {
   /// The overrides of every runner that has any.
   var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
 
-  /// Applies an override record. Ignores records of other kinds.
+  /// Applies an override record or the `RestoreHold`. Ignores records of other kinds.
   public func learn(_ record: Record) {
+    if record.subject == RestoreHold.subject {
+      let observer = state.withLock { state in
+        state.isHeld = !record.isRemoved
+        return state.holdObserver
+      }
+      observer?()
+    }
     guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }
     let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))
     let observer = state.withLock { state in

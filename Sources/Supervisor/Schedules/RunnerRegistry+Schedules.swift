@@ -38,7 +38,7 @@ extension RunnerRegistry {
 
   /// The ways in which a schedule that creates jobs may still not do what its author expects.
   package nonisolated func warnings(about schedule: Schedule) -> [String] {
-    var warnings: [String] = []
+    var warnings = overrides.isHeld ? [RestoreHold.notice] : []
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning { warnings.append(warning) }
     let notes = schedules.notes(of: schedule.name)
     if notes.source == .removedFromConfig, let node = notes.sourceNode {

@@ -64,6 +64,7 @@ public actor Scheduler {
   /// Starts the firings that are due.
   /// - Returns: how long to sleep before the next check.
   private func fireDue() -> Duration {
+    if registry.overrides.isHeld { return Self.longestSleep }
     let now = registry.context.store.time.now
     let second = now.milliseconds / 1000
     var next = second + Int64(Self.longestSleep / .seconds(1))

@@ -37,12 +37,12 @@ REPEATABLE = frozenset(
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
-    "schedule.resume schedule.delete schedule.trigger token.create".split()
+    "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()
 )
 
-#: Methods that are never repeated and have no timeout, because they wait for jobs to end.
+#: Methods that are never repeated and have no timeout, because they wait for jobs to end or for other nodes.
 ONCE_AND_WAITING = frozenset(
-    "job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move cluster.rebalance".split()
+    "job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move cluster.rebalance store.export".split()
 )
 
 _ids = itertools.count(1)

@@ -510,6 +510,20 @@ class AsyncClient:
         """Forgets a node that is gone for good, with the jobs that only it has."""
         await self.call("cluster.forget", {"node": node})
 
+    async def export_store(self) -> AsyncIterator[bytes]:
+        """Yields a backup of the whole cluster in chunks, which together are a file for `store import`."""
+        params: dict[str, str] = {}
+        while True:
+            chunk = await self.call("store.export", params)
+            yield chunk["data"].encode()
+            if chunk["cursor"] is None:
+                return
+            params = {"cursor": chunk["cursor"]}
+
+    async def resume_store(self) -> bool:
+        """Ends the pause of `store import --paused`. Returns whether there was one."""
+        return bool((await self.call("store.resume", {}))["was_paused"])
+
     async def confirm_clock(self) -> int:
         """Confirms that the responding node's clock is correct. Returns the size of its jump, in seconds."""
         return int((await self.call("store.confirm_clock", {}))["confirmed_seconds"])

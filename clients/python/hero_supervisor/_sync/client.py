@@ -511,6 +511,20 @@ class Client:
         """Forgets a node that is gone for good, with the jobs that only it has."""
         self.call("cluster.forget", {"node": node})
 
+    def export_store(self) -> Iterator[bytes]:
+        """Yields a backup of the whole cluster in chunks, which together are a file for `store import`."""
+        params: dict[str, str] = {}
+        while True:
+            chunk = self.call("store.export", params)
+            yield chunk["data"].encode()
+            if chunk["cursor"] is None:
+                return
+            params = {"cursor": chunk["cursor"]}
+
+    def resume_store(self) -> bool:
+        """Ends the pause of `store import --paused`. Returns whether there was one."""
+        return bool((self.call("store.resume", {}))["was_paused"])
+
     def confirm_clock(self) -> int:
         """Confirms that the responding node's clock is correct. Returns the size of its jump, in seconds."""
         return int((self.call("store.confirm_clock", {}))["confirmed_seconds"])

@@ -1,0 +1,30 @@
+import Gossip
+
+/// Says for each kind of record whether an export carries it. `ExportCoverageTests` fails if one is in neither list,
+/// and does the same for tables and columns.
+enum ExportCoverage {
+  static let exportedKinds: [UInt8: String] = [
+    2: "API keys and revocations",
+    4: "runner settings and pauses",
+    5: "schedules",
+    6: "last firings",
+    8: "the oldest protocol that can read the other records",
+    18: "sources of schedules",
+    19: "triggered runs",
+  ]
+
+  /// Nodes work these out again, or they are true only of the exporting cluster.
+  static let derivedKinds: [UInt8: String] = [
+    1: "forgotten members",
+    3: "isolated members",
+    7: "labels, from each node's configuration",
+    13: "join tokens",
+    14: "names reserved by joins",
+    17: "why a schedule cannot fire",
+    25: "what a member held when it stopped",
+    27: "the pause of an import",
+  ]
+
+  /// A kind that only a newer peer knows is exported, since it may be a user's.
+  static func exports(_ record: Record) -> Bool { derivedKinds[record.kind.rawValue] == nil }
+}

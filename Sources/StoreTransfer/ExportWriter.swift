@@ -1,0 +1,69 @@
+import Gossip
+import Supervisor
+
+/// The unchanging state of a store, or of all stores of a cluster.
+protocol ExportSource: AnyObject {
+  var identity: StoreIdentity { get }
+  var records: [Record] { get }
+  var runners: [RegisteredRunner] { get }
+  /// Returns the page after the previous one, whose `next` is `position`.
+  func jobs(from position: ExportPosition) async throws(SupervisorError) -> WholeJobPage
+  /// Returns further undelivered messages; none at the end.
+  func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook]
+}
+
+/// Turns a source into the lines of an export, a page at a time, from its beginning or from a checkpoint.
+final class ExportWriter {
+  private enum Stage {
+    case header
+    case jobs(ExportPosition)
+    case webhooks, ended
+  }
+
+  private let source: any ExportSource
+  private let seal: ExportSeal
+  private var stage = Stage.header
+  /// The numbers exported, including those written before a resume.
+  private(set) var runnerCount, jobCount: Int
+
+  init(_ source: any ExportSource, after beginning: ExportFile.Beginning? = nil) {
+    self.source = source
+    seal = beginning?.seal ?? ExportSeal()
+    runnerCount = beginning?.checkpoint.runners ?? source.runners.count
+    jobCount = beginning?.checkpoint.jobs ?? 0
+    if let beginning { stage = beginning.checkpoint.position.map(Stage.jobs) ?? .ended }
+  }
+
+  var isComplete: Bool { if case .ended = stage { true } else { false } }
+
+  /// Returns the next lines, which may be none.
+  func next() async throws(SupervisorError) -> [UInt8] {
+    var bytes: [UInt8] = []
+    func add(_ line: ExportLine) { seal.append(line.json, to: &bytes) }
+    switch stage {
+    case .header:
+      add(.header(ExportHeader(createdAt: .now, store: source.identity)))
+      for record in source.records { add(.record(record)) }
+      for runner in source.runners { add(.runner(runner)) }
+      stage = .jobs(.start)
+    case .jobs(let position):
+      let page = try await source.jobs(from: position)
+      for job in page.jobs { add(.job(job)) }
+      jobCount += page.jobs.count
+      if let next = page.next { add(.checkpoint(checkpoint(at: next))) }
+      stage = page.next.map(Stage.jobs) ?? .webhooks
+    case .webhooks:
+      let messages = try await source.nextWebhooks()
+      for message in messages { add(.webhook(message)) }
+      guard messages.isEmpty else { break }
+      add(.end(checkpoint(at: nil)))
+      stage = .ended
+    case .ended: break
+    }
+    return bytes
+  }
+
+  private func checkpoint(at position: ExportPosition?) -> ExportCheckpoint {
+    ExportCheckpoint(runners: runnerCount, jobs: jobCount, position: position, checksum: seal.text)
+  }
+}

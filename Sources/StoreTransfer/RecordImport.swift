@@ -1,0 +1,53 @@
+import Cluster
+import Configuration
+import EventLoop
+import Gossip
+import PostgresJobStore
+import Supervisor
+import SupervisorAPI
+
+extension MovableStore {
+  /// Merges records as peers do: the later version stays. A revocation is later than its key, so none is undone.
+  /// - Parameter pauses: whether to add the `RestoreHold`.
+  /// - Returns: how many of `records` were stored, and those of which the store has a later version.
+  func merge(
+    _ records: [Record], pauses: Bool, _ configuration: NodeConfiguration
+  ) async throws(JobStoreError) -> (stored: Int, outdated: [Record]) {
+    let (rules, file) = (SupervisorAPI.recordRules, NodeFiles.recordFile(configuration))
+    let present: [Record]
+    switch self {
+    case .postgres(let store): present = try await store.allRecords()
+    case .sqlite:
+      do throws(RecordsUnreadable) { present = try file.read() } catch {
+        throw .unavailable("cannot read \(error.path): \(error.reason)")
+      }
+    }
+    var map = RecordMap(rules: rules)
+    for record in present { _ = map.merge(record, date: 0) }
+    var changes = records.filter { map.merge($0, date: 0) }
+    if let excess = records.first(where: { map[$0.subject] == nil }) {
+      throw .unavailable("the store cannot hold more records of kind \(excess.kind.rawValue)")
+    }
+    let outcome = (changes.count, records.filter { map[$0.subject] != $0 })
+    if pauses {
+      let subject = RestoreHold.subject
+      let version = max(GossipNode.date, (map[subject]?.version ?? 0) + 1)
+      let hold = Record(
+        kind: subject.kind, name: subject.name, version: version, author: MemberName("import"), body: [])
+      _ = map.merge(hold, date: 0)
+      // The hold goes first, so that no running node sees a schedule without it.
+      if case .postgres(let store) = self { try await store.mergeRecords([hold], rules: rules) }
+      changes.append(hold)
+    }
+    if changes.isEmpty { return outcome }
+    switch self {
+    case .sqlite:
+      do throws(UVError) { try file.write(map.all) } catch { throw .unavailable("cannot write the records: \(error)") }
+    case .postgres(let store):
+      try await store.mergeRecords(changes, rules: rules)
+      // Running nodes read the records once a second, and must know a runner's settings before they find its jobs.
+      if try await store.hasOtherSessions() { try? await Task.sleep(for: .seconds(3)) }
+    }
+    return outcome
+  }
+}

@@ -1,0 +1,29 @@
+import JSONRPC
+import Supervisor
+
+extension SupervisorAPI {
+  var backupMethods: [String: Method<APICall>] {
+    [
+      "store.export": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret", "cursor"])
+        let cursor = try params.optionalString("cursor")
+        if cursor == nil { audit?.accepted("store.export", params, call, authenticator) }
+        // Escaping at most doubles the text, and the rest of the response needs room too.
+        let bytes = min(1 << 20, maximumResponseBytes / 4)
+        let (chunk, next) = try await mapErrors { () async throws(SupervisorError) in
+          try await registry.export(after: cursor, maximumBytes: bytes)
+        }
+        return [
+          "data": .string(chunk.text), "cursor": next.map(JSON.string) ?? .null, "jobs": .int(Int64(chunk.jobs)),
+          "runners": .int(Int64(chunk.runners)),
+        ]
+      },
+      "store.resume": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        let wasPaused = registry.overrides.isHeld
+        try await removeRecord(RestoreHold.subject.kind, RestoreHold.subject.name.rawValue)
+        return ["was_paused": .bool(wasPaused)]
+      },
+    ]
+  }
+}
