@@ -90,8 +90,8 @@ struct WorkerCommand: AsyncParsableCommand {
         loop: node.loop, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces)
       // `withheld` are the built-in executors that would bypass the isolation of the configured ones.
-      let work = WorkLoop(
-        node, execution, runner: runner, worker: worker, concurrency: concurrency,
+      let work = RemoteWorker(
+        node, WorkLoop(execution, logger: logger), runner: runner, worker: worker, concurrency: concurrency,
         executors: executors.names.filter { !executors.withheld.contains($0) }, logger: logger)
       for signal in [SIGTERM, SIGINT] { await node.onSignal(signal) { work.assumeIsolated { $0.stop() } } }
       let result = await work.serve()

@@ -211,7 +211,7 @@ package actor JobProcess {
 
   /// Flushes the output that has not been stored yet.
   /// - Parameter keep: stores the pieces; if it throws, the next call passes that output again.
-  package func keepOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async throws(JobStoreError) {
+  private func keepOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async throws(JobStoreError) {
     guard unstoredBytes > 0 else { return }
     let new = unstoredBytes
     unstoredBytes = 0
@@ -225,6 +225,12 @@ package actor JobProcess {
       unstoredBytes += new
       throw error
     }
+  }
+
+  /// The output that is not known to be stored.
+  var unstoredPieces: [OutputPiece] {
+    var next = spool
+    return next.next(stdout, stderr)
   }
 
   /// Standard output as the job's result.

@@ -30,8 +30,10 @@ public actor ProcessGuard {
   /// Whether processes of a job may have outlived their launcher. Otherwise an adopted child is not a job's: as PID 1,
   /// a node adopts every orphan of its container.
   private var mayHaveSurvivors = false
-  /// When the guard process kills all jobs, unless the node or worker renews its lease first; `nil` for never.
+  /// When the guard process kills all jobs, unless the node renews its lease on a shared store first.
   private var killDeadline: ContinuousClock.Instant?
+  /// The same for the leases of the jobs that this process executes for other owners.
+  private var leaseDeadline: ContinuousClock.Instant?
 
   /// Creates a guard that is inactive until `start`.
   /// - Parameter command: program and arguments of the guard process (`GuardProcess.run`); `nil` for none.
@@ -95,8 +97,18 @@ public actor ProcessGuard {
   /// before it has noticed that its lease expired.
   package var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
-  /// The kill deadline as `GuardProcess.nowMilliseconds`, the clock that the guard and launchers read.
-  package var killDeadlineMilliseconds: Int64? { killDeadline.map(GuardProcess.milliseconds(at:)) }
+  /// Sets a second deadline, independent of `setKillDeadline`. The guard process has the earlier one.
+  func setLeaseDeadline(to end: ContinuousClock.Instant?) {
+    if exchange(&leaseDeadline, with: end) != end { sendKillDeadline() }
+  }
+
+  /// Returns the kill deadline as `GuardProcess.nowMilliseconds`, the clock that the guard and launchers read.
+  func deadlineMilliseconds(orEarlier other: ContinuousClock.Instant?) -> Int64? {
+    (killDeadline.map { min($0, other ?? $0) } ?? other).map(GuardProcess.milliseconds(at:))
+  }
+
+  /// The deadline that the guard process has.
+  var killDeadlineMilliseconds: Int64? { deadlineMilliseconds(orEarlier: leaseDeadline) }
 
   private func sendKillDeadline() {
     guardProcess?.stdin?.write(Array("=\(killDeadlineMilliseconds.map(String.init) ?? "")\n".utf8))
@@ -128,7 +140,7 @@ public actor ProcessGuard {
         stderr: .inherit, newSession: true), on: loop)
     guardProcess = child
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
-    if killDeadline != nil { sendKillDeadline() }
+    if killDeadlineMilliseconds != nil { sendKillDeadline() }
     replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }
   }
 

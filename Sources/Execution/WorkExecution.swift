@@ -1,10 +1,9 @@
 import EventLoop
 import JobModel
 
-/// The execution engine of a remote worker. It runs jobs with the same executors, launcher, workspaces and limits as a
-/// node's runners, but without a queue or a store. Jobs are identified by their lease.
+/// Runs attempts on this machine, for a node or a remote worker: workspace, launch, output, report and cleanup.
 public actor WorkExecution {
-  package nonisolated let loop: EventLoop
+  nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let executors: Executors
   private let settings: JobSettings
@@ -12,24 +11,12 @@ public actor WorkExecution {
   private let launcher: Launcher
   private let groups: ControlGroups?
   private let workspaces: Workspaces
-  private var running: [WorkLease: Work] = [:]
+  /// The attempts of other owners.
+  private var leased: [WorkLease: Attempt] = [:]
+  private var deadlines = LeaseDeadlines()
 
-  private struct Work {
-    var process: JobProcess?
-    /// Set once the job is asked to stop.
-    var stopReason: String?
-    /// The deadline by which all of the job's processes must be gone.
-    var end: ContinuousClock.Instant
-    /// Whether the guard process may have killed the job because this process stalled.
-    var mayBeKilledByGuard = false
-  }
-
-  /// The deadline last sent to the guard process.
-  private var guardDeadline: ContinuousClock.Instant?
-  /// After a missed deadline, the time until which the guard process may still be killing jobs.
-  private var sweepEnd: ContinuousClock.Instant?
-  /// How long the guard's kill sweep may take on an overloaded machine.
-  private static var longestSweep: Duration { .seconds(5) }
+  /// How long a job must live before its process and output are stored, which saves short jobs the writes.
+  private static var timeUntilRecorded: Duration { .milliseconds(50) }
 
   /// Creates an engine with no running jobs. Pass `nil` for `groups` to run jobs without control groups.
   public init(
@@ -45,139 +32,158 @@ public actor WorkExecution {
     self.workspaces = workspaces
   }
 
-  /// Runs a job, and returns after cleaning up its processes and workspace.
-  /// - Parameters:
-  ///   - end: when the guard process kills the job, unless `extend` moves that time. The caller normally kills a job
-  ///     whose lease runs out before then; this deadline covers the case that this process stalls.
-  ///   - keep: receives the job's output every second, and at the end any output that the result does not contain.
-  /// - Returns: the outcome; `nil` if it is unknown because the guard process may have killed the job.
-  /// - Throws: on a resource shortage, in which case the job has not run.
-  public func run(
-    _ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, keep: @escaping KeepOutput
-  ) async throws(UVError) -> WorkOutcome? {
-    detectStall()
-    running[lease] = Work(end: end, mayBeKilledByGuard: sweepEnd ?? .now > .now)
-    await updateGuard()
-    let outcome: Result<WorkOutcome, UVError>
-    do throws(UVError) { outcome = .success(try await run(job, by: lease, keep)) } catch { outcome = .failure(error) }
-    detectStall()
-    let mayBeKilledByGuard = running.removeValue(forKey: lease)?.mayBeKilledByGuard == true
-    await updateGuard()
-    let ending = try outcome.get()
-    return mayBeKilledByGuard && !ending.isSuccess ? nil : ending
-  }
-
-  /// A callback that persists pieces of a job's output.
-  public typealias KeepOutput = @Sendable ([OutputPiece]) async throws(JobStoreError) -> Void
-
-  private func run(_ job: Job, by lease: WorkLease, _ keep: @escaping KeepOutput) async throws(UVError) -> WorkOutcome {
-    switch executors[job.executor] {
-    case nil: return WorkOutcome(.error("this worker has no executor \"\(job.executor)\""))
-    case .echo: return WorkOutcome(.success(job.payload))
-    case .process(let executor):
-      let workspace = Workspace(in: workspaces, for: executor, groups)
-      var group: ControlGroups.Group?
-      do throws(UVError) {
-        group = try await workspace.make()
-        let payloadFile = try await workspace.write(payload: job.payload)
-        let outcome = try await run(job, by: lease, executor, in: workspace, payloadFile, group, keep)
-        await workspace.remove(group)
-        return outcome
-      } catch {
-        await workspace.remove(group)
-        // A resource shortage is not the job's fault.
-        if error.isShortage { throw error }
-        return WorkOutcome(.error(executor.describeLaunchFailure(error)))
-      }
+  /// Runs an attempt, and returns when its source has the report and its workspace is gone.
+  ///
+  /// The workspace is made while the source commits the start, and removed while it commits the end, since the CPUs
+  /// would otherwise wait for the disk.
+  func run(_ attempt: Attempt, from source: any WorkSource) async {
+    guard case .process(let executor)? = executors[attempt.executor] else {
+      guard let job = await source.fetch()?.job else { return }
+      return await finish(attempt, reportWithoutProcess(attempt, job), to: source)
     }
+    let workspace = Workspace(in: workspaces, for: executor, groups)
+    let making = Task(executorPreference: loop) {
+      await Result.of { () async throws(UVError) in try await workspace.make() }
+    }
+    guard let assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
+    let begun = ContinuousClock.now
+    var group: ControlGroups.Group?
+    var report: AttemptReport
+    do throws(UVError) {
+      group = try await making.value.get()
+      let payloadFile = try await workspace.write(payload: assignment.job.payload)
+      // Do not suspend between these checks and the launch: a cancelled attempt counts as quiescent.
+      if case .cancelled(let reason) = attempt.state {
+        report = AttemptReport(.released, summary: reason)
+      } else if isFenced {
+        report = AttemptReport(.released, obstacle: .fenced)
+      } else {
+        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group)
+        source.noteLaunch(after: begun.duration(to: .now))
+        report = try await supervise(process, attempt, assignment, by: executor, for: source)
+        if mayBeKilledByGuard(attempt, report.end, since: begun) { (report.end, report.summary) = (.expired, nil) }
+      }
+    } catch {
+      report = Self.report(error, of: executor)
+    }
+    async let removal: Void = { [group] in await workspace.remove(group) }()
+    await finish(attempt, report, to: source)
+    await removal
   }
 
-  private func run(
-    _ job: Job, by lease: WorkLease, _ executor: ProcessExecutor, in workspace: Workspace, _ payloadFile: String?,
-    _ group: ControlGroups.Group?, _ keep: @escaping KeepOutput
-  ) async throws(UVError) -> WorkOutcome {
-    if let reason = running[lease]?.stopReason { return WorkOutcome(.error(reason)) }
-    let readsInput = executor.configuration.payload == .stdin
+  private func finish(_ attempt: Attempt, _ report: AttemptReport, to source: any WorkSource) async {
+    attempt.state = .exited(attempt.process)
+    if let lease = attempt.lease { setDeadline(nil, of: lease) }
+    try? await source.finish(report)
+  }
+
+  private func reportWithoutProcess(_ attempt: Attempt, _ job: Job) -> AttemptReport {
+    if case .cancelled(let reason) = attempt.state { return AttemptReport(.released, summary: reason) }
+    guard executors[job.executor] != nil else {
+      let reason = "this \(attempt.lease == nil ? "node" : "worker") has no executor \"\(job.executor)\""
+      return AttemptReport(.aborted(reason), summary: reason)
+    }
+    return AttemptReport(
+      .finished(WorkOutcome(.success(job.payload))), output: JobOutput(stdout: Array(job.payload.utf8)))
+  }
+
+  private func launch(
+    _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor, in workspace: Workspace,
+    _ payloadFile: String?, _ group: ControlGroups.Group?
+  ) throws(UVError) -> JobProcess {
+    let job = assignment.job
     var order = executor.order(
       for: job, payloadFile: payloadFile,
-      environment: settings.environment(of: job, executor, runner: lease.runner).map { "\($0.key)=\($0.value)" },
+      environment: settings.environment(of: job, executor, runner: attempt.runner).map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
-    // If this process is paused before the spawn, the job may be running at another worker by the time it resumes.
-    order.deadline = running[lease].map { GuardProcess.milliseconds(at: $0.end) }
+    // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
+    let leaseEnd = attempt.lease.flatMap { deadlines[$0] }
+    order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }
     let process = try JobProcess(
-      order, job: job.id, in: workspace.path, readsInput: readsInput, by: launcher, from: processes.pool, group: group,
-      maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace, on: loop)
-    running[lease]?.process = process
-    await processes.add(process.pid)
-    if let reason = running[lease]?.stopReason { await process.kill(reason) }
-    let spooling = Task(executorPreference: loop) { await process.spoolOutput(keep) }
-    let ending = await process.run(
-      input: readsInput ? Array(job.payload.utf8) : nil,
-      timeout: job.timeoutSeconds > 0 ? .milliseconds(Int64((job.timeoutSeconds * 1000).rounded(.up))) : nil)
-    spooling.cancel()
-    await processes.clear(after: process, of: job.id)
-    // A cancelled upload marks its output as unsent only when it returns.
-    await spooling.value
-    if case .notStarted(let error) = ending { throw error }
-    let outcome = await outcome(of: job, ending, process)
-    if await process.hasMoreThanResult || !outcome.isSuccess { try? await process.keepOutput(keep) }
-    return outcome
+      order, job: job.id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: launcher,
+      from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
+      on: loop, onExec: assignment.onExec)
+    attempt.state = .running(process)
+    processes.assumeIsolated { $0.add(process.pid) }
+    return process
   }
 
-  private func outcome(of job: Job, _ ending: JobEnding, _ process: JobProcess) async -> WorkOutcome {
-    let stderr = await process.errorEnd
-    let explanation = stderr.isEmpty ? "" : ": \(stderr)"
-    if let failure = JobFailure(ending, timeoutSeconds: job.timeoutSeconds) {
-      let cause: WorkOutcome.Cause? =
-        switch failure.condition {
-        case .timeout: .timeout
-        case .signal: .signal
-        case .failed, .exitStatus: nil
-        }
-      return WorkOutcome(.error(failure.reason + explanation), exitStatus: failure.exitStatus, cause: cause)
+  private func supervise(
+    _ process: JobProcess, _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor,
+    for source: any WorkSource
+  ) async throws(UVError) -> AttemptReport {
+    let recording = DelayedTask(after: Self.timeUntilRecorded, on: loop) {
+      await source.noteRunning(process.pid)
+      await process.spoolOutput { (pieces) async throws(JobStoreError) in
+        do throws(WorkSourceError) { try await source.keep(pieces) } catch { throw .unavailable("\(error)") }
+      }
     }
-    switch ending {
-    case .stopped(let reason): return WorkOutcome(.error(reason))
-    case .lost(let signal): return WorkOutcome(.error("its launcher was ended by signal \(signal)\(explanation)"))
-    default: return WorkOutcome(.success(await process.text), exitStatus: 0)
+    let (job, seconds) = (assignment.job, assignment.timeoutSeconds)
+    let ending = await process.run(
+      input: executor.configuration.payload == .stdin ? Array(job.payload.utf8) : nil,
+      timeout: seconds > 0 ? .milliseconds(Int64((seconds * 1000).rounded(.up))) : nil)
+    let spooling = recording.cancel()
+    await processes.clear(after: process, of: job.id)
+    attempt.state = .exited(process)
+    // An upload in flight could overwrite the last piece. A store of this process writes them in order.
+    if attempt.lease != nil { await spooling?.value }
+    if case .notStarted(let error) = ending { throw error }
+    return await process.report(ending, timeoutSeconds: seconds)
+  }
+
+  /// Describes a failed launch. A shortage or an expired lease is not the job's fault.
+  private static func report(_ error: UVError, of executor: ProcessExecutor) -> AttemptReport {
+    if error == LaunchReport.tooLate { return AttemptReport(.released, obstacle: .late("\(error)")) }
+    if error.isShortage {
+      let user = executor.runsAsOtherUser ? executor.account?.uid : nil
+      return AttemptReport(.released, obstacle: .shortage(error, user: user))
     }
+    let reason = executor.describeLaunchFailure(error)
+    return AttemptReport(.aborted(reason), summary: reason)
+  }
+
+  // MARK: Leases
+
+  /// Runs a job of another owner, which the guard process kills at `end` unless `extend` moves that time.
+  func run(_ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, from source: any WorkSource) async {
+    let attempt = Attempt(of: lease.runner, executor: job.executor, lease: lease)
+    leased[lease] = attempt
+    setDeadline(end, of: lease)
+    await run(attempt, from: source)
+    leased[lease] = nil
   }
 
   /// Moves a job's deadline after its lease was renewed.
   public func extend(_ lease: WorkLease, until end: ContinuousClock.Instant) async {
-    guard running[lease] != nil else { return }
-    running[lease]!.end = end
-    await updateGuard()
+    if deadlines[lease] != nil { setDeadline(end, of: lease) }
   }
 
   /// Stops a job with SIGTERM, followed by SIGKILL after the grace period.
-  public func stop(_ lease: WorkLease, _ reason: String) async {
-    if running[lease]?.stopReason == nil { running[lease]?.stopReason = reason }
-    await running[lease]?.process?.stop(reason)
-  }
+  public func stop(_ lease: WorkLease, _ reason: String) async { leased[lease]?.stop(reason) }
 
   /// Kills a job without a grace period.
-  public func kill(_ lease: WorkLease, _ reason: String) async {
-    if running[lease]?.stopReason == nil { running[lease]?.stopReason = reason }
-    await running[lease]?.process?.kill(reason)
+  public func kill(_ lease: WorkLease, _ reason: String) async { leased[lease]?.stop(reason, kills: true) }
+
+  private func setDeadline(_ end: ContinuousClock.Instant?, of lease: WorkLease) {
+    deadlines.set(end, of: lease) { earliest in
+      processes.assumeIsolated { $0.setLeaseDeadline(to: earliest) }
+      return .now
+    }
   }
 
-  /// Sends the earliest deadline of the running jobs to the guard process. If that deadline passes, the guard kills all
-  /// jobs, not just that one: this process has then stalled, and renews none of its leases.
-  private func updateGuard() async {
-    let end = running.values.map(\.end).min()
-    await processes.setKillDeadline(to: end)
-    // The previous deadline may have passed in the meantime.
-    detectStall()
-    guardDeadline = end
-  }
+  /// Whether the node's lease on a shared store has run out, so that no job may run here.
+  private var isFenced: Bool { processes.assumeIsolated { $0.isPastKillDeadline } }
 
-  /// If the guard's deadline has passed, marks all running jobs as possibly killed by the guard process.
-  private func detectStall() {
-    guard let end = guardDeadline, end <= .now else { return }
-    guardDeadline = nil
-    sweepEnd = .now + Self.longestSweep
-    for lease in running.keys { running[lease]!.mayBeKilledByGuard = true }
+  /// Whether a failure may be the guard's doing, and not the job's.
+  private func mayBeKilledByGuard(_ attempt: Attempt, _ end: AttemptEnd, since start: ContinuousClock.Instant) -> Bool {
+    guard !end.isSuccess else { return false }
+    let isSwept = deadlines.mayHaveKilledJobs(since: start, at: .now)
+    if attempt.lease != nil { return isSwept || isFenced }
+    switch end {
+    case .finished(let outcome): return isSwept && outcome.cause == .signal
+    case .aborted: return isSwept
+    default: return false
+    }
   }
 }

@@ -107,6 +107,29 @@ package struct Backlog: Sendable {
   /// Marks a runner's backlog as loaded.
   mutating func markLoaded(_ runner: RunnerName) { slots[runner]?.isLoaded = true }
 
+  // MARK: Slots of nodes
+
+  /// Keeps these runners from starting jobs on this node.
+  mutating func setStarved(_ runners: Set<RunnerName>) { slots.starved = runners }
+
+  /// Returns an upper bound on the jobs that a runner could start now.
+  func startable(by runner: RunnerName) -> Int {
+    guard !waiting.ready.isEmpty, mayStart, let own = slots[runner], own.isAvailable else { return 0 }
+    return min(own.free, waiting.ready.count)
+  }
+
+  func hasRoom(for runner: RunnerName, at now: ContinuousClock.Instant) -> Bool {
+    startable(by: runner) > 0 && slots[runner]?.opening(at: now) == nil
+  }
+
+  /// Whether a fetcher with these executors would get a job now.
+  mutating func hasJob(for runner: RunnerName, executors: Set<ExecutorName>, at now: ContinuousClock.Instant) -> Bool {
+    guard hasRoom(for: runner, at: now), let own = slots[runner] else { return false }
+    let isAllowed = { (executor: ExecutorName) in own.mayLease(executor) && executors.contains(executor) }
+    waiting.readmit(at: now) { isAllowed($0) }
+    return waiting.hasFirst(upTo: transfers.limit, at: now, where: isAllowed)
+  }
+
   // MARK: Remote workers
 
   /// Registers a waiting remote worker, which may use the free slots of its runner until it is full or removed.
@@ -199,7 +222,7 @@ package struct Backlog: Sendable {
         if let ticket { return Start(ticket: ticket, runner: runner, fetcher: fetcher.number) }
       }
     }
-    for runner in slots.availableLocally {
+    for runner in slots.availableLocally where !slots.starved.contains(runner) {
       guard let own = slots[runner], own.opening(at: now) == nil,
         let ticket = waiting.takeFirst(upTo: limit, at: now, where: own.mayUse)
       else { continue }

@@ -40,11 +40,11 @@ public actor JobQueue {
   /// The pending fetch calls of remote workers, with the jobs assigned to each.
   private var fetches: [UInt64: Fetch] = [:]
   private var lastFetchNumber: UInt64 = 0
-  /// Runners whose jobs remote workers may execute.
-  private var leasing: Set<RunnerName> = []
-  /// Runners whose required node labels this node does not satisfy. Any one of them keeps the whole queue from starting
-  /// jobs, since its runners execute each other's jobs.
-  package private(set) var misplaced: Set<RunnerName> = []
+  private var traits = RunnerTraits()
+  /// The runners that keep the queue from starting jobs, because this node lacks their labels.
+  package var misplaced: Set<RunnerName> { traits.misplaced }
+  /// The labels that a node needs in order to execute jobs of this queue.
+  package var demands: [RunnerName: NodeDemand] { traits.demands }
   /// Runners whose jobs a removal is ending; see `removeForGood`.
   private var removing: Set<RunnerName> = []
 
@@ -107,7 +107,10 @@ public actor JobQueue {
   package var elsewhere: [RunnerName: Set<JobID>] { backlog.elsewhere }
 
   /// Whether a job submitted now would start immediately on this runner.
-  package func isFree(for runner: RunnerName) -> Bool { live.inspect { $0.isFree(for: runner) } }
+  package func isFree(for runner: RunnerName) -> Bool {
+    live.inspect { $0.isFree(for: runner) } && traits.foreign.isEmpty
+      && (!traits.capped.contains(runner) || runners[runner]!.hasSlot(orWake: live.changed))
+  }
 
   /// Adds a job at the position that the store assigned.
   package func enqueue(_ ticket: Backlog.Ticket) {
@@ -225,11 +228,8 @@ public actor JobQueue {
 
   /// Applies a runner's changed settings.
   package func adjust(_ runner: any QueueConsumer) {
-    let (hadLeasing, hadMisplaced) = (!leasing.isEmpty, !misplaced.isEmpty)
-    if runner.settings.isMisplaced { misplaced.insert(runner.name) } else { misplaced.remove(runner.name) }
-    if runner.settings.workers.includesRemote { leasing.insert(runner.name) } else { leasing.remove(runner.name) }
-    // `setSlots` depends on whether `leasing` and `misplaced` are empty, so if that has changed, update all runners.
-    let concernsAll = leasing.isEmpty == hadLeasing || misplaced.isEmpty == hadMisplaced
+    let concernsAll = traits.update(runner.name, runner.settings, needsSlots: runner.needsSlots)
+    backlog.setStarved([])
     for other in concernsAll ? Array(runners.values) : [runner] { setSlots(of: other) }
     pump()
   }
@@ -240,17 +240,16 @@ public actor JobQueue {
       runner.name, concurrency: settings.concurrency,
       // With remote workers, jobs may name executors that this node lacks. Local slots must not take those jobs, so
       // they get a list of executors even where `allowedExecutors` is `nil`, which would allow all.
-      executors: leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
+      executors: traits.leasing.isEmpty ? runner.allowedExecutors : traits.foreign.isEmpty ? Set(runner.executors) : [],
       isPaused: runner.isPaused || !misplaced.isEmpty, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)
   }
 
   package func remove(_ runner: RunnerName) {
     runners[runner] = nil
-    leasing.remove(runner)
     examiner.assumeIsolated { $0.forget(runner) }
     backlog.remove(runner)
-    if misplaced.remove(runner) != nil, misplaced.isEmpty { for other in runners.values { setSlots(of: other) } }
+    if traits.remove(runner) { for other in runners.values { setSlots(of: other) } }
     for fetch in fetches.values where fetch.runner == runner { fetch.signal.signal() }
     pump()
   }
@@ -313,6 +312,19 @@ public actor JobQueue {
     backlog.removeFetcher(number)
     let tickets = fetches.removeValue(forKey: number)!.tickets
     return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : tickets
+  }
+
+  /// Returns an upper bound on the jobs that a runner could start now.
+  package func startable(by runner: RunnerName) -> Int { live.inspect { $0.startable(by: runner) } }
+
+  /// Whether a runner's concurrency and rate allow it another job.
+  package func hasRoom(for runner: RunnerName) -> Bool { backlog.hasRoom(for: runner, at: .now) }
+
+  /// Whether `fetch` would return a job now. If not, `QueueEvent.hasWork` follows when that may have changed.
+  package func hasJob(for runner: RunnerName, executors: Set<ExecutorName>) -> Bool {
+    let now = ContinuousClock.now
+    defer { prepareLaterStarts(at: now) }
+    return backlog.hasJob(for: runner, executors: executors, at: now)
   }
 
   /// Whether a remote worker waits for jobs of this runner.
@@ -437,7 +449,7 @@ public actor JobQueue {
     if live.inspect({ $0.waiting.due }) != nil { deadlines.assumeIsolated { $0.handleDueJobs() } }
     var last: JobID?
     let now = ContinuousClock.now
-    while let start = backlog.next(at: now) {
+    while let start = nextStart(at: now) {
       last = start.ticket.id
       record(start)
       guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
@@ -449,10 +461,23 @@ public actor JobQueue {
         runner.handle(.dequeued(start.ticket))
       }
     }
+    prepareLaterStarts(at: now)
+    for name in traits.clustered where startable(by: name) > 0 { runners[name]!.handle(.hasWork) }
+    return last
+  }
+
+  private func nextStart(at now: ContinuousClock.Instant) -> Backlog.Start? {
+    if !traits.capped.isEmpty {
+      let starved = traits.capped.filter { startable(by: $0) > 0 && !runners[$0]!.hasSlot(orWake: live.changed) }
+      backlog.setStarved(starved)
+    }
+    return backlog.next(at: now)
+  }
+
+  private func prepareLaterStarts(at now: ContinuousClock.Instant) {
     let opening = isClosed ? nil : live.inspect { $0.opening(at: now) }
     rateAlarm.set(to: opening, delay: { $0 - now }, live.changed)
     refill()
-    return last
   }
 
   /// Has more jobs read from the store, if there is room for them.

@@ -1,21 +1,11 @@
 import JobModel
 
-/// The owner's state machine for one job leased to a remote worker. Once it has an `Ending`, later ones are ignored.
+/// The owner's state machine for one job leased to a peer or remote worker. Once it has an ending, later ones are ignored.
 package struct LeaseHold: Hashable, Sendable {
-  package enum Ending: Hashable, Sendable {
-    case finished(WorkOutcome)
-    /// The worker gave it back.
-    case released
-    /// It was not renewed in time.
-    case expired
-    /// This node lost the runner or is shutting down. The lease stays valid, and the next owner resumes it.
-    case detached
-  }
-
   package let lease: JobLease
   /// When the lease expires unless it is renewed.
   package private(set) var end: ContinuousClock.Instant
-  package private(set) var ending: Ending?
+  package private(set) var ending: AttemptEnd?
   /// Why the job is to be stopped, if it is.
   package private(set) var stopReason: String?
   /// When the job's timeout takes effect; `nil` if it has none.
@@ -43,7 +33,7 @@ package struct LeaseHold: Hashable, Sendable {
 
   /// Ends the lease at the worker's request.
   /// - Returns: `false` if the number does not match or the lease has already ended.
-  package mutating func close(_ number: UInt64, by ending: Ending, at now: ContinuousClock.Instant) -> Bool {
+  package mutating func close(_ number: UInt64, by ending: AttemptEnd, at now: ContinuousClock.Instant) -> Bool {
     elapse(at: now)
     guard number == lease.number, self.ending == nil else { return false }
     noteContact(at: now)
@@ -56,7 +46,7 @@ package struct LeaseHold: Hashable, Sendable {
   }
 
   /// Replaces an ending with a timeout if there was one, unless the worker has reported that itself.
-  private func enforcingTimeout(_ ending: Ending, seconds: Double) -> Ending {
+  private func enforcingTimeout(_ ending: AttemptEnd, seconds: Double) -> AttemptEnd {
     if case .finished(let outcome) = ending, outcome.cause == .timeout, !outcome.isSuccess { return ending }
     guard hasTimedOut, let failure = JobFailure(.timedOut, timeoutSeconds: seconds) else { return ending }
     return .finished(WorkOutcome(.error(failure.reason), cause: .timeout))
@@ -64,7 +54,8 @@ package struct LeaseHold: Hashable, Sendable {
 
   package mutating func stop(_ reason: String) { stopReason = stopReason ?? reason }
 
-  package mutating func detach() { ending = ending ?? .detached }
+  /// Ends the lease on the owner's initiative.
+  package mutating func end(by ending: AttemptEnd) { self.ending = self.ending ?? ending }
 
   /// Marks the lease as expired if its time has run out.
   package mutating func elapse(at now: ContinuousClock.Instant) {
@@ -77,25 +68,28 @@ package struct LeaseHold: Hashable, Sendable {
   ///   - settings: the settings of the job's runner.
   ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
   ///   - now: the current time on the store's clock.
-  package func step(for record: JobRecord, _ settings: RunnerSettings, fraction: Double, at now: Timestamp)
+  package func step(
+    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput? = nil, fraction: Double, at now: Timestamp
+  )
     -> JobTransition?
   {
     guard let ending, ending != .detached else { return nil }
-    if let stopReason { return .finish(.failed, .error(stopReason), nil, at: now) }
-    switch enforcingTimeout(ending, seconds: record.job.timeoutSeconds) {
-    case .detached: return nil
-    case .released: return .putBack(at: now)
-    case .expired:
-      let maximum = settings.retryPolicy(of: record.job).maxAttempts ?? 1
-      let reason = "its worker \(lease.worker) was lost while it ran"
-      if settings.onNodeLoss == .requeue, record.attempt < maximum { return .requeue(at: now, reason: reason) }
-      return .finish(.failed, .error("\(reason) (attempt \(record.attempt) of \(maximum))"), nil, at: now)
-    case .finished(let outcome):
-      guard case .error(let text) = outcome.result else { return .finish(.completed, outcome.result, nil, at: now) }
-      if let next = settings.nextAttempt(of: record, after: outcome.condition, fraction: fraction, at: now) {
-        return .retryAfterBackoff(text, notBefore: next, at: now)
-      }
-      return .finish(outcome.cause == .timeout ? .timeout : .failed, outcome.result, nil, at: now)
+    if let stopReason { return .finish(.failed, .error(stopReason), output, at: now) }
+    return enforcingTimeout(ending, seconds: record.job.timeoutSeconds).step(
+      for: record, settings, output: output, loss: "its \(role) \(lease.worker) was lost while it ran",
+      fraction: fraction, at: now)
+  }
+
+  /// Says for the log why the attempt did not succeed. A worker's error text will not do, as it may contain job output.
+  /// - Parameter reported: the `AttemptReport.summary`.
+  package func summary(reported: String?) -> String? {
+    if let reason = stopReason ?? (hasTimedOut ? "timed out" : reported) { return reason }
+    switch ending {
+    case .expired: return "its \(role) was lost"
+    case .released, .interrupted: return "released"
+    default: return ending?.isSuccess == true ? nil : "\(role) \(lease.worker) reported a failure"
     }
   }
+
+  private var role: String { lease.holder == nil ? "worker" : "node" }
 }

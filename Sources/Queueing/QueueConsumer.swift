@@ -11,14 +11,22 @@ package protocol QueueConsumer: AnyObject, Sendable {
   /// The executors of this node that it may use.
   var executors: [ExecutorName] { get }
 
+  /// Whether the node's slots cap the jobs that it executes here.
+  var needsSlots: Bool { get }
+
+  /// Whether the node has a slot for it. If not, `wake` is called when it may have one.
+  func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool
+
   /// Receives an event synchronously on the loop, so that a job is always in the backlog or held by a runner.
   func handle(_ event: QueueEvent)
 }
 
-/// A job has left the backlog and occupies a slot of the consumer.
+/// What a queue tells its consumers. A job that has left the backlog occupies a slot of the consumer.
 package enum QueueEvent: Sendable {
   /// The consumer is to execute the job.
   case dequeued(Backlog.Ticket)
   /// A pending `JobQueue.fetch` is about to return the job for a remote worker.
   case fetched(Backlog.Ticket)
+  /// Jobs remain that other nodes might execute for this cluster runner.
+  case hasWork
 }

@@ -8,6 +8,8 @@ struct QueueSlots: Sendable {
   private(set) var availableLocally: Set<RunnerName> = []
   /// The same for runners that lease jobs to remote workers.
   private(set) var availableRemotely: Set<RunnerName> = []
+  /// The runners for which the node has no slot at present (`jobs.slots`).
+  var starved: Set<RunnerName> = []
   /// The runners that have a rate limit.
   private(set) var rated: Set<RunnerName> = []
   /// The runners whose backlog has not been loaded yet.
@@ -42,7 +44,7 @@ struct QueueSlots: Sendable {
 
   /// Whether a free local slot or a waiting remote worker could start a job with this executor.
   func hasDemand(for executor: ExecutorName, _ fetchers: WaitingFetchers, at now: ContinuousClock.Instant) -> Bool {
-    availableLocally.contains { all[$0]!.mayUse(executor) && all[$0]!.opening(at: now) == nil }
+    availableLocally.contains { !starved.contains($0) && all[$0]!.mayUse(executor) && all[$0]!.opening(at: now) == nil }
       || fetchers.runners.contains { runner in
         availableRemotely.contains(runner) && all[runner]!.mayLease(executor) && all[runner]!.opening(at: now) == nil
           && fetchers.heads(of: runner).contains { $0.executors?.contains(executor) ?? true }

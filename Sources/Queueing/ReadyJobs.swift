@@ -191,6 +191,24 @@ struct ReadyJobs: Sendable {
     upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
     where isAllowed: (ExecutorName) -> Bool
   ) -> Ticket? {
+    let (first, oldest) = heads(upTo: limit, in: window, at: now, where: isAllowed)
+    guard let first else { return nil }
+    // The oldest job may be only in the store.
+    let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
+    priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
+    var taken = first
+    if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
+    lanes[Lane(taken)]!.removeFirst()
+    waiting[taken.id] = nil
+    limits.begin(taken, at: now)
+    return taken
+  }
+
+  /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
+  mutating func heads(
+    upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
+    where isAllowed: (ExecutorName) -> Bool
+  ) -> (first: Ticket?, oldest: Ticket?) {
     lastAttempt = now
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
@@ -202,16 +220,7 @@ struct ReadyJobs: Sendable {
     }
     let hasMore = !window.coversAll(upTo: limit)
     (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
-    guard let first else { return nil }
-    // The oldest job may be only in the store.
-    let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
-    priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
-    var taken = first
-    if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
-    lanes[Lane(taken)]!.removeFirst()
-    waiting[taken.id] = nil
-    limits.begin(taken, at: now)
-    return taken
+    return (first, oldest)
   }
 
   /// Removes tickets that cannot start now from the head of each lane.

@@ -115,6 +115,13 @@ struct WaitingJobs: Sendable {
     }
   }
 
+  /// Whether `takeFirst` would return a job.
+  mutating func hasFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool)
+    -> Bool
+  {
+    ready.heads(upTo: limit, in: window, at: now, where: isAllowed).first != nil
+  }
+
   /// Dequeues the first job up to a position whose executor is allowed and whose limits have room.
   mutating func takeFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool)
     -> Ticket?

@@ -72,7 +72,7 @@ extension Runner {
 
   @available(*, deprecated, message: "Use RunnerRegistry.output(_:of:_:).")
   public func liveOutput(_ id: JobID) async -> JobOutput? {
-    await context.held.holder(of: id)?.process(of: id)?.output
+    await held.holder(of: id)?.process(of: id)?.output
   }
 }
 

@@ -25,13 +25,7 @@ extension SupervisorAPI {
           for job in jobs { try? await registry.giveBack(job.lease) }
           throw error
         }
-        return .array(
-          jobs.map { job in
-            [
-              "job": .job(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
-              "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
-            ]
-          })
+        return encode(jobs)
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
@@ -56,19 +50,42 @@ extension SupervisorAPI {
       },
       "work.finish": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(
-          .working, params, call, fields: ["secret", "lease", "success", "error", "exit_status", "cause"])
+          .working, params, call, fields: ["secret", "lease", "success", "error", "exit_status", "cause", "next"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let outcome = try params.workOutcome()
+        if params.optional("next") != nil {
+          let next = try params.params("next")
+          try next.refuseOthers(than: ["runner", "worker", "executors", "max"])
+          let request = try next.workRequest()
+          try grant.require(request.runner)
+          return encode(
+            try await mapErrors { () async throws(SupervisorError) in
+              try await registry.finish(lease, outcome, fetching: request)
+            })
+        }
         try await mapErrors { () async throws(SupervisorError) in try await registry.finish(lease, outcome) }
         return .null
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease"])
+        let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease", "started"])
+        let hasStarted = try params.bool("started", default: false)
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
-        try await mapErrors { () async throws(SupervisorError) in try await registry.giveBack(lease) }
+        try await mapErrors { () async throws(SupervisorError) in
+          if hasStarted { try await registry.interrupt(lease) } else { try await registry.giveBack(lease) }
+        }
         return .null
       },
     ]
+  }
+
+  private func encode(_ jobs: [LeasedJob]) -> JSON {
+    .array(
+      jobs.map { job in
+        [
+          "job": .job(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
+          "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
+        ]
+      })
   }
 
   /// Leases jobs, but stops waiting for them when the client hangs up. TCP does not tell whether such a client still

@@ -384,6 +384,6 @@ extension TestNode {
   /// Whether a request to stop a job has reached the runner that executes it.
   fileprivate func isStopping(_ job: String) async -> Bool {
     let id = JobID(trusted: job)
-    return await registry.context.held.holder(of: id)?.running[id]?.stopReason != nil
+    return await registry.context.held.holder(of: id)?.running[id]?.stop != nil
   }
 }

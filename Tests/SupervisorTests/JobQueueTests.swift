@@ -22,6 +22,9 @@ private final class Consumer: QueueConsumer {
     settings = RunnerSettings(name: RunnerName(trusted: name), queue: QueueName(trusted: "q"), concurrency: 1)
   }
 
+  var needsSlots: Bool { false }
+  func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool { true }
+
   func handle(_ event: QueueEvent) {
     if case .dequeued(let ticket) = event { positions.withLock { $0.append(ticket.position) } }
   }

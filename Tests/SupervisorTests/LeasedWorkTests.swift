@@ -12,19 +12,22 @@ import Testing
 
   @Test func `the worker is answered only after the runner has written the end`() async throws {
     try await withContext { context, _ in
-      let (work, answer) = (LeasedWork(granted, attempt: 1, context), Promise<Bool>(on: context.loop))
+      let (work, answer) = (
+        LeasedWork(granted, attempt: 1, store: context.store, maxOutputBytes: 1 << 20, on: context.loop),
+        Promise<Bool>(on: context.loop)
+      )
       #expect(await !work.close(lease(8), by: .released))
       context.tasks.start { answer.resolve(await work.close(lease(7), by: .released)) }
       #expect(await work.ended().ending == .released)
       #expect(answer.current == nil)
-      await work.dropped()
+      await work.dropped(isRecorded: true)
       #expect(await answer.value())
     }
   }
 
   @Test func `a piece of output that is sent again counts once against the limit`() async throws {
     try await withContext { context, _ in
-      let work = LeasedWork(granted, attempt: 1, context)
+      let work = LeasedWork(granted, attempt: 1, store: context.store, maxOutputBytes: 1 << 20, on: context.loop)
       let output = JobOutput(stdout: [UInt8](repeating: 0, count: 1 << 20))
       for (number, expected) in [(0, true), (0, true), (1, true), (2, false)] {
         let isKept = try await work.keep(OutputPiece(number: number, output: output), of: lease(7))

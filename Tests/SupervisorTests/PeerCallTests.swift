@@ -133,6 +133,7 @@ import Testing
     try await peer.returning("concurrency=2") { try await node.settings(of: runner) }
     try await peer.returning([status]) { try await node.statuses() }
     try await peer.returning([minute]) { try await node.history() }
+    try await callClusterWork(node, peer)
     try await peer.returning([webhook]) { try await node.webhooks() }
     try await peer.returning([ended]) { try await node.endedJobs(of: [runner]) }
     try await peer.returning(String?.some("full")) { try await node.holdReason(runner) }
@@ -223,4 +224,20 @@ import Testing
       try await node.output(id, of: scope, range)
     }
   }
+}
+
+private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) async throws {
+  let (runner, run) = (RunnerName(trusted: "r"), NodeRun(node: NodeName(trusted: "n"), address: "[::1]:1", number: 7))
+  let me = ExecutingNode(run: run, labels: ["gpu"], executors: [.echo], granted: [runner: [.shell]])
+  let order = WorkOrder(node: me, runner: runner, count: 2)
+  let lease = WorkLease(job: JobID(trusted: "j"), runner: runner, number: 9)
+  let report = AttemptReport(.aborted("why: output"), summary: "why", output: JobOutput(stdout: [1], stderr: [2]))
+  let usage = SlotUsage(
+    node: run.node, used: 1, cap: 2, isCapConfigured: true, localConcurrency: 3, ownsClusterRunner: false)
+  try await peer.returning([runner]) { try await node.awaitWork(me, known: [runner]) }
+  try await peer.returning([LeasedJob]()) { try await node.takeWork(order) }
+  try await peer.returning([LeasedJob]()) { try await node.reportWork(lease, report, next: order) }
+  try await peer.returning(true) { try await node.stopWork(lease) }
+  try await peer.returning(run) { try await node.currentRun() }
+  try await peer.returning(usage) { try await node.slotUsage() }
 }

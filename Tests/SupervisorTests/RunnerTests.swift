@@ -8,6 +8,8 @@ import Testing
 
 @Suite("A runner and its store", .timeLimit(.minutes(5)))
 struct RunnerTests {
+  @TaskLocal private static var context: RunnerContext?
+
   /// A runner over a store that does what the test says.
   private func withRunner(
     concurrency: Int = 1, by launcher: Launcher? = nil,
@@ -18,9 +20,10 @@ struct RunnerTests {
       let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: queue.name, concurrency: concurrency)
       let runner = Runner(settings, queue: queue, context: context, isStopped: false)
       await queue.add(runner, isOpen: true)
-      try await body(runner, store)
+      try await Self.$context.withValue(context) { try await body(runner, store) }
       await runner.idle()
       await queue.close()
+      await context.tasks.cancelAndWait()
     }
   }
 
@@ -89,23 +92,23 @@ struct RunnerTests {
       let id = JobID(trusted: "a")
       try await submit("a", script: "echo here; trap '' TERM; while :; do sleep 0.01; done", to: runner)
       while await runner.process(of: id)?.output.stdout.isEmpty != false {
-        try await runner.context.loop.sleep(for: .milliseconds(2))
+        try await runner.loop.sleep(for: .milliseconds(2))
       }
       // Another node has recovered it, and the runner came back with it.
-      let later = Runner(runner.settings, queue: runner.queue, context: runner.context, isStopped: false, epoch: 3)
+      let later = Runner(runner.settings, queue: runner.queue, context: Self.context!, isStopped: false, epoch: 3)
       await later.take(Backlog.Ticket(started: try await store.record(id)))
       await runner.killAll("the lease is lost")
       await runner.idle()
       let steps = await store.steps
       #expect(steps.contains("start a") && !steps.contains { ["finish a", "requeue a", "put back a"].contains($0) })
-      #expect(await runner.context.held.holder(of: id) === later)
+      #expect(await runner.held.holder(of: id) === later)
     }
   }
 
   @Test("a node that stood still beyond its lease makes no process, and its runner is as before")
   func leaseOverBeforeProcess() async throws {
     try await withRunner { runner, store in
-      await runner.context.processes.setKillDeadline(to: .now - .seconds(1))
+      await Self.context!.processes.setKillDeadline(to: .now - .seconds(1))
       try await submit("a", script: "echo here", to: runner)
       await store.waitForStep("put back a")
       await runner.idle()
@@ -183,7 +186,7 @@ struct RunnerTests {
     arguments: [JobStoreError.fenced(JobID(trusted: "a")), .wrongState(JobID(trusted: "a"), .running)])
   func stopDuringTakeover(refusal: JobStoreError) async throws {
     try await withRunner { runner, store in
-      let (id, loop) = (JobID(trusted: "a"), runner.context.loop)
+      let (id, loop) = (JobID(trusted: "a"), runner.loop)
       await store.refuse("start a", refusal)
       await store.refuse("finish a", .fenced(id))
       await store.pause("start a")
@@ -207,7 +210,7 @@ struct RunnerTests {
       await runner.killAll("the lease is lost")
       await store.pause(nil)
       await runner.idle()
-      await runner.context.loop.yieldToIO()
+      await runner.loop.yieldToIO()
       #expect(await store.status("a") == .queued)
     }
   }
@@ -236,7 +239,7 @@ struct RunnerTests {
     try await withRunner(concurrency: 4, by: try machine.launcher()) { runner, store in
       for id in "abcdefgh" { try await submit(String(id), script: "true", to: runner) }
       while await store.steps.count(where: { $0.hasPrefix("put back") }) < 7 {
-        try await runner.context.loop.sleep(for: .milliseconds(5))
+        try await runner.loop.sleep(for: .milliseconds(5))
       }
       let steps = await store.steps
       #expect(triedAtOnce(steps) == 1, "\(steps)")
@@ -253,7 +256,7 @@ struct RunnerTests {
     let machine = try ShortMachine()
     try await withRunner(concurrency: 2, by: try machine.launcher()) { runner, store in
       try await submit("long", script: "until [ -e '\(machine.path)/end' ]; do sleep 0.01; done", to: runner)
-      while !machine.has("launched") { try await runner.context.loop.sleep(for: .milliseconds(2)) }
+      while !machine.has("launched") { try await runner.loop.sleep(for: .milliseconds(2)) }
       machine.set("short", true)
       machine.set("fails", true)
       for id in ["a", "b"] { try await submit(id, script: "true", to: runner) }
@@ -261,14 +264,14 @@ struct RunnerTests {
       machine.set("fails", false)
       // `long`, `a`, and `a` once more, of which nobody knows yet whether it runs.
       while await store.steps.count(where: { $0.hasPrefix("start") }) < 3 {
-        try await runner.context.loop.sleep(for: .milliseconds(2))
+        try await runner.loop.sleep(for: .milliseconds(2))
       }
       machine.set("end", true)
       _ = try await store.finished(JobID(trusted: "long"))
-      while await runner.running.count > 1 { try await runner.context.loop.sleep(for: .milliseconds(2)) }
+      while await runner.running.count > 1 { try await runner.loop.sleep(for: .milliseconds(2)) }
       machine.set("fails", true)
       while await store.steps.count(where: { $0.hasPrefix("put back") }) < 2 {
-        try await runner.context.loop.sleep(for: .milliseconds(2))
+        try await runner.loop.sleep(for: .milliseconds(2))
       }
       let steps = await store.steps
       #expect(triedAtOnce(steps) == 1, "\(steps)")
@@ -288,7 +291,7 @@ struct RunnerTests {
       }
       await store.waitForStep("put back a")
       machine.set("short", false)
-      while await runner.running.count < 2 { try await runner.context.loop.sleep(for: .milliseconds(5)) }
+      while await runner.running.count < 2 { try await runner.loop.sleep(for: .milliseconds(5)) }
       machine.set("end", true)
       for id in ["a", "b"] { #expect(try await store.finished(JobID(trusted: id)).status == .completed) }
     }

@@ -56,6 +56,7 @@ extension LocalJobs {
       return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
     }
     if let reason = await missingWorker(for: record.job, runner) { return reason }
+    if let reason = await missingNode(for: record.job, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {
     case .named(let key):
       let limit = record.job.options?.limit
@@ -72,8 +73,25 @@ extension LocalJobs {
     var limit = "\(runner.settings.concurrency) at a time"
     if let rate = runner.settings.rate { limit += ", \(rate.starts) starts in \(rate.seconds) s" }
     let orMore = count == JobQueue.maximumCounted ? " or more" : ""
-    if count > 0 { return "behind \(count)\(orMore) of queue \(runner.queue.name), \(limit)" }
-    return "next in queue \(runner.queue.name), \(limit)"
+    let place = "\(count > 0 ? "behind \(count)\(orMore) of" : "next in") queue \(runner.queue.name)"
+    guard await runner.lacksCapacity else { return "\(place), \(limit)" }
+    let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
+    return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"
+  }
+
+  /// Explains why no node can execute a job of a cluster runner, however long it waits.
+  private func missingNode(for job: Job, _ runner: Runner) async -> String? {
+    guard runner.workers == .cluster else { return nil }
+    let demands = await runner.queue.demands.values
+    if context.execution.slots.total > 0, runner.executors.contains(job.executor),
+      demands.allSatisfy({ $0.isMet(by: context.labels[node]) })
+    {
+      return nil
+    }
+    let capable = await offers?.nodes(for: job, of: runner) ?? []
+    if capable.contains(where: { view.ownership.takesRunners($0.member) }) { return nil }
+    let labels = demands.isEmpty ? "" : " and the labels \(demands.map(\.text).sorted().joined(separator: ", "))"
+    return "waiting for capacity: no node with slots has executor \"\(job.executor)\"\(labels)"
   }
 
   /// Explains a dependency that no reachable node has, while a node that may have it is down or forgotten.

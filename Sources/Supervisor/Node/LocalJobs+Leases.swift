@@ -1,6 +1,6 @@
 import EventLoop
 
-// Calls of remote workers about jobs of this node (`WorkLease.swift`).
+// Calls of peers and remote workers about jobs of this node (`WorkLease.swift`).
 
 extension LocalJobs {
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
@@ -27,18 +27,32 @@ extension LocalJobs {
     throw .leaseOver(lease.job)
   }
 
-  func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    let didCloseLease = await leasedWork(lease)?.close(lease, by: .finished(outcome)) == true
+  /// Ends a lease, and returns once that is on disk.
+  func finish(_ lease: WorkLease, _ report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
+    async throws(SupervisorError)
+  {
+    let work = await leasedWork(lease)
+    let didClose = await work?.close(lease, with: report, meanwhile: meanwhile) == true
+    if didClose, await work?.isRecorded == true { return }
     let record = try await record(lease.job)
     try refuseIfAwaitingOwner(record, lease)
-    guard didCloseLease || record.isEnded(by: lease, reporting: outcome) else { throw .leaseOver(lease.job) }
+    if case .finished(let outcome) = report.end, record.isEnded(by: lease, reporting: outcome) { return }
+    guard didClose else { throw .leaseOver(lease.job) }
   }
 
-  /// Ends a lease at its worker's request and returns the job to the backlog, without counting the attempt.
-  func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
-    if await leasedWork(lease)?.close(lease, by: .released) == true { return }
-    try refuseIfAwaitingOwner(try await record(lease.job), lease)
-    throw .leaseOver(lease.job)
+  /// Ends a lease and grants the next ones, so that both share a commit.
+  func finish(
+    _ lease: WorkLease, _ report: AttemptReport, fetching next: @escaping @Sendable () async -> [LeasedJob]
+  ) async throws(SupervisorError) -> [LeasedJob] {
+    let leased = Promise<[LeasedJob]>(on: context.loop)
+    do throws(SupervisorError) {
+      try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
+      if Task.isCancelled { throw .store(.cancelled) }
+    } catch {
+      for job in leased.current ?? [] { try? await finish(job.lease, AttemptReport(.released)) }
+      throw error
+    }
+    return leased.current ?? []
   }
 
   private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {

@@ -6,9 +6,15 @@ actor LocalJobs: NodeActor {
   nonisolated let ownership: any RunnerOwnership
   /// `nil` unless other nodes have stores of their own.
   nonisolated let admission: ClusterAdmission?
+  /// Knows which peers could execute a waiting job.
+  let offers: WorkOffers?
   nonisolated var tail: EventLogTail { local.tail }
 
-  init(_ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission? = nil) {
+  init(
+    _ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission? = nil,
+    offers: WorkOffers? = nil
+  ) {
+    self.offers = offers
     self.services = services
     self.ownership = ownership
     self.admission = admission

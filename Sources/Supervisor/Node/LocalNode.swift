@@ -85,7 +85,7 @@ actor LocalNode {
   private func effective(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
     settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.node])
-    if settings.isMisplaced {
+    if settings.isMisplaced, settings.workers != .cluster {
       context.logger.warning(
         "this node's labels do not meet a runner's requirements, so it starts none of that runner's jobs",
         metadata: ["runner": "\(settings.name)", "requires": "\(settings.nodes.text)"])

@@ -62,7 +62,9 @@ actor PlacementLoop: NodeActor {
     let settings = local.configured[name]
     let overrides = context.overrides[name]
     var demand = settings?.nodes ?? NodeDemand()
-    demand.required = overrides.required ?? demand.required
+    // The labels of a cluster runner select the nodes that execute its jobs. Its owner needs none of them.
+    let isClustered = (overrides.workers ?? settings?.workers) == .cluster
+    demand.required = isClustered ? [] : overrides.required ?? demand.required
     demand.preferred = overrides.preferred ?? demand.preferred
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()

@@ -49,6 +49,29 @@ extension RunnerRegistry {
     try await askHolder(of: lease) { try await $0.finish(lease, outcome) }
   }
 
+  /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, fetching request: WorkRequest)
+    async throws(SupervisorError) -> [LeasedJob]
+  {
+    let next: @Sendable () async -> [LeasedJob] = { (try? await self.fetch(request)) ?? [] }
+    guard await context.held.contains(lease.job) else {
+      try await finish(lease, outcome)
+      return await next()
+    }
+    do { return try await localJobs.finish(lease, AttemptReport(.finished(outcome)), fetching: next) } catch .store(
+      .notFound)
+    {
+      throw .leaseOver(lease.job)
+    }
+  }
+
+  /// Ends the lease of a job that its worker has killed in order to shut down.
+  package func interrupt(_ lease: WorkLease) async throws(SupervisorError) {
+    guard view.ownership.allTakeReports else { return try await giveBack(lease) }
+    let report = AttemptReport(.interrupted("the worker was stopped"))
+    _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
+  }
+
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {

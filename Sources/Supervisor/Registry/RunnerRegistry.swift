@@ -24,6 +24,9 @@ public actor RunnerRegistry {
   nonisolated let faultReports: FaultReports
   nonisolated let maintenance: NodeMaintenance
   nonisolated let supervisor: NodeSupervisor
+  nonisolated let localJobs: LocalJobs
+  nonisolated let clusterWork: ClusterWork
+  nonisolated let clusterWorker: ClusterWorker
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
   /// How long calls to other nodes take.
@@ -65,13 +68,20 @@ public actor RunnerRegistry {
       (ownership, transfers) = (gossiped, gossiped)
     }
     let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
-    let jobs = LocalJobs(services, ownership, admission: admission)
+    let offers = WorkOffers(local, tasks: context.tasks, on: context.loop)
+    let holders = LeaseHolders(
+      view: view, peers: peers, isStoreShared: leases != nil, tasks: context.tasks, on: context.loop,
+      logger: context.logger)
+    clusterWork = ClusterWork(
+      offers, holders, execution: context.execution, local: local, view: view, events: context.events)
+    let jobs = LocalJobs(services, ownership, admission: admission, offers: offers)
+    localJobs = jobs
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
     faultReports = FaultReports(services)
     maintenance = NodeMaintenance(services, hosting, transfers: transfers)
     supervisor = NodeSupervisor(
-      local, jobs, hosting, placement, faultReports, maintenance, transfers: transfers, leases: leases,
+      local, jobs, hosting, placement, faultReports, clusterWork, maintenance, transfers: transfers, leases: leases,
       actorSystem: system)
     router = Router(services, placement, supervisor, isClustered: isClustered)
     if case .shared(let store) = context.store.kind {
@@ -79,6 +89,8 @@ public actor RunnerRegistry {
     } else {
       routing = EmbeddedRouting(services, router, jobs)
     }
+    clusterWorker = ClusterWorker(
+      context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
   }
 
   // MARK: Lifecycle
@@ -108,6 +120,7 @@ public actor RunnerRegistry {
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   public func join(_ cluster: ClusterNode) async {
     await placement.join(cluster)
+    await clusterWorker.start(as: clusterWork.profile(labels: context.labels[node]))
   }
 
   /// Applies a cluster event. Must be called on the loop.
@@ -127,6 +140,7 @@ public actor RunnerRegistry {
       let limit = time + context.settings.killGrace + .seconds(2)
       if (try? await context.loop.sleep(for: limit)) != nil { await ownership.abandonWrites() }
     }
+    let peerJobs = Task(executorPreference: context.loop) { await self.clusterWorker.shutDown(within: time) }
     await placement.stop()
     if let cluster = view.cluster, wasOpen, await !cluster.isClosed, !view.ownership.peers.isEmpty {
       await cluster.setDraining(true)
@@ -137,6 +151,7 @@ public actor RunnerRegistry {
       }
     }
     await local.shutDown(within: max(.zero, deadline - ContinuousClock.now))
+    await peerJobs.value
     await context.rates?.flush()
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await context.tasks.cancelAndWait()

@@ -15,6 +15,7 @@ public distributed actor NodeSupervisor {
   private let hosting: RunnerHosting
   private let placement: PlacementLoop
   private let faultReports: FaultReports
+  private let clusterWork: ClusterWork
   private let maintenance: NodeMaintenance
   /// Only one of these is set: `transfers` with an embedded store, `leases` with a shared one. Calls that need the
   /// other get an empty response.
@@ -27,7 +28,8 @@ public distributed actor NodeSupervisor {
 
   init(
     _ local: LocalNode, _ jobs: LocalJobs, _ hosting: RunnerHosting, _ placement: PlacementLoop,
-    _ faultReports: FaultReports, _ maintenance: NodeMaintenance, transfers: GossipOwnership?, leases: PeerLeases?,
+    _ faultReports: FaultReports, _ clusterWork: ClusterWork, _ maintenance: NodeMaintenance,
+    transfers: GossipOwnership?, leases: PeerLeases?,
     actorSystem: ClusterSystem
   ) {
     self.local = local
@@ -35,6 +37,7 @@ public distributed actor NodeSupervisor {
     self.hosting = hosting
     self.placement = placement
     self.faultReports = faultReports
+    self.clusterWork = clusterWork
     self.maintenance = maintenance
     self.transfers = transfers
     self.leases = leases
@@ -208,11 +211,39 @@ public distributed actor NodeSupervisor {
 
   /// Records the outcome that a worker reports. Returns once it is on disk.
   distributed func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws {
-    try await jobs.finish(lease, outcome)
+    try await jobs.finish(lease, AttemptReport(.finished(outcome)))
   }
 
   /// A worker gives a job back.
-  distributed func giveBack(_ lease: WorkLease) async throws { try await jobs.giveBack(lease) }
+  distributed func giveBack(_ lease: WorkLease) async throws { try await jobs.finish(lease, AttemptReport(.released)) }
+
+  // MARK: Jobs of cluster runners
+
+  /// Waits until local runners other than `known` have a job that the caller could execute. Reserves nothing.
+  distributed func awaitWork(_ node: ExecutingNode, known: [RunnerName]) async -> [RunnerName] {
+    await clusterWork.offers.wait(node, known: known)
+  }
+
+  /// Leases jobs to the caller, without waiting for any.
+  distributed func takeWork(_ order: WorkOrder) async -> [LeasedJob] { await clusterWork.offers.take(order) }
+
+  /// Records the end of an attempt, and leases the caller's next jobs in the same commit.
+  distributed func reportWork(_ lease: WorkLease, _ report: AttemptReport, next: WorkOrder?) async throws -> [LeasedJob]
+  {
+    try await jobs.finish(
+      lease, report, fetching: { [clusterWork] in if let next { await clusterWork.offers.take(next) } else { [] } })
+  }
+
+  /// Stops a job that this node executes for the caller. Returns whether it has the job.
+  distributed func stopWork(_ lease: WorkLease) async -> Bool { await clusterWork.stop(lease) }
+
+  /// Identifies this process, for an owner that may have leased jobs to an earlier one.
+  distributed func currentRun() async throws -> NodeRun {
+    guard case let run = clusterWork.run, !run.address.isEmpty else { throw SupervisorError.joining }
+    return run
+  }
+
+  distributed func slotUsage() async -> SlotUsage { clusterWork.slotUsage }
 
   // MARK: Jobs
 

@@ -146,6 +146,12 @@ enum PeerCalls {
     query("decommission()", "node.decommission") { node, _ in try await node.decommission() },
     command("adoptJobs(_:)", "jobs.adopt") { try await $0.adoptJobs($1.value()) },
     query("adoptWebhooks(_:)", "webhooks.adopt") { try await $0.adoptWebhooks($1.value()) },
+    query("awaitWork(_:known:)", "work.await") { try await $0.awaitWork($1.value(), known: $1.value()) },
+    query("takeWork(_:)", "work.take") { try await $0.takeWork($1.value()) },
+    query("reportWork(_:_:next:)", "work.report") { try await $0.reportWork($1.value(), $1.value(), next: $1.value()) },
+    query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
+    query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
+    query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },
   ]
 
   /// A call that returns a value.

@@ -144,7 +144,7 @@ actor SharedRouting: NodeActor, JobRouting {
   private func storeForOwner(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     try await local.check(job, queue: claim.queueName)
-    try await context.refuseExcess(job)
+    try await context.callers.refuseExcess(job)
     let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)
     let creation = try await context.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
       do throws(JobStoreError) { return try await self.shared.createForOwner(record) } catch .fenced {

@@ -1,31 +1,51 @@
 import EventLoop
 
-/// The owner's side of one attempt that a remote worker executes: adds the clock and the store to `LeaseHold`.
+/// The owner's side of one attempt that a peer or remote worker executes: adds the clock and the store to `LeaseHold`.
 actor LeasedWork {
-  private let context: RunnerContext
+  private nonisolated let loop: EventLoop
+  private let store: any JobStore
+  private let maxOutputBytes: Int
+  nonisolated let lease: JobLease
   private let attempt: Int
   /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
   private var output = UploadedOutput()
-  /// Whether the runner has finished with this attempt; see `dropped`.
-  private var isDropped = false
-  /// Tasks that wait for the lease to end or for `isDropped`.
+  /// What the worker has reported, if that has ended the lease.
+  private(set) var report: AttemptReport?
+  private var stage = Stage.held
+  /// Tasks that wait for the lease to end or for the next stage.
   private let changes: Waiters
   /// Signalled when the worker uploads output, and when the job leaves its runner.
   nonisolated let outputSignal: ChangeSignal
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  init(_ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, _ context: RunnerContext) {
-    self.context = context
+  /// How far the runner is with the end of the attempt.
+  private enum Stage: Comparable {
+    case held
+    /// The store has queued it for writing, and the job's slot is free.
+    case accepted
+    /// It will not be written.
+    case abandoned
+    case recorded
+  }
+
+  init(
+    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, store: any JobStore, maxOutputBytes: Int,
+    on loop: EventLoop
+  ) {
+    self.lease = lease
+    self.store = store
+    self.maxOutputBytes = maxOutputBytes
+    self.loop = loop
     self.attempt = attempt
     hold = LeaseHold(lease, at: .now, timeLeft: timeLeft)
-    changes = Waiters(on: context.loop)
-    outputSignal = ChangeSignal(on: context.loop)
+    changes = Waiters(on: loop)
+    outputSignal = ChangeSignal(on: loop)
   }
 
   // MARK: The runner
 
-  /// Waits until the lease has ended in one of the ways of `LeaseHold.Ending`.
+  /// Waits until the lease has ended or is detached.
   func ended() async -> LeaseHold {
     while true {
       hold.elapse(at: .now)
@@ -36,18 +56,23 @@ actor LeasedWork {
 
   var hasEnded: Bool { hold.ending != nil }
 
-  /// Stops the job; the worker finds out at its next renewal.
+  /// Stops the job; a remote worker finds out at its next renewal.
   func stop(_ reason: String) { hold.stop(reason) }
 
-  /// Leaves the lease to the runner's next owner. The job continues.
-  func detach() {
-    hold.detach()
+  /// Ends the lease without a report: as `detached`, or as `expired` if its holder is certainly gone.
+  func end(_ ending: AttemptEnd) {
+    hold.end(by: ending)
+    changes.resumeAll()
+  }
+
+  func noteAccepted() {
+    stage = .accepted
     changes.resumeAll()
   }
 
   /// Notes that the runner has finished with this attempt: the end of the lease is on disk, or will not be written.
-  func dropped() {
-    isDropped = true
+  func dropped(isRecorded: Bool) {
+    stage = isRecorded ? .recorded : .abandoned
     changes.resumeAll()
     outputSignal.signal()
   }
@@ -61,19 +86,31 @@ actor LeasedWork {
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
     guard hold.lease.number == lease.number, hold.ending == nil else { return nil }
     // The setting is per stream, and there are two: stdout and stderr.
-    let replacement = output.replacement(for: piece, limit: 2 * context.settings.maxOutputBytes)
-    try await mappingStoreErrors(await context.store.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
+    let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
+    try await mappingStoreErrors(await store.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
     return replacement == nil
   }
 
   /// Ends the lease and waits until the resulting transition is on disk.
+  /// - Parameter meanwhile: runs once the job's slot is free, if it was this call that ended the lease.
   /// - Returns: whether it was this call that ended it.
-  func close(_ lease: WorkLease, by ending: LeaseHold.Ending) async -> Bool {
+  func close(_ lease: WorkLease, with report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil) async
+    -> Bool
+  {
     guard hold.lease.number == lease.number else { return false }
-    let isFirst = hold.close(lease.number, by: ending, at: .now)
+    let isFirst = hold.close(lease.number, by: report.end, at: .now)
+    if isFirst { self.report = report }
     changes.resumeAll()
-    await changes.waitUnlessCancelled(while: { !isDropped })
+    if isFirst, let meanwhile, await changes.waitUnlessCancelled(while: { stage == .held }) { await meanwhile() }
+    await changes.waitUnlessCancelled(while: { stage <= .accepted })
     return isFirst
   }
+
+  func close(_ lease: WorkLease, by ending: AttemptEnd) async -> Bool {
+    await close(lease, with: AttemptReport(ending))
+  }
+
+  /// Whether the end of the attempt is on disk.
+  var isRecorded: Bool { stage == .recorded }
 }

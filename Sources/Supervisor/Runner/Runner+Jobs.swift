@@ -6,9 +6,9 @@ extension Runner {
     _ = try check(job)
     beginWrite()
     defer { endWrite() }
-    try await context.refuseExcess(job)
+    try await callers.refuseExcess(job)
     _ = try await createUnlessDuplicate(JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt))
-    await context.dependencies.noteChanged(job.id)
+    await dependencies.noteChanged(job.id)
     await failIfRemoved(job.id)
   }
 
@@ -19,10 +19,10 @@ extension Runner {
     defer { endWrite() }
     do {
       let generation = await queue.generation
-      await enqueue(try await context.store.transition(id, .enqueue(at: .now, generation: generation)))
+      await enqueue(try await store.transition(id, .enqueue(at: .now, generation: generation)))
     } catch .wrongState(_, .queued) {
       // Queued by a call whose response was lost. Make sure that the job is in the in-memory backlog too.
-      await enqueue(try await mappingStoreErrors(await context.store.record(id)))
+      await enqueue(try await mappingStoreErrors(await store.record(id)))
     } catch .wrongState(_, .running) {
       // Started by a call whose response was lost.
     } catch .fenced {
@@ -38,12 +38,12 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     do throws(SupervisorError) {
-      try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+      try await uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
         try await start(job.id)
       }
     } catch .duplicate(let holder) {
       // A client may repeat the call for a job that it has already started.
-      let status = try await mappingStoreErrors(await context.store.record(job.id).status)
+      let status = try await mappingStoreErrors(await store.record(job.id).status)
       guard status != .created else { throw .duplicate(of: holder) }
       try await start(job.id)
     }
@@ -55,7 +55,7 @@ extension Runner {
     defer { endWrite() }
     try await start(id)
     do {
-      let record = try await context.store.transition(id, .endDelay(at: .now))
+      let record = try await store.transition(id, .endDelay(at: .now))
       if let ticket = Backlog.Ticket(record) { await queue.endDelay(ticket) }
     } catch .wrongState {
       // It runs, or has ended.
@@ -69,11 +69,11 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     let generation = await queue.generation
-    let job = try await mappingFencedError(await context.store.record(id).job)
-    let record = try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
-      try await mappingFencedError(await context.store.transition(id, .retry(at: .now, generation: generation)))
+    let job = try await mappingFencedError(await store.record(id).job)
+    let record = try await uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+      try await mappingFencedError(await store.transition(id, .retry(at: .now, generation: generation)))
     }
-    await context.dependencies.noteChanged(id)
+    await dependencies.noteChanged(id)
     guard removalReason == nil else { return await failIfRemoved(id) }
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
@@ -81,7 +81,7 @@ extension Runner {
   /// Creates and enqueues a job, then waits for it to end. A repeated call waits for the existing job.
   public func run(_ job: Job) async throws(SupervisorError) -> JobRecord {
     if let record = try await submit(job) { return record }
-    return try await mappingStoreErrors(await context.store.finished(job.id))
+    return try await mappingStoreErrors(await store.finished(job.id))
   }
 
   /// Stores a job as queued and adds it to the backlog. If it exists already, enqueues it unless it has started.
@@ -91,18 +91,18 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     let first = try firstRecord(of: job)
-    if !first.status.isFinal { try await context.refuseExcess(job) }
+    if !first.status.isFinal { try await callers.refuseExcess(job) }
     let record: JobRecord
     switch try await createUnlessDuplicate(first) {
     case .existed(let present): return try await continueExisting(present)
     case .created(let new): record = new
     }
     guard record.status.isFinal else {
-      await context.dependencies.noteChanged(job.id)
+      await dependencies.noteChanged(job.id)
       await enqueue(record)
       return nil
     }
-    context.measurements.started(record)
+    measurements.started(record)
     noteEnd(of: record, exitStatus: nil, reason: nil)
     return record
   }
@@ -110,8 +110,8 @@ extension Runner {
   /// Stores a new job, unless another one holds its unique key.
   @inline(__always)
   private func createUnlessDuplicate(_ record: JobRecord) async throws(SupervisorError) -> JobCreation {
-    try await context.uniqueKeys.unlessDuplicate(record.job) { () async throws(SupervisorError) in
-      try await mappingFencedError(await context.store.create(record, output: nil))
+    try await uniqueKeys.unlessDuplicate(record.job) { () async throws(SupervisorError) in
+      try await mappingFencedError(await store.create(record, output: nil))
     }
   }
 
@@ -145,7 +145,7 @@ extension Runner {
     while true {
       // From here on no runner of the queue can start it.
       await queue.withdraw(id)
-      guard let holder = await context.held.holder(of: id), await holder.end(id, reason: reason) else { break }
+      guard let holder = await held.holder(of: id), await holder.end(id, reason: reason) else { break }
       if try await holder.attemptEndsJob(id) { return }
       wasHeld = true
     }
@@ -153,29 +153,31 @@ extension Runner {
     // step in memory, and the call waits until it is written.
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     do throws(SupervisorError) {
-      let record = try await mappingStoreErrors(await context.store.transition(id, step))
-      context.ends.logEnd(of: record, reason: reason)
+      let record = try await mappingStoreErrors(await store.transition(id, step))
+      ends.logEnd(of: record, reason: reason)
       await queue.withdrawBlocked(record)
-      await context.dependencies.noteEnded(record)
+      await dependencies.noteEnded(record)
     } catch .store(.wrongState(_, let status)) where wasHeld && status.isFinal {
       // It has ended during this call, but that may not be on disk yet.
-      _ = try await mappingStoreErrors(await context.store.finished(id))
+      _ = try await mappingStoreErrors(await store.finished(id))
     }
   }
 
   /// Deletes a job that is not running from the store and the backlog.
   public func delete(_ id: JobID) async throws(SupervisorError) {
-    try await mappingStoreErrors(await context.store.delete(id))
+    try await mappingStoreErrors(await store.delete(id))
     await queue.withdraw(id)
   }
 
-  /// Validates a submitted job and returns its executor, or `nil` if only a remote worker could run it.
+  /// Validates a submitted job and returns its executor, or `nil` if only a peer or remote worker could run it.
   func check(_ job: Job) throws(SupervisorError) -> Executor? {
-    if mayLease(job.executor), !mayUse(job.executor) || context.executors[job.executor] == nil { return nil }
-    guard mayUse(job.executor), let executor = context.executors[job.executor] else {
+    if mayLease(job.executor), !mayUse(job.executor) || execution.executors[job.executor] == nil { return nil }
+    guard mayUse(job.executor), let executor = execution.executors[job.executor] else {
       throw .executorNotAllowed(job.executor, name, allowed: executors)
     }
-    if case .process(let process) = executor { try process.check(job, environment(of: job, process)) }
+    if case .process(let process) = executor {
+      try process.check(job, execution.settings.environment(of: job, process, runner: name))
+    }
     return executor
   }
 
@@ -188,7 +190,7 @@ extension Runner {
 
   /// Takes charge of a created or queued job that an atomic submission has stored.
   func noteStored(_ record: JobRecord) async {
-    await context.dependencies.noteChanged(record.job.id)
+    await dependencies.noteChanged(record.job.id)
     if record.status == .queued { await enqueue(record) } else { await failIfRemoved(record.job.id) }
   }
 
@@ -200,6 +202,6 @@ extension Runner {
 
   /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
-    if let removalReason { await context.ends.fail(id, removalReason) }
+    if let removalReason { await ends.fail(id, removalReason) }
   }
 }

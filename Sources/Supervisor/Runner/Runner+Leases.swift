@@ -1,47 +1,51 @@
-import Cluster
 import EventLoop
 import Logging
 
-// Jobs that remote workers execute (`WorkLease.swift`). Each has a task on the owner that waits until the worker
-// reports an outcome or the lease expires.
+// The owner's side of the attempts that peers and remote workers execute. Each has a task that waits until its outcome
+// is reported or its lease expires.
 
 extension Runner {
-  /// Leases jobs to a worker and records them as started. Returns an empty array on timeout.
+  /// Leases jobs to a remote worker and records them as started. Returns an empty array on timeout.
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
-    guard settings.workers.includesRemote else {
-      throw .runnerState(
-        name, state, "remote workers are not enabled; set \"workers\" to \"remote\" or \"both\"")
+    guard workers == .remote || workers == .both else {
+      throw .runnerState(name, state, "remote workers are not enabled; set \"workers\" to \"remote\" or \"both\"")
     }
+    return try await lease(request, to: nil)
+  }
+
+  /// - Parameter holder: the node that asks; `nil` for a remote worker.
+  func lease(_ request: WorkRequest, to holder: NodeRun?) async throws(SupervisorError) -> [LeasedJob] {
     guard let tickets = await queue.fetch(request) else { throw .runnerNotFound(name) }
-    let leased = await tickets.concurrentMap(on: context.loop) { await self.lease($0, to: request.worker) }
-      .compactMap(\.self)
+    let granted =
+      tickets.count == 1
+      ? [await grant(tickets[0], to: request.worker, holder)]
+      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request.worker, holder) }
+    let leased = granted.compactMap(\.self)
     guard !Task.isCancelled else {
-      // The worker will never receive the response, so release the jobs.
+      // The caller will never receive the response, so release the jobs.
       for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }
       throw .store(.cancelled)
     }
     return leased
   }
 
-  /// Records a job as started by a worker. Returns `nil` if the start could not be recorded, or the job was stopped
-  /// meanwhile.
-  private func lease(_ ticket: Backlog.Ticket, to worker: WorkerName) async -> LeasedJob? {
-    let lease = JobLease(seconds: settings.leaseSeconds, worker: worker)
-    let record: JobRecord
-    do throws(NotExecuted) { record = try await recordStart(ticket, by: lease) } catch {
-      // Rethrow inside `carryOut`, which frees the job's slot or puts the job back, as the error requires.
-      await carryOut(ticket) { () async throws(NotExecuted) in throw error }
-      return nil
-    }
-    if let reason = running[ticket.id]?.stopReason {
-      await carryOut(ticket) { () async throws(NotExecuted) in await end(record, .stopped(reason), of: nil) }
+  /// Returns `nil` if the job's start could not be recorded, or it was stopped meanwhile.
+  private func grant(_ ticket: Backlog.Ticket, to worker: WorkerName, _ holder: NodeRun?) async -> LeasedJob? {
+    let seconds = settings.leaseSeconds
+    let lease = holder.map { JobLease(seconds: seconds, holder: $0) } ?? JobLease(seconds: seconds, worker: worker)
+    guard let record = await recordStart(ticket, by: lease) else { return nil }
+    guard running[ticket.id]?.stop == nil else {
+      await finish(ticket.id, AttemptReport(.released))
+      await conclude(ticket)
       return nil
     }
     let leased = watchLease(ticket, record, lease, isResumed: false)
-    await context.gate.started(queue, ticket.id)
-    return LeasedJob(
-      record: leased,
-      lease: WorkLease(job: ticket.id, runner: name, number: lease.number), seconds: lease.seconds)
+    await gate.started(queue, ticket.id)
+    return LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds)
+  }
+
+  nonisolated func token(_ lease: JobLease, of id: JobID) -> WorkLease {
+    WorkLease(job: id, runner: name, number: lease.number)
   }
 
   /// How long after a job's timeout its worker's report still counts. The worker starts its own timer later than the
@@ -58,19 +62,15 @@ extension Runner {
     var timeLeft = Duration.seconds(record.job.timeoutSeconds) + Self.reportingTime
     if isResumed, let start = record.startedAt {
       // The job may have ended in time while there was no owner to report to.
-      timeLeft = max(timeLeft - max(.zero, start.duration(to: context.store.time.now)), .seconds(lease.seconds))
+      timeLeft = max(timeLeft - max(.zero, start.duration(to: store.time.now)), .seconds(lease.seconds))
     }
+    // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
-      lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 ? timeLeft : nil, context)
-    attach(work, to: ticket.id)
-    Task(executorPreference: context.loop) {
-      await self.carryOut(ticket) { () async throws(NotExecuted) in
-        let hold = await work.ended()
-        await ClusterSystem.$origin.withValue(await self.running[ticket.id]?.stoppedBy ?? ClusterSystem.origin) {
-          await self.recordLeaseEnd(hold, record)
-        }
-      }
-    }
+      lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil,
+      store: store, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
+    running[ticket.id]?.site = .leased(work)
+    if let holder = lease.holder { events.send(.leased(work, to: holder)) }
+    Task(executorPreference: loop) { await self.conclude(ticket, isRecorded: self.recordEnd(of: work, record)) }
     return record
   }
 
@@ -78,47 +78,33 @@ extension Runner {
   /// period to renew it.
   func resume(_ ticket: Backlog.Ticket, _ record: JobRecord) async {
     // A stopping node has detached its leases for the next owner, and must not take them back.
-    guard let lease = record.lease, running[ticket.id] == nil, context.lifecycle.phase != .stopping else { return }
+    guard let lease = record.lease, running[ticket.id] == nil, lifecycle.phase != .stopping else { return }
     take(ticket)
+    running[ticket.id]?.phase = .running(record)
     await queue.resume(ticket, on: name)
     watchLease(ticket, record, lease, isResumed: true)
-    context.logger.info(
-      "resumed the lease of a job that a remote worker fetched earlier",
+    logger.info(
+      "resumed the lease of a job that a \(lease.holder == nil ? "remote worker" : "node") fetched earlier",
       metadata: [
         "job": "\(ticket.id)", "runner": "\(name)", "worker": "\(lease.worker)", "seconds": "\(lease.seconds)",
       ])
   }
 
-  private func recordLeaseEnd(_ hold: LeaseHold, _ record: JobRecord) async {
-    let id = record.job.id
-    let step = hold.step(for: record, settings, fraction: .random(in: 0..<1), at: context.store.time.now)
-    guard let step, !isSuperseded(id) else { return }
-    let written: JobRecord
-    let accepted = step.isEnd ? slotReleaseCallback(id) : endingCallback(id)
-    do { written = try await context.store.transition(id, step, accepted: accepted) } catch {
-      return context.logger.warning(
-        "the end of a lease was not recorded", metadata: ["job": "\(id)", "reason": "\(error)"])
+  private func recordEnd(of work: LeasedWork, _ record: JobRecord) async -> Bool {
+    let hold = await work.ended()
+    var report = await work.report ?? AttemptReport(.expired)
+    report.summary = hold.summary(reported: report.summary)
+    guard
+      let step = hold.step(
+        for: record, settings, output: report.output, fraction: .random(in: 0..<1), at: store.time.now),
+      await recordEnd(of: record, by: step, report)
+    else { return false }
+    switch report.end {
+    case .finished, .aborted: measurements.leases.add(.finished)
+    case .released, .interrupted: measurements.leases.add(.released)
+    case .expired, .detached: measurements.leases.add(.expired)
     }
-    context.measurements.leases.add(
-      hold.ending == .expired ? .expired : hold.ending == .released ? .released : .finished)
-    let worker = hold.lease.worker
-    let cause = hold.hasTimedOut ? "timed out" : hold.ending == .expired ? "its worker was lost" : nil
-    if written.status.isFinal {
-      var exitStatus: Int64?
-      if case .finished(let outcome) = hold.ending { exitStatus = outcome.exitStatus }
-      // Do not log the worker's error text, which may contain job output.
-      let reason = hold.stopReason ?? cause ?? "worker \(worker) reported a failure"
-      noteEnd(of: written, exitStatus: exitStatus, reason: written.status == .completed ? nil : reason)
-    } else {
-      enqueueAfterAttempt(written)
-      let reason = cause ?? (hold.ending == .released ? "released" : "it failed")
-      context.logger.info(
-        "a leased job was requeued",
-        metadata: [
-          "job": "\(id)", "runner": "\(name)", "worker": "\(worker)", "attempt": "\(record.attempt)",
-          "reason": "\(reason)",
-        ])
-    }
+    return true
   }
 }
 
@@ -131,7 +117,10 @@ extension JobRecord {
     let started = Job(
       id: job.id, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,
       executor: job.executor, timeoutSeconds: timeoutSeconds, environment: environment, options: job.options)
-    return JobRecord(
-      job: started, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt, startedAt: startedAt)
+    var record = JobRecord(
+      job: started, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt, startedAt: startedAt,
+      lease: lease)
+    record.interruptions = interruptions
+    return record
   }
 }

@@ -15,9 +15,6 @@ public final class RunnerContext: Sendable {
   public let processes: ProcessGuard
   /// The loop as the executor of a node's actors. Stored, because every call of one reads it.
   let serialExecutor: UnownedSerialExecutor
-  let launcher: Launcher
-  /// The cgroups for jobs; `nil` if the node cannot create any.
-  let groups: ControlGroups?
   let workspaces: Workspaces
   /// The logger for runners, queues and jobs.
   public let logger: Logger
@@ -40,7 +37,9 @@ public final class RunnerContext: Sendable {
   let gate: StartGate
   let measurements = JobMeasurements()
   /// Tracks the waiting jobs of each caller, for the per-caller limits.
-  let callers = SharedCallerLoads()
+  let callers: CallerLimits
+  let execution: NodeExecution
+  let events = RunnerEvents()
 
   /// Creates the context, and with it the state that a node's runners share.
   /// - Parameter groups: the control groups for jobs; `nil` if the node cannot create any.
@@ -56,8 +55,6 @@ public final class RunnerContext: Sendable {
     self.executors = executors
     self.settings = settings
     self.processes = processes
-    self.launcher = launcher
-    self.groups = groups
     self.workspaces = workspaces
     self.logger = logger
     self.overrides = overrides
@@ -66,6 +63,11 @@ public final class RunnerContext: Sendable {
     tasks = BackgroundTasks(on: loop)
     uniqueKeys = UniqueKeys(store: store, loop: loop)
     held = HeldJobs(loop: loop)
+    callers = CallerLimits(settings, store: store)
+    let engine = WorkExecution(
+      loop: loop, executors: executors, settings: settings, processes: processes, launcher: launcher, groups: groups,
+      workspaces: workspaces)
+    execution = NodeExecution(engine, executors: executors, settings: settings, tasks: tasks, on: loop, logger: logger)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
       node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
@@ -82,5 +84,16 @@ extension JobQueue {
     self.init(
       name: name, settings: context.settings, store: context.store, dependencies: context.dependencies,
       ends: context.ends, rates: context.rates, loop: context.loop, logger: context.logger)
+  }
+}
+
+extension Runner {
+  init(_ settings: RunnerSettings, queue: JobQueue, context: RunnerContext, isStopped: Bool, epoch: UInt64 = 1) {
+    self.init(
+      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: context.store, execution: context.execution,
+      held: context.held, gate: context.gate, dependencies: context.dependencies, ends: context.ends,
+      uniqueKeys: context.uniqueKeys, callers: context.callers, overrides: context.overrides, events: context.events,
+      lifecycle: context.lifecycle, measurements: context.measurements, tasks: context.tasks, loop: context.loop,
+      logger: context.logger)
   }
 }

@@ -103,6 +103,6 @@ struct AtomicSubmission: Sendable {
       entry.load.bytes += job.payload.utf8.count
       loads[caller] = entry
     }
-    for (job, load) in loads.values { try await context.refuseExcess(job, total: load) }
+    for (job, load) in loads.values { try await context.callers.refuseExcess(job, total: load) }
   }
 }

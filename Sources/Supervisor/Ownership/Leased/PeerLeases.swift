@@ -95,26 +95,15 @@ actor PeerLeases: NodeActor {
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
-      guard !leases.isEmpty, await isRefused(by: member) else { return reconciliation.request() }
-      // Give the dead node's guard process time to kill its jobs, which takes a few milliseconds
-      // (docs/operations/postgresql.md).
-      try? await context.loop.sleep(for: .milliseconds(200))
+      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: context.loop) else {
+        return reconciliation.request()
+      }
+      try? await context.loop.sleep(for: PortProbe.guardTime)
       _ = try await mappingStoreErrors(await shared.end(leases))
       context.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
     } catch {
       context.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
     }
     reconciliation.request()
-  }
-
-  /// Whether the system at a member's address refuses connections to its port (RFC 9293, section 3.10.7.1: a segment
-  /// for a port that is not open is answered by a reset).
-  private func isRefused(by member: Member) async -> Bool {
-    guard let address = try? SocketAddress(parsing: member.profile.address.rawValue) else { return false }
-    let code = await context.loop.withTimeout(.seconds(1)) { [loop = context.loop] () -> Int32 in
-      do throws(UVError) { try await TCPStream.connect(to: address, on: loop).close() } catch { return error.code }
-      return 0
-    }
-    return code == UVError.connectionRefused
   }
 }

@@ -1,6 +1,16 @@
 import ExactText
 
-extension RunnerContext {
+/// Bounds the jobs and bytes that one caller may have waiting.
+final class CallerLimits: Sendable {
+  private let settings: JobSettings
+  private let store: any JobStore
+  private let callers = SharedCallerLoads()
+
+  init(_ settings: JobSettings, store: any JobStore) {
+    self.settings = settings
+    self.store = store
+  }
+
   /// Throws if a new job would exceed its caller's limit on waiting jobs or payload bytes.
   /// - Parameter total: the load of all the caller's jobs that are written together with this one, including it.
   func refuseExcess(_ job: Job, total: CallerLoad? = nil) async throws(SupervisorError) {

@@ -1,0 +1,202 @@
+import EventLoop
+import JSONRPC
+import Logging
+import Supervisor
+import SupervisorClient
+import Terminal
+
+/// Fetches a runner's jobs over the API, and hands them to a `WorkLoop`.
+actor RemoteWorker {
+  nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let node: NodeConnection
+  private let work: WorkLoop
+  private let runner: RunnerName
+  private let worker: WorkerName
+  private let concurrency: Int
+  private let executors: [ExecutorName]
+  private let logger: Logger
+  /// The jobs that were fetched and are not reported yet.
+  private var jobs = 0
+  /// How many times `stop` was called: the first call lets running jobs finish, the second kills them.
+  private var stopRequests = 0
+  /// Whether a job could not start for lack of resources, which pauses fetching briefly.
+  private var lacksResources = false
+  /// Cleared when a node rejects the `next` of `work.finish`, as release 0.1.0 does.
+  private var fetchesWithFinish = true
+  /// The tasks waiting for a job to end or for a stop request.
+  private let changes: Waiters
+
+  /// The long-poll timeout of `work.fetch`, in seconds. It is short because a stopping worker still waits for the
+  /// response, which may contain jobs whose leases it must release.
+  private static let pollSeconds = 5
+  /// The delay before retrying a failed fetch.
+  private static var retryDelay: Duration { .seconds(1) }
+
+  init(
+    _ node: NodeConnection, _ work: WorkLoop, runner: RunnerName, worker: WorkerName, concurrency: Int,
+    executors: [ExecutorName], logger: Logger
+  ) {
+    self.node = node
+    self.work = work
+    self.runner = runner
+    self.worker = worker
+    self.concurrency = concurrency
+    self.executors = executors
+    self.logger = logger
+    loop = node.loop
+    changes = Waiters(on: node.loop)
+  }
+
+  /// Stops fetching jobs. A second call kills the running jobs and releases their leases.
+  func stop() {
+    stopRequests += 1
+    work.assumeIsolated { $0.declineLeases() }
+    if stopRequests == 1 { logger.info("worker stopping, waiting for running jobs", metadata: ["jobs": "\(jobs)"]) }
+    if stopRequests == 2 {
+      Task(executorPreference: loop) { await self.work.interruptLeasedJobs("the worker was stopped", kills: true) }
+    }
+    changes.resumeAll()
+  }
+
+  /// Works until it is stopped and its jobs have ended.
+  /// - Returns: a failure if a node refused `work.fetch` with a permanent error.
+  func serve() async -> Result<Void, CommandFailure> {
+    logger.info(
+      "worker ready",
+      metadata: [
+        "runner": "\(runner)", "worker": "\(worker)", "concurrency": "\(concurrency)",
+        "executors": "\(executors.map(\.rawValue).joined(separator: ", "))",
+      ])
+    var refusal: CommandFailure?
+    var (hasWarned, isFirst) = (false, true)
+    while stopRequests == 0 {
+      if lacksResources {
+        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.retryDelay)
+        lacksResources = false
+      }
+      await changes.wait(while: { jobs >= concurrency && stopRequests == 0 })
+      if stopRequests > 0 { break }
+      defer { isFirst = false }
+      let requestedAt = ContinuousClock.now
+      do throws(ClientError) {
+        // `work.fetch` allows 100 jobs.
+        var params = request(for: min(concurrency - jobs, 100))
+        params["wait_seconds"] = .int(Int64(Self.pollSeconds))
+        begin(try await node.client.call("work.fetch", .object(params)), requestedAt: requestedAt)
+        hasWarned = false
+      } catch {
+        // An unknown runner is a mistake at first. Later it may return, as its cluster restarts.
+        guard error.isTransient || !isFirst && error.has(ErrorCode.notFound) else {
+          refusal = node.failure(error, calling: "work.fetch")
+          fetchesWithFinish = false
+          break
+        }
+        if !hasWarned { logger.warning("cannot fetch jobs, trying again", metadata: ["reason": "\(error)"]) }
+        hasWarned = true
+        await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.retryDelay)
+      }
+    }
+    await changes.wait(while: { jobs > 0 })
+    logger.info("worker stopped")
+    return refusal.map { .failure($0) } ?? .success(())
+  }
+
+  private func request(for count: Int) -> JSONObject {
+    [
+      "runner": .string(runner.rawValue), "worker": .string(worker.rawValue),
+      "executors": .array(executors.map { .string($0.rawValue) }), "max": .int(Int64(count)),
+    ]
+  }
+
+  /// Starts the jobs of a response.
+  private func begin(_ response: JSON, requestedAt: ContinuousClock.Instant) {
+    for item in response.arrayValue ?? [] {
+      guard let source = HTTPSource(item, client: node.client, worker: self) else {
+        logger.error("cannot decode a fetched job; check the versions of node and worker")
+        continue
+      }
+      jobs += 1
+      Task(executorPreference: loop) { await self.execute(source, requestedAt: requestedAt) }
+    }
+  }
+
+  private func execute(_ source: HTTPSource, requestedAt: ContinuousClock.Instant) async {
+    logger.debug("job started", metadata: ["job": "\(source.job.id)"])
+    await work.run(source.job, by: source.lease, lasting: source.length, requestedAt: requestedAt, from: source)
+    jobs -= 1
+    changes.resumeAll()
+  }
+
+  // MARK: Reports
+
+  func noteRefusedOutput(of job: JobID, _ error: WorkSourceError) {
+    logger.warning("cannot upload job output", metadata: ["job": "\(job)", "reason": "\(error)"])
+  }
+
+  /// Calls `work.finish` or `work.release`.
+  func deliver(_ report: AttemptReport, of lease: WorkLease) async throws(ClientError) {
+    let params: JSONObject = ["lease": .string(lease.text)]
+    switch report.end {
+    case .expired, .detached:
+      // Report nothing: the lease expires, as it would for a lost worker.
+      logger.warning("a job may have been killed while this worker stalled", metadata: ["job": "\(lease.job)"])
+    case .released:
+      if case .shortage(let error, _)? = report.obstacle {
+        logger.error(
+          "cannot start a job, releasing its lease", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+        lacksResources = true
+      }
+      _ = try await node.client.call("work.release", .object(params))
+    case .interrupted where stopRequests > 1: _ = try await call("work.release", params, adding: "started", true)
+    case .interrupted(let reason), .aborted(let reason): try await finish(lease, WorkOutcome(.error(reason)))
+    case .finished(let outcome):
+      do throws(ClientError) { try await finish(lease, outcome) } catch {
+        guard outcome.isSuccess, !error.isTransient, !error.has(ErrorCode.wrongState) else { throw error }
+        // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
+        try await finish(lease, WorkOutcome(.error("its result was refused: \(error)")))
+      }
+    }
+  }
+
+  /// Reports an outcome, and fetches the next job for its slot in the same call.
+  private func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(ClientError) {
+    var params = outcome.members
+    params["lease"] = .string(lease.text)
+    if fetchesWithFinish, stopRequests == 0, !lacksResources {
+      let requestedAt = ContinuousClock.now
+      let response = try await call("work.finish", params, adding: "next", .object(request(for: 1)))
+      if response == .null { fetchesWithFinish = false }
+      begin(response, requestedAt: requestedAt)
+    } else {
+      _ = try await node.client.call("work.finish", .object(params))
+    }
+    logger.info("job ended", metadata: ["job": "\(lease.job)", "outcome": outcome.isSuccess ? "completed" : "failed"])
+  }
+
+  /// Calls a method with a field that older nodes reject, and then without it.
+  private func call(
+    _ method: String, _ params: JSONObject, adding field: String, _ value: JSON
+  ) async throws(ClientError) -> JSON {
+    var extended = params
+    extended[field] = value
+    do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
+      guard error.has(ErrorCode.invalidParams) else { throw error }
+      return try await node.client.call(method, .object(params))
+    }
+  }
+}
+
+extension WorkOutcome {
+  /// The outcome as parameters of `work.finish`.
+  fileprivate var members: JSONObject {
+    var members: JSONObject =
+      switch result {
+      case .success(let text): ["success": .string(text)]
+      case .error(let text): ["error": .string(text)]
+      }
+    if let exitStatus { members["exit_status"] = .int(exitStatus) }
+    if let cause { members["cause"] = .string(cause.rawValue) }
+    return members
+  }
+}

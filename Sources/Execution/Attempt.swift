@@ -1,0 +1,55 @@
+import EventLoop
+import JobModel
+
+/// One attempt on the machine that executes it. Use it on the loop.
+package final class Attempt: @unchecked Sendable {
+  // @unchecked: used on the loop's thread only.
+
+  enum State {
+    case preparing
+    /// It was told to end before its launch, and never gets a process.
+    case cancelled(String)
+    case running(JobProcess)
+    /// No process is left.
+    case exited(JobProcess?)
+  }
+
+  let runner: RunnerName
+  let executor: ExecutorName
+  /// `nil` if this process owns the job.
+  let lease: WorkLease?
+  var state = State.preparing
+
+  package init(of runner: RunnerName, executor: ExecutorName, lease: WorkLease? = nil) {
+    self.runner = runner
+    self.executor = executor
+    self.lease = lease
+  }
+
+  /// The job's processes and their output, once it is launched.
+  package var process: JobProcess? {
+    switch state {
+    case .preparing, .cancelled: nil
+    case .running(let process): process
+    case .exited(let process): process
+    }
+  }
+
+  /// Whether no process is running or about to start.
+  package var isQuiescent: Bool {
+    switch state {
+    case .preparing, .running: false
+    case .cancelled, .exited: true
+    }
+  }
+
+  /// Ends the job with SIGTERM and, after the grace period, SIGKILL. The first reason wins.
+  /// - Parameter kills: skips the grace period.
+  package func stop(_ reason: String, kills: Bool = false) {
+    switch state {
+    case .preparing: state = .cancelled(reason)
+    case .running(let process): process.assumeIsolated { if kills { $0.kill(reason) } else { $0.stop(reason) } }
+    case .cancelled, .exited: break
+    }
+  }
+}

@@ -1,0 +1,164 @@
+import EventLoop
+import JobModel
+import Logging
+
+/// Executes the attempts of a node or a remote worker, whatever their source. For an owner in another process, it also
+/// renews the lease and repeats failed calls.
+///
+/// A lease is timed on a monotonic clock from the moment its fetch or renewal request was sent, so it ends here no
+/// later than at the owner. If 90% of the lease elapses without a successful renewal, the job is killed.
+package actor WorkLoop {
+  nonisolated let loop: EventLoop
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let execution: WorkExecution
+  private let logger: Logger
+  /// The leases in force.
+  private var terms: [WorkLease: Term] = [:]
+  private var takesLeases = true
+
+  private struct Term {
+    let length: Duration
+    /// When the last successful fetch or renewal request was sent.
+    var requestedAt: ContinuousClock.Instant
+
+    var renewal: ContinuousClock.Instant { requestedAt + length / 3 }
+    /// When this process treats the lease as lost and kills the job.
+    var end: ContinuousClock.Instant { requestedAt + length * 0.9 }
+    /// When the guard process kills the job, if this process has not.
+    var guardDeadline: ContinuousClock.Instant { requestedAt + length * 0.97 }
+  }
+
+  private static var retryDelay: Duration { .seconds(1) }
+
+  package init(_ execution: WorkExecution, logger: Logger) {
+    self.execution = execution
+    self.logger = logger
+    loop = execution.loop
+  }
+
+  /// Executes a job that this process owns, which needs no renewals.
+  package func run(_ attempt: Attempt, from source: any WorkSource) async { await execution.run(attempt, from: source) }
+
+  /// Executes a leased job. Returns when its owner has the report, or the lease is lost.
+  /// - Parameter requestedAt: when the request that fetched it was sent.
+  package func run(
+    _ job: Job, by lease: WorkLease, lasting length: Duration, requestedAt: ContinuousClock.Instant,
+    from source: any WorkSource
+  ) async {
+    let first = Term(length: length, requestedAt: requestedAt)
+    terms[lease] = first
+    // A long wait for the job may have used up the lease here.
+    if first.end <= .now { await renew(lease, at: source) }
+    guard let term = terms[lease] else { return }
+    let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
+    let retrying = Retrying(base: source, lease: lease, work: self)
+    if takesLeases {
+      await execution.run(job, by: lease, until: term.guardDeadline, from: retrying)
+    } else {
+      try? await retrying.finish(AttemptReport(.released))
+    }
+    terms[lease] = nil
+    await renewer.cancel()?.value
+  }
+
+  /// Stops a leased job at its owner's request.
+  /// - Returns: whether this process has the job.
+  package func stop(_ lease: WorkLease) async -> Bool {
+    // The next owner may have resumed the lease under another runner of the queue.
+    guard let held = terms.keys.first(where: { $0.number == lease.number }) else { return false }
+    await execution.stop(held, "stopped")
+    return true
+  }
+
+  /// Releases the leased jobs that arrive from now on, since a fetch in flight cannot be taken back.
+  package func declineLeases() { takesLeases = false }
+
+  /// Ends all leased jobs, which are then reported as interrupted.
+  /// - Parameter kills: skips the grace period.
+  package func interruptLeasedJobs(_ reason: String, kills: Bool) async {
+    for lease in terms.keys {
+      if kills { await execution.kill(lease, reason) } else { await execution.stop(lease, reason) }
+    }
+  }
+
+  /// Kills all leased jobs, and stops trying to reach their owners.
+  package func abandonLeases() async { for lease in terms.keys { await lose(lease) } }
+
+  private func lose(_ lease: WorkLease) async {
+    guard terms.removeValue(forKey: lease) != nil else { return }
+    logger.warning("lost the lease on a job", metadata: ["job": "\(lease.job)"])
+    await execution.kill(lease, "its lease is over")
+  }
+
+  // MARK: Renewals
+
+  private func keepRenewing(_ lease: WorkLease, at source: any WorkSource) async {
+    while !Task.isCancelled, let term = terms[lease] {
+      let rest = term.renewal - .now
+      if rest > .zero { try? await loop.sleep(for: rest) } else { await renew(lease, at: source) }
+    }
+  }
+
+  /// Tries once to renew a lease. After a failure it pauses, unless the lease has run out.
+  private func renew(_ lease: WorkLease, at source: any WorkSource) async {
+    guard let end = terms[lease]?.end else { return }
+    let sentAt = ContinuousClock.now
+    let time = max(end - sentAt, .milliseconds(100))
+    // The job must end in time even if the call does not.
+    let expiry = DelayedTask(after: time, on: loop) { await self.lose(lease) }
+    defer { expiry.cancel() }
+    do throws(WorkSourceError) {
+      let state = try await source.renew(within: time)
+      guard state != .lost else { return await lose(lease) }
+      terms[lease]?.requestedAt = sentAt
+      if let term = terms[lease] { await execution.extend(lease, until: term.guardDeadline) }
+      if state == .stop { await execution.stop(lease, "stopped") }
+    } catch {
+      guard !Task.isCancelled else { return }
+      guard end > .now else { return await lose(lease) }
+      logger.warning("cannot renew a lease, trying again", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+      try? await loop.sleep(for: min(end - .now, Self.retryDelay))
+    }
+  }
+
+  // MARK: Retries
+
+  /// Repeats a call after transient errors, for as long as the lease is in force.
+  private func insist(
+    _ lease: WorkLease, _ failure: Logger.Message, _ call: @Sendable () async throws(WorkSourceError) -> Void
+  ) async throws(WorkSourceError) {
+    while terms[lease] != nil {
+      do throws(WorkSourceError) { return try await call() } catch {
+        if Task.isCancelled { throw error }
+        logger.warning(failure, metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+        guard case .transient = error else { throw error }
+        try? await loop.sleep(for: Self.retryDelay)
+      }
+    }
+  }
+
+  private struct Retrying: WorkSource {
+    let base: any WorkSource
+    let lease: WorkLease
+    let work: WorkLoop
+
+    func fetch() async -> Assignment? { await base.fetch() }
+    func noteLaunch(after time: Duration) { base.noteLaunch(after: time) }
+
+    func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
+      try await base.renew(within: time)
+    }
+
+    func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
+      try await work.insist(lease, "cannot upload job output") { () async throws(WorkSourceError) in
+        try await base.keep(pieces)
+      }
+    }
+
+    func finish(_ report: AttemptReport) async throws(WorkSourceError) {
+      try await work.insist(lease, "cannot finish or release a job") { () async throws(WorkSourceError) in
+        try await base.finish(report)
+      }
+    }
+  }
+}

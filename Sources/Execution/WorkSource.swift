@@ -1,0 +1,51 @@
+import JobModel
+
+/// The owner of one attempt, as `WorkLoop` reaches it: in this process, over a peer link or over HTTP.
+package protocol WorkSource: Sendable {
+  /// Returns the job once its start is on disk; `nil` if it is not to run after all.
+  func fetch() async -> Assignment?
+  /// Extends the lease.
+  func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState
+  /// Stores output of the running job.
+  func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError)
+  /// Records how the attempt ended, or releases the job. It is called again after a transient error.
+  func finish(_ report: AttemptReport) async throws(WorkSourceError)
+
+  /// Notes that a launcher has the job, this long after `fetch` returned.
+  func noteLaunch(after time: Duration)
+  /// Notes that the job is not a short one, so that its process may have to be found after a crash.
+  func noteRunning(_ pid: Int32) async
+}
+
+extension WorkSource {
+  package func noteLaunch(after time: Duration) {}
+  package func noteRunning(_ pid: Int32) async {}
+}
+
+/// Why a call to a job's owner failed.
+package enum WorkSourceError: Error, CustomStringConvertible {
+  /// The same call may succeed later.
+  case transient(String)
+  case refused(String)
+
+  package var description: String {
+    switch self {
+    case .transient(let reason), .refused(let reason): reason
+    }
+  }
+}
+
+/// A job whose start is on disk.
+package struct Assignment: Sendable {
+  let job: Job
+  /// The effective timeout; 0 for none.
+  let timeoutSeconds: Double
+  /// Called on the loop once the job's command runs. It costs the job a launcher of its own.
+  let onExec: (@Sendable () -> Void)?
+
+  package init(_ job: Job, timeoutSeconds: Double? = nil, onExec: (@Sendable () -> Void)? = nil) {
+    self.job = job
+    self.timeoutSeconds = timeoutSeconds ?? job.timeoutSeconds
+    self.onExec = onExec
+  }
+}

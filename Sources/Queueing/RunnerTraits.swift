@@ -1,0 +1,40 @@
+import JobModel
+
+/// The runners of a queue, indexed by where their jobs may run. They execute each other's jobs, so the labels that one
+/// requires bind all.
+struct RunnerTraits {
+  /// Peers or remote workers may execute their jobs.
+  private(set) var leasing: Set<RunnerName> = []
+  /// Those of `leasing` with `workers: "cluster"`.
+  private(set) var clustered: Set<RunnerName> = []
+  /// Those of `clustered` whose labels this node lacks. With any, the queue's jobs run only elsewhere.
+  private(set) var foreign: Set<RunnerName> = []
+  /// The other runners whose labels this node lacks. With any, the queue starts no jobs.
+  private(set) var misplaced: Set<RunnerName> = []
+  /// Their jobs need a slot of this node.
+  private(set) var capped: Set<RunnerName> = []
+  private(set) var demands: [RunnerName: NodeDemand] = [:]
+
+  private var common: [Bool] { [leasing.isEmpty, foreign.isEmpty, misplaced.isEmpty] }
+
+  /// - Returns: whether the change concerns the other runners too.
+  mutating func update(_ name: RunnerName, _ settings: RunnerSettings, needsSlots: Bool) -> Bool {
+    let (before, isClustered) = (common, settings.workers == .cluster)
+    _ = remove(name)
+    if settings.workers.includesRemote { leasing.insert(name) }
+    if isClustered { clustered.insert(name) }
+    if settings.isMisplaced, isClustered { foreign.insert(name) }
+    if settings.isMisplaced, !isClustered { misplaced.insert(name) }
+    if needsSlots, settings.workers.includesLocal { capped.insert(name) }
+    if !settings.nodes.required.isEmpty { demands[name] = settings.nodes }
+    return common != before
+  }
+
+  /// - Returns: whether the change concerns the other runners.
+  mutating func remove(_ name: RunnerName) -> Bool {
+    let before = common
+    for set in [\Self.leasing, \.clustered, \.foreign, \.misplaced, \.capped] { self[keyPath: set].remove(name) }
+    demands[name] = nil
+    return common != before
+  }
+}

@@ -1,0 +1,55 @@
+import Cluster
+
+// The messages between the owner of a runner with `workers: "cluster"` and the nodes that execute its jobs.
+
+/// What a node can execute.
+struct ExecutingNode: WireValue {
+  let run: NodeRun
+  let labels: [String]
+  /// The executors that any runner may use there.
+  let executors: [ExecutorName]
+  /// The withheld executors that its own configuration grants to runners.
+  let granted: [RunnerName: [ExecutorName]]
+
+  func executors(for runner: RunnerName) -> Set<ExecutorName> { Set(executors + (granted[runner] ?? [])) }
+}
+
+extension ExecutingNode {
+  func encode(into writer: inout WireWriter) {
+    let grants = granted.sorted { $0.key < $1.key }
+    writer.add(run)
+    writer.add(labels)
+    writer.add(executors)
+    writer.add(grants.map(\.key))
+    writer.add(grants.map(\.value))
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    (run, labels, executors) = (try reader.value(), try reader.value(), try reader.value())
+    let (runners, names): ([RunnerName], [[ExecutorName]]) = (try reader.value(), try reader.value())
+    granted = Dictionary(zip(runners, names), uniquingKeysWith: { $1 })
+  }
+}
+
+/// A node's request for jobs for which it has reserved slots.
+struct WorkOrder: WireValue {
+  /// The most jobs in one response, which bounds its size.
+  static let maximum = 16
+
+  let node: ExecutingNode
+  let runner: RunnerName
+  let count: Int
+}
+
+extension WorkOrder {
+  func encode(into writer: inout WireWriter) {
+    writer.add(node)
+    writer.add(runner)
+    writer.add(count)
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    (node, runner, count) = (try reader.value(), try reader.value(), try reader.value())
+    guard count > 0 else { throw MalformedWire("an order for no jobs") }
+  }
+}

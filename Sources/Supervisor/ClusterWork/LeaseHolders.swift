@@ -1,0 +1,86 @@
+import Cluster
+import Distributed
+import EventLoop
+import Gossip
+import Logging
+
+/// Watches the nodes to which this node has leased jobs: pushes stop requests to them, and ends their leases early when
+/// their process is certainly gone. The leases of a node that is merely silent run their course.
+actor LeaseHolders {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let view: ClusterView
+  private let peers: Peers
+  private let tasks: BackgroundTasks
+  private let logger: Logger
+  /// Whether a runner's next owner can resume this node's leases.
+  private let isStoreShared: Bool
+  private var leases: [NodeRun: [LeasedWork]] = [:]
+
+  /// The pause between two looks at a holder's membership, and between two tries to reach it.
+  private static var interval: Duration { .milliseconds(100) }
+
+  init(
+    view: ClusterView, peers: Peers, isStoreShared: Bool, tasks: BackgroundTasks, on loop: EventLoop, logger: Logger
+  ) {
+    self.view = view
+    self.peers = peers
+    self.isStoreShared = isStoreShared
+    self.tasks = tasks
+    self.loop = loop
+    self.logger = logger
+  }
+
+  func add(_ work: LeasedWork, of holder: NodeRun) {
+    if leases[holder] == nil { tasks.start { await self.watch(holder) } }
+    leases[holder, default: []].append(work)
+  }
+
+  /// Tells a holder to stop a job.
+  func stop(_ work: LeasedWork, _ lease: WorkLease, at holder: NodeRun) {
+    tasks.start { [loop, peers] in
+      // The request can overtake the response that grants the lease.
+      while await !work.hasEnded {
+        let isKnown = try? await peers.ask(holder.node, "job \(lease.job)") { try await $0.stopWork(lease) }
+        guard isKnown != true, (try? await loop.sleep(for: Self.interval)) != nil else { return }
+      }
+    }
+  }
+
+  /// At this node's shutdown: leaves a job to the next owner if possible, and otherwise interrupts it.
+  func recall(_ work: LeasedWork, _ lease: WorkLease, from holder: NodeRun) {
+    guard isStoreShared, view.ownership.takesRunners(holder.node.member) else { return stop(work, lease, at: holder) }
+    work.assumeIsolated { $0.end(.detached) }
+  }
+
+  private func watch(_ holder: NodeRun) async {
+    defer { leases[holder] = nil }
+    // A restart raises the incarnation, even if it is too quick for the node to be declared failed.
+    var verified: UInt64?
+    while (try? await loop.sleep(for: Self.interval)) != nil {
+      leases[holder]!.removeAll { $0.assumeIsolated { $0.hasEnded } }
+      if leases[holder]!.isEmpty { return }
+      guard let member = view.ownership.members[holder.node.member] else { continue }
+      if !member.isPresent {
+        if await PortProbe.isRefused(at: holder.address, on: loop) { await expireLeases(of: holder) }
+      } else if member.incarnation.rawValue != verified {
+        let run = try? await peers.ask(holder.node, within: .seconds(1), "its run") { try await $0.currentRun() }
+        guard let run else { continue }
+        if run == holder {
+          verified = member.incarnation.rawValue
+        } else if run.address == holder.address {
+          await expireLeases(of: holder)
+        } else if await PortProbe.isRefused(at: holder.address, on: loop) {
+          await expireLeases(of: holder)
+        }
+      }
+    }
+  }
+
+  private func expireLeases(of holder: NodeRun) async {
+    guard (try? await loop.sleep(for: PortProbe.guardTime)) != nil else { return }
+    logger.notice(
+      "a node's process has exited; the leases of its jobs were ended", metadata: ["node": "\(holder.node)"])
+    for work in leases[holder] ?? [] { await work.end(.expired) }
+  }
+}

@@ -1,0 +1,84 @@
+import Cluster
+import Distributed
+
+/// A job that this node executes for another, which it reaches over a peer link.
+struct PeerSource: WorkSource {
+  let leased: LeasedJob
+  /// The node that granted the lease.
+  let owner: NodeName
+  let worker: ClusterWorker
+  let view: ClusterView
+  let peers: Peers
+  let routing: any JobRouting
+  let lifecycle: NodeLifecycle
+  private var lease: WorkLease { leased.lease }
+
+  /// Up to this much output travels with the report, and is stored in the same commit.
+  private static let inlineBytes = 65_536
+  /// Half of the largest peer message.
+  private static let resultBytes = 128 << 20
+
+  func fetch() async -> Assignment? { Assignment(leased.record.job) }
+
+  func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
+    do throws(WorkSourceError) {
+      return try await call(within: min(time / 2, ClusterSystem.defaultLimit)) { try await $0.renew(lease) }
+    } catch .refused {
+      return .lost
+    }
+  }
+
+  func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
+    for piece in pieces { _ = try await call { try await $0.keep(piece, of: lease) } }
+  }
+
+  func finish(_ full: AttemptReport) async throws(WorkSourceError) {
+    let report = prepared(full)
+    let pieces = report.output == nil ? full.unstored : []
+    guard let order = await worker.vacateSlot(of: lease, from: owner, after: report) else {
+      try await keep(pieces)
+      _ = try await call { try await $0.reportWork(lease, report, next: nil) }
+      return
+    }
+    let requestedAt = ContinuousClock.now
+    let next = try? await peers.ask(owner, "job \(lease.job)") { node in
+      for piece in pieces { _ = try await node.keep(piece, of: lease) }
+      return try await node.reportWork(lease, report, next: order)
+    }
+    await worker.begin(next, of: order, from: owner, requestedAt: requestedAt)
+    // The slot is free now, so this takes the other branch.
+    if next == nil { try await finish(full) }
+  }
+
+  private func prepared(_ full: AttemptReport) -> AttemptReport {
+    var report = full
+    if let output = full.output, output.replacesPieces || output.stdout.count + output.stderr.count > Self.inlineBytes {
+      (report.output, report.unstored) = (nil, [])
+    }
+    // Losing the database is no planned stop.
+    if case .interrupted = report.end, lifecycle.isSuspended { report.end = .expired }
+    if case .finished(let outcome) = report.end, case .success(let text) = outcome.result,
+      text.utf8.count > Self.resultBytes
+    {
+      let reason =
+        "its result exceeds the \(Self.resultBytes) bytes that a peer can report; lower jobs.max_output_bytes"
+      (report.end, report.summary) = (.aborted(reason), reason)
+    }
+    return report
+  }
+
+  /// Calls the node that granted the lease or, failing that, the one that has the job now.
+  private func call<Value: Sendable>(
+    within limit: Duration = ClusterSystem.defaultLimit, _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(WorkSourceError) -> Value {
+    if view.isPresent(owner.member), let value = try? await peers.ask(owner, within: limit, "job \(lease.job)", body) {
+      return value
+    }
+    do throws(SupervisorError) { return try await routing.askHolder(of: lease.job, within: limit, body) } catch {
+      switch error {
+      case .leaseOver, .store(.notFound): throw .refused("\(error)")
+      default: throw .transient("\(error)")
+      }
+    }
+  }
+}

@@ -1,0 +1,43 @@
+import EventLoop
+import Logging
+
+/// A node's means of executing jobs, its own and those of its peers.
+final class NodeExecution: Sendable {
+  let work: WorkLoop
+  let slots: NodeSlots
+  let executors: Executors
+  let settings: JobSettings
+  private let tasks: BackgroundTasks
+  private let loop: EventLoop
+  private let logger: Logger
+
+  /// How long a node that could not start a job leaves those of cluster runners to others.
+  private static let shortagePause = Duration.seconds(1)
+
+  init(
+    _ engine: WorkExecution, executors: Executors, settings: JobSettings, tasks: BackgroundTasks, on loop: EventLoop,
+    logger: Logger
+  ) {
+    work = WorkLoop(engine, logger: logger)
+    slots = NodeSlots(limit: settings.slots)
+    self.executors = executors
+    self.settings = settings
+    self.tasks = tasks
+    self.loop = loop
+    self.logger = logger
+  }
+
+  /// How long a job may take to end and to be reported, once it is told to stop.
+  var stoppingTime: Duration { settings.killGrace + .seconds(1) }
+
+  func pauseClusterWork(after obstacle: AttemptReport.Obstacle, of job: JobID) {
+    guard !slots.refusesClusterWork else { return }
+    slots.refusesClusterWork = true
+    if case .shortage(let error, _) = obstacle {
+      logger.error("cannot start a job; leaving it to other nodes", metadata: ["job": "\(job)", "reason": "\(error)"])
+    }
+    tasks.start { [loop, slots] in
+      if (try? await loop.sleep(for: Self.shortagePause)) != nil { slots.refusesClusterWork = false }
+    }
+  }
+}

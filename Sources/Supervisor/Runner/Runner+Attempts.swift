@@ -1,0 +1,115 @@
+import Cluster
+import EventLoop
+import Logging
+
+// The steps of every attempt, wherever it is executed: `take`, `recordStart`, `recordEnd` and `conclude`.
+
+extension Runner {
+  package nonisolated func handle(_ event: QueueEvent) {
+    switch event {
+    case .fetched(let ticket): assumeIsolated { $0.take(ticket) }
+    case .dequeued(let ticket): assumeIsolated { $0.execute(ticket) }
+    case .hasWork: events.send(.hasWork(name))
+    }
+  }
+
+  /// Holds a job that has left the backlog, so that a stop request finds it.
+  func take(_ ticket: Backlog.Ticket, _ attempt: HeldAttempt = HeldAttempt()) {
+    running[ticket.id] = attempt
+    held.assumeIsolated { $0.add(ticket.id, of: ticket.runner, self) }
+  }
+
+  /// Marks a job as running in the store, or concludes the attempt if the store refuses.
+  func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease?) async -> JobRecord? {
+    do throws(NotExecuted) {
+      let record = try await recorder.start(ticket.id, by: lease)
+      await queue.waitUntilCounted(ticket.id)
+      running[ticket.id]?.phase = .running(record)
+      // A transfer of this runner's backlog may be waiting for this start to be stored.
+      observer?()
+      return record
+    } catch {
+      running[ticket.id]?.phase = .notExecuted(error)
+      // The queue must hear of the refusal immediately. Only a shutdown waits for the workspace to be removed.
+      if case .local(_, let task)? = running[ticket.id]?.site { tasks.start { await task.value } }
+      await conclude(ticket)
+      return nil
+    }
+  }
+
+  /// Finishes, retries or requeues a job. Its history names whoever stopped it.
+  /// - Returns: whether the step is on disk.
+  @discardableResult
+  func recordEnd(of record: JobRecord, by step: JobTransition, _ report: AttemptReport) async -> Bool {
+    let id = record.job.id
+    running[id]?.phase = .ending
+    if !step.isEnd, !report.unstored.isEmpty, !isSuperseded(id) {
+      try? await store.keep(report.unstored, of: id, attempt: record.attempt)
+    }
+    guard let attempt = running[id], !isSuperseded(id) else { return false }
+    // A job that returns to this backlog keeps its slot, so that later jobs do not start before it is requeued.
+    let returns = !step.isEnd && attempt.stop == nil
+    let reason = report.summary ?? attempt.stop?.reason
+    var accepted: (@Sendable () -> Void)?
+    if !returns { accepted = { [self] in assumeIsolated { $0.releaseSlots(of: id) } } }
+    let written = await ClusterSystem.$origin.withValue(attempt.stoppedBy ?? ClusterSystem.origin) {
+      await self.recorder.end(record, by: step, reason: reason, accepted: accepted)
+    }
+    guard let written else { return false }
+    if step.isEnd {
+      noteEnd(of: written, exitStatus: report.end.exitStatus, reason: written.status == .completed ? nil : reason)
+    } else if returns, let ticket = Backlog.Ticket(written) {
+      // Its dependencies were met before the first attempt, and may have been deleted since.
+      running[id]?.phase = .requeued(ticket.withoutDependencies)
+    }
+    return true
+  }
+
+  private func releaseSlots(of id: JobID) {
+    // The queue comes first, so that this runner is among those that wait for the node's slot.
+    queue.assumeIsolated { $0.release(id) }
+    if let claim = running[id]?.slot.take() { execution.slots.release(claim) }
+    running[id]?.lease?.assumeIsolated { $0.noteAccepted() }
+  }
+
+  /// Lets go of a job, and reports what became of it to the queue and the start gate.
+  func conclude(_ ticket: Backlog.Ticket, isRecorded: Bool = false) async {
+    let id = ticket.id
+    guard let attempt = running.removeValue(forKey: id) else { return }
+    if case .requeued(let next) = attempt.phase { await queue.enqueueNextAttempt(next) }
+    // Wake output readers so that they see the final state, which is on disk by now.
+    attempt.local?.process?.outputSignal.signal()
+    await attempt.lease?.dropped(isRecorded: isRecorded)
+    attempt.outcome?.resolve(false)
+    await held.remove(id, self)
+    observer?()
+    if case .notExecuted(let reason) = attempt.phase {
+      switch reason {
+      case .gone: await queue.drop(id)
+      case .runsElsewhere: await queue.occupy(id, of: ticket.runner)
+      case .waits(let cause, let reason, let pause):
+        repeatStop(attempt.stop, of: id)
+        await queue.putBack(ticket)
+        await gate.failed(queue, id, cause, reason, pause: pause)
+      }
+      // If the job was the trial of a queue on hold, that trial ends without a result.
+      await gate.idle(queue, id)
+    } else {
+      await queue.drop(id)
+      await gate.started(queue, id)
+    }
+    if let claim = attempt.slot { execution.slots.release(claim) }
+    changes.resumeAll()
+  }
+
+  /// Whether a newer instance of this runner on this node holds the job.
+  ///
+  /// That happens if a peer adopted the runner and requeued the job, and the runner then moved back here and started
+  /// the job again. The earlier attempt must write nothing more, because the store could not tell it from the later
+  /// one.
+  func isSuperseded(_ id: JobID) -> Bool {
+    let isSuperseded = held.assumeIsolated { $0.holder(of: id) } !== self
+    if isSuperseded { logger.warning("a later attempt of a job is already running", metadata: ["job": "\(id)"]) }
+    return isSuperseded
+  }
+}

@@ -1,0 +1,82 @@
+import Cluster
+import EventLoop
+
+// Ending attempts early: for a client, at shutdown, or because the node has lost its lease on a shared store.
+
+extension Runner {
+  /// Tells a running job to end and to fail.
+  /// - Returns: `false` if the job is not running here, has already ended, or its lease is over. It may be retried
+  ///   then, so the caller has to fail it in the store.
+  @discardableResult
+  func end(_ id: JobID, reason: String) async -> Bool {
+    guard let attempt = running[id], !attempt.isEnding, await attempt.lease?.hasEnded != true else { return false }
+    running[id]?.request(.requested(reason, key: ClusterSystem.origin))
+    switch attempt.site {
+    case .local(let local, _): local.stop(reason)
+    case .fetched: break
+    case .leased(let work):
+      await work.stop(reason)
+      if let holder = work.lease.holder, !attempt.mustFail {
+        events.send(.stopRequested(work, token(work.lease, of: id), at: holder))
+      }
+    }
+    return true
+  }
+
+  /// Waits until the current attempt of a job is over.
+  /// - Returns: whether it has ended the job in the store. It has not if the job never started, was queued again or was
+  ///   left to another node.
+  func attemptEndsJob(_ id: JobID) async throws(SupervisorError) -> Bool {
+    guard let job = running[id] else { return false }
+    let outcome = job.outcome ?? Promise(on: loop)
+    running[id]!.outcome = outcome
+    guard let hasEnded = await outcome.valueUnlessCancelled() else { throw .store(.cancelled) }
+    return hasEnded
+  }
+
+  /// Stops a job again after a failed start has put it back. `stop` does that itself, but a forced `stopRunner` or a
+  /// cancelled call does not. It has a task of its own because it waits for the store, which may be unavailable.
+  func repeatStop(_ request: HeldAttempt.Stop?, of id: JobID) {
+    guard case .requested(let reason, let key)? = request else { return }
+    ClusterSystem.$origin.withValue(key) {
+      _ = Task(executorPreference: loop) { try? await self.stop(id, reason: reason) }
+    }
+  }
+
+  /// Waits up to `time` for the running jobs during the node's shutdown, then interrupts the rest. The runner's
+  /// `onNodeLoss` setting decides whether they are queued again or fail.
+  func shutDown(within time: Duration) async {
+    if await changes.waitUnlessCancelled(while: { !running.isEmpty }, atMost: time) { return }
+    await giveUpAll(.shutdown("the node was stopped"))
+    await changes.waitUnlessCancelled(while: { !running.isEmpty }, atMost: execution.stoppingTime)
+    for attempt in running.values { await attempt.lease?.end(.detached) }
+    await changes.wait(while: { !running.isEmpty })
+  }
+
+  /// Kills all local jobs immediately, because the node has lost its lease on a shared store. They are queued again as
+  /// `onNodeLoss` says. Leased jobs continue.
+  func killAll(_ reason: String) async { await giveUpAll(.fenced(reason)) }
+
+  private func giveUpAll(_ stop: HeldAttempt.Stop) async {
+    let isPlanned = if case .shutdown = stop { true } else { false }
+    requeuesOnStop = true
+    for (id, attempt) in running {
+      running[id]?.request(stop)
+      attempt.local?.stop(stop.reason, kills: !isPlanned)
+      guard let work = attempt.lease else { continue }
+      if isPlanned, let holder = work.lease.holder, case .running(let record) = attempt.phase,
+        settings.allowsRestart(of: record.job)
+      {
+        events.send(.recalled(work, token(work.lease, of: id), from: holder))
+      } else {
+        await work.end(.detached)
+      }
+    }
+  }
+
+  /// Whether no local job process is running or about to start. Pending store writes do not count.
+  var isQuiescent: Bool { running.values.allSatisfy { $0.local?.isQuiescent ?? true } }
+
+  /// Waits until `isQuiescent` is true or the task is cancelled.
+  func waitUntilQuiescent() async { await changes.waitUnlessCancelled(while: { !isQuiescent }) }
+}
