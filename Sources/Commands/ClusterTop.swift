@@ -42,7 +42,12 @@ struct ClusterTop: AsyncParsableCommand {
   ) {
     let members = try await node.call("cluster.members", .array([]))
     let runners = try await node.answer(to: "get_all_runner_status", .array([]))
-    return (NodeLoad.list(members: members, runners: runners.result, failures: failures), MissingMembers(runners))
+    // Release 0.1.0 has neither slots nor this method.
+    let slots = (try? await node.silent.call("cluster.slots", .array([]))) ?? .array([])
+    return (
+      NodeLoad.list(members: members, runners: runners.result, slots: slots, failures: failures),
+      MissingMembers(runners)
+    )
   }
 }
 
@@ -77,7 +82,7 @@ struct NodeLoad: Equatable {
   let node: String
   let state: String
   var runners = 0
-  /// How many jobs the node's runners may execute at once.
+  /// How many jobs the node may execute at once.
   var slots = 0
   var running = 0
   var queued = 0
@@ -89,7 +94,8 @@ struct NodeLoad: Equatable {
   /// - Parameters:
   ///   - members: the result of `cluster.members`.
   ///   - runners: the result of `get_all_runner_status`.
-  static func list(members: JSON, runners: JSON, failures: [String: Int]) -> [NodeLoad] {
+  ///   - slots: the result of `cluster.slots`.
+  static func list(members: JSON, runners: JSON, slots: JSON = .array([]), failures: [String: Int]) -> [NodeLoad] {
     var nodes: [String: NodeLoad] = [:]
     for member in members.elements {
       let name = member[cell: "name"]
@@ -107,6 +113,10 @@ struct NodeLoad: Equatable {
       node.running += number("running")
       if queues.insert([name, runner["queue"]?.cell ?? ""]).inserted { node.queued += number("queued") }
       nodes[name] = node
+    }
+    for usage in slots.elements where usage["capped"] == .bool(true) {
+      nodes[usage[cell: "node"]]?.slots = Int(usage["total"]?.intValue ?? 0)
+      nodes[usage[cell: "node"]]?.running = Int(usage["used"]?.intValue ?? 0)
     }
     for (name, count) in failures { nodes[name]?.failures = count }
     return nodes.values.sorted { a, b in

@@ -12,7 +12,10 @@ struct RunnerOptions: ParsableArguments {
   @OptionGroup var retry: RetryFlags
   @Option(help: ArgumentHelp("The timeout of jobs that set none; 0 means unlimited.", valueName: "duration"))
   var defaultTimeout: String?
-  @Option(help: ArgumentHelp("Where jobs run: local (on the node), remote (on workers) or both.", valueName: "mode"))
+  @Option(
+    help: ArgumentHelp(
+      "Where jobs run: local (on the owner), cluster (on all nodes), remote (on workers) or both (remote and local).",
+      valueName: "mode"))
   var workers: String?
   @Option(help: ArgumentHelp("The duration of a remote worker's lease on a job.", valueName: "duration"))
   var lease: String?

@@ -49,7 +49,8 @@ package actor Node {
         hints: ["choose another with --data-dir or HERO_DATA_DIR"])
     }
     try DecommissionMark(in: configuration.dataDirectory).refuseStart()
-    let slots = configuration.runners.reduce(0) { $0 + $1.concurrency }
+    let slots =
+      configuration.jobs.options.slots ?? configuration.runners.reduce(UsableProcessors.count) { $0 + $1.concurrency }
     let files = OpenFiles.raiseAndDivide(connections: configuration.api.server.maxConnections, slots: slots)
     if files.connections < configuration.api.server.maxConnections {
       logger.warning(

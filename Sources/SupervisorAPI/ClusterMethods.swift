@@ -14,6 +14,19 @@ extension SupervisorAPI {
         try authenticator.admit(.reading, params, call).requireAllRunners()
         return .clusterStatus(await registry.clusterStatus(), isBalanced: await registry.isBalanced)
       },
+      "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        try authenticator.admit(.reading, params, call).requireAllRunners()
+        let (nodes, unreachable) = await registry.slotUsages()
+        call.add(unreachable: unreachable)
+        let hasClusterRunner = nodes.contains(where: \.ownsClusterRunner)
+        return .array(
+          nodes.map { usage -> JSON in
+            [
+              "node": .string(usage.node.rawValue), "used": .int(Int64(usage.used)), "total": .int(Int64(usage.total)),
+              "capped": .bool(usage.isCapConfigured || hasClusterRunner),
+            ]
+          })
+      },
       "node.history": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
         let node: NodeName? = try params.optionalName("node")

@@ -10,6 +10,7 @@ extension StoreCheck {
     ("spawned", .spawned(.sample, at: .at(10)), [.running]),
     ("requeue", .requeue(at: .at(10)), [.running]),
     ("put back", .putBack(at: .at(10)), [.running]),
+    ("interrupt", .interrupt(at: .at(10)), [.running]),
     ("again", .retryAfterBackoff("exit status 1", notBefore: .at(50), at: .at(10)), [.running]),
     ("endDelay", .endDelay(at: .at(10)), [.queued]),
     ("narrow", .narrowDependencies(to: [JobID(trusted: "a, b"), JobID(trusted: "c")], at: .at(10)), [.queued]),

@@ -95,7 +95,8 @@ struct AuditTrailTests {
         ("get_runner_status", ["r"]), ("get_all_runner_status", []), ("job.logs", ["e"]),
         ("get_runner_logs", ["r"]),
         ("job.get", ["e"]), ("job.history", ["e"]), ("events.list", []),
-        ("cluster.members", []), ("cluster.status", []), ("node.history", []), ("webhook.list", []),
+        ("cluster.members", []), ("cluster.status", []), ("cluster.slots", []), ("node.history", []),
+        ("webhook.list", []),
         ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
         ("key.list", ["secret": .string(Key.admin)]), ("key.current", []),
       ]

@@ -26,7 +26,8 @@ struct AuthenticatorTests {
     ("get_all_status", "any", [], [:]), ("jobs.query", "user", [[:]], [:]),
     ("get_runner_logs", "user", ["r"], ["actor_id": "r"]),
     ("job.logs", "user", [["job_id": "j"]], ["job_id": "j"]), ("cluster.members", "any", [], [:]),
-    ("cluster.status", "any", [], [:]), ("node.history", "any", ["n1"], ["node": "n1"]),
+    ("cluster.status", "any", [], [:]), ("cluster.slots", "any", [], [:]),
+    ("node.history", "any", ["n1"], ["node": "n1"]),
     ("webhook.list", "any", [], [:]),
   ]
 

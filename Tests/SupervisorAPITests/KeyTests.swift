@@ -76,6 +76,7 @@ struct KeyTests {
     ("get_all_status", [.user, .register, .read], [], .list),
     ("cluster.members", [.user, .register, .read], [], .cluster),
     ("cluster.status", [.user, .register, .read], [], .cluster),
+    ("cluster.slots", [.user, .register, .read], [], .cluster),
     ("node.history", [.user, .register, .read], [], .cluster),
     ("webhook.list", [.user, .register, .read], [], .cluster),
     ("runner.move", [], ["name": "nobody", "node": "n9"], .nothing), ("node.drain", [], ["node": "n9"], .nothing),

@@ -57,10 +57,12 @@ extension JobRecord {
     let copy = Job(
       id: job.derivedID, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,
       executor: job.executor, timeoutSeconds: job.timeoutSeconds, environment: job.environment, options: job.options)
-    return JobRecord(
+    var record = JobRecord(
       job: copy, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt, startedAt: startedAt,
       completedAt: completedAt, result: result, process: process, position: position, notBefore: notBefore,
       lease: lease, unmetDependencies: unmetDependencies)
+    record.interruptions = interruptions
+    return record
   }
 }
 

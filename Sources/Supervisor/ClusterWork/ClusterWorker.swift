@@ -2,6 +2,7 @@ import Cluster
 import Distributed
 import EventLoop
 import Gossip
+import Synchronization
 
 /// The executing side of `workers: "cluster"`: keeps one call open at each owner, and orders the jobs that are offered
 /// when this node has slots for them.
@@ -20,9 +21,13 @@ actor ClusterWorker {
   private var owners: [NodeName: Owner] = [:]
   /// The orders that are being collected or are in flight. A runner has one at a time, so that a silent owner does not
   /// tie up every slot that becomes free.
-  private var orders: [NodeSlots.Claim: Order] = [:]
+  private var orders: [NodeSlots.Claim: Order] = [:] {
+    didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
+  }
   /// The jobs whose outcome is not delivered yet.
-  private var jobs: [WorkLease: Stage] = [:]
+  private var jobs: [WorkLease: Stage] = [:] {
+    didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
+  }
   private let changes: Waiters
 
   private struct Owner {
@@ -60,7 +65,7 @@ actor ClusterWorker {
   }
 
   /// The jobs that this node executes for other owners, or has ordered.
-  var jobCount: Int { jobs.count + orders.count }
+  private var jobCount: Int { jobs.count + orders.count }
 
   // MARK: Lifecycle
 

@@ -48,7 +48,7 @@ actor NodeMaintenance: NodeActor {
     var holdings = NodeHoldings()
     holdings.runners = await Set(local.runners.keys).union(local.acquiring).count
     // Before the queued jobs, among which an attempt may end.
-    holdings.running = await context.held.count
+    holdings.running = await context.held.count + context.execution.peerJobs.load(ordering: .relaxed)
     guard case .embedded(let store) = context.store.kind else { return holdings }
     do throws(JobStoreError) {
       let (transfers, members) = (try await store.transfers(), view.ownership.members)

@@ -1,5 +1,6 @@
 import EventLoop
 import Logging
+import Synchronization
 
 /// A node's means of executing jobs, its own and those of its peers.
 final class NodeExecution: Sendable {
@@ -7,6 +8,8 @@ final class NodeExecution: Sendable {
   let slots: NodeSlots
   let executors: Executors
   let settings: JobSettings
+  /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
+  let peerJobs = Atomic(0)
   private let tasks: BackgroundTasks
   private let loop: EventLoop
   private let logger: Logger

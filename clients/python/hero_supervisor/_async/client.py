@@ -480,6 +480,10 @@ class AsyncClient:
     async def cluster_status(self) -> ClusterStatus:
         return ClusterStatus.read(await self.call("cluster.status"))
 
+    async def cluster_slots(self) -> list[dict[str, Any]]:
+        """Returns the used and total slots of each live member."""
+        return list(await self.call("cluster.slots", []))
+
     async def node_history(self, node: Optional[str] = None) -> dict[str, Any]:
         """Returns per-minute job statistics of the last hour, for one node or for all."""
         return dict(await self.call("node.history", [node] if node else []))

@@ -481,6 +481,10 @@ class Client:
     def cluster_status(self) -> ClusterStatus:
         return ClusterStatus.read(self.call("cluster.status"))
 
+    def cluster_slots(self) -> list[dict[str, Any]]:
+        """Returns the used and total slots of each live member."""
+        return list(self.call("cluster.slots", []))
+
     def node_history(self, node: Optional[str] = None) -> dict[str, Any]:
         """Returns per-minute job statistics of the last hour, for one node or for all."""
         return dict(self.call("node.history", [node] if node else []))
