@@ -52,8 +52,24 @@ struct FinishedJob: Sendable {
   let ended: Int64
 }
 
-extension SQLiteJobStore: FinishedJobCounting {
+extension SQLiteJobStore: FinishedJobStore {
   package func countFinished() async throws(JobStoreError) -> Int { try await finishedJobs.value().count }
+
+  package func ages(ofFinished ids: [JobID]) async throws(JobStoreError) -> [Int] {
+    let (now, sql) = (clock.read().time, "SELECT ended FROM jobs WHERE id = ? AND status >= 3")
+    return try await connections.reading { database in
+      try ids.map { Int(now - (try database.int(sql, [.text($0.rawValue)]) ?? now)) }
+    }
+  }
+
+  package func setAges(_ ages: [Int], ofFinished ids: [JobID]) async throws(JobStoreError) {
+    let (now, sql) = (clock.read().time, "UPDATE jobs SET ended = ? WHERE id = ? AND status >= 3")
+    try await writeUncached { database in
+      for (id, age) in zip(ids, ages) {
+        try database.run(sql, [.integer(now - Int64(max(0, age))), .text(id.rawValue)])
+      }
+    }
+  }
 
   public func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
     let finished = try await finishedJobs.value()

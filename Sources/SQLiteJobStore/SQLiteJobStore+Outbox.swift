@@ -7,7 +7,7 @@ extension SQLiteJobStore: WebhookOutbox {
       INSERT INTO webhook_outbox (webhook, node, position, at, job, runner, caller_id, events, trace)
       VALUES (?, ?, ?, ?, ?, ?, \(JobRow.text), ?, ?) ON CONFLICT DO NOTHING
       """
-    try await changeOutbox { database in
+    try await writeUncached { database in
       for message in messages {
         let logged = message.event
         try database.run(
@@ -41,12 +41,13 @@ extension SQLiteJobStore: WebhookOutbox {
   }
 
   package func removeFromOutbox(_ keys: [Int64]) async throws(JobStoreError) {
-    try await changeOutbox { database in
+    try await writeUncached { database in
       for key in keys { try database.run("DELETE FROM webhook_outbox WHERE seq = ?", [.integer(key)]) }
     }
   }
 
-  private func changeOutbox(_ body: @escaping @Sendable (Database) throws -> Void) async throws(JobStoreError) {
+  /// Runs a transaction that changes nothing which the store keeps in memory.
+  func writeUncached(_ body: @escaping @Sendable (Database) throws -> Void) async throws(JobStoreError) {
     guard !isClosed else { throw .closed }
     connections.beginUse()
     defer { connections.endUse() }

@@ -1,8 +1,10 @@
 """Draining, decommissioning and rebalancing."""
 
 import collections
+import contextlib
 import http.server
 import json
+import sqlite3
 import threading
 
 import pytest
@@ -69,6 +71,39 @@ def test_drain_waits_for_running_jobs(sandbox, store, gates):
     assert drain.wait(PATIENCE) == 0
     assert n1.call("job.status", job_id="long")["status"] == "completed"
     assert gates.starts() == ["long"]
+
+
+def test_drain_waits_for_jobs_of_a_peer(sandbox, new_store, gates):
+    cluster = Cluster(sandbox, new_store("sqlite"), size=1, config={"jobs": {"slots": 0}})
+    cluster.start(cluster.add(config={"jobs": {"slots": 1}}))
+    n1, _ = cluster.nodes
+    cluster.runner("r", n1, workers="cluster")
+    n1.call("jobs.submit", jobs=[gates.job("long", "r"), gates.job("next", "r")])
+    gates.wait_for_start("long")
+    drain = command_showing("n2: 1 running job left", n1, "drain", "n2", "--wait")
+    wait_for("the drain", lambda: n1.call("node.status", node="n2")["draining"])
+    gates.open("long")
+    assert drain.wait(PATIENCE) == 0
+    assert {found["id"]: found["status"] for found in n1.jobs()} == {"long": "completed", "next": "queued"}
+
+
+def test_handed_over_jobs_keep_their_age_for_retention(sandbox, new_store):
+    config = {"retention": {"max_jobs": 1}, "cluster": {"join_timeout_seconds": 1}}
+    cluster = Cluster(sandbox, new_store("sqlite"), size=2, config=config)
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n2)
+    n2.call("job.run", job=job("old", "r", "true"))
+    cluster.stop(n2)
+    with contextlib.closing(sqlite3.connect(n2.data / "jobs.db")) as database, database:
+        database.execute("UPDATE jobs SET ended = ended - 3600000")
+    cluster.start(n2)
+    n1.call("job.run", job=job("new", "r", "true"))
+    n1.cli("cluster", "decommission", "n2")
+    # A start runs retention.
+    cluster.stop(n1)
+    cluster.start(n1)
+    wait_for("retention", lambda: len(n1.jobs()) == 1)
+    assert n1.jobs()[0]["id"] == "new"
 
 
 def test_decommission_keeps_jobs_history_and_webhooks(sandbox, store, gates, receiver):

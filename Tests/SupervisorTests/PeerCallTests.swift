@@ -150,7 +150,7 @@ import Testing
     let holdings = NodeHoldings(runners: 1, running: 2, queued: 3, inDoubt: 4, finished: 5, webhooks: 6)
     try await peer.returning(holdings) { try await node.holdings() }
     try await peer.returning(Optional(holdings)) { try await node.decommission() }
-    try await node.adoptJobs([WholeJob(record: record, output: nil, history: "h", pieces: [])])
+    try await node.adoptJobs([WholeJob(record: record, output: nil, history: "h", pieces: [])], ages: [9])
     let jobEnd = LoggedEvent(
       position: 1, job: id, runner: runner, callerID: "me", event: JobEvent(.completed, at: time, node: other))
     try await peer.returning(true) {

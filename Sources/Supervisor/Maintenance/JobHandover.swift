@@ -47,20 +47,27 @@ actor JobHandover: NodeActor {
     var found = try await firstPage(of: .ended)
     if found.isEmpty, await ownership.giver.entries.isEmpty { found = try await firstPage(of: .created) }
     if found.isEmpty { return false }
-    let jobs = found
+    let (jobs, whole) = (found, try wholeJobStore())
+    let ages = try await mappingStoreErrors(await whole.ages(ofFinished: jobs.map(\.record.job.id)))
     try await ownership.names.handOver(
       jobs.map(\.record.job), to: receiver,
       copy: { () async throws(SupervisorError) in
-        try await self.peers.ask(receiver, within: nil, "finished jobs") { try await $0.adoptJobs(jobs) }
+        try await self.peers.ask(receiver, within: nil, "finished jobs") { try await $0.adoptJobs(jobs, ages: ages) }
       },
       remove: { () async throws(SupervisorError) in try await self.remove(jobs.map(\.record), movedTo: receiver) })
     return true
   }
 
-  /// Stores a peer's page durably.
-  func receive(_ jobs: [WholeJob]) async throws(SupervisorError) {
+  /// Stores a peer's page durably. The jobs keep their ages, or retention would delete newer jobs in their place.
+  func receive(_ jobs: [WholeJob], ages: [Int]) async throws(SupervisorError) {
     let whole = try wholeJobStore()
-    _ = try await mappingStoreErrors(await whole.adopt(jobs))
+    let ids = try await zip(jobs, mappingStoreErrors(await whole.adopt(jobs))).map { job, adoption in
+      switch adoption {
+      case .added, .present: job.record.job.id
+      case .renamed(let id), .otherResult(let id): id
+      }
+    }
+    try await mappingStoreErrors(await whole.setAges(ages, ofFinished: ids))
   }
 
   private func firstPage(of part: ExportPart) async throws(SupervisorError) -> [WholeJob] {
@@ -70,8 +77,8 @@ actor JobHandover: NodeActor {
     ).jobs
   }
 
-  private func wholeJobStore() throws(SupervisorError) -> any WholeJobStore {
-    guard let whole = store as? any WholeJobStore else {
+  private func wholeJobStore() throws(SupervisorError) -> any FinishedJobStore {
+    guard let whole = store as? any FinishedJobStore else {
       throw .nodeUnavailable(nil, "the store of node \(node) cannot hand over jobs")
     }
     return whole

@@ -55,7 +55,7 @@ actor NodeMaintenance: NodeActor {
       let partners = transfers.incoming.map(\.giver) + transfers.moved.map(\.receiver)
       holdings.inDoubt = partners.count { members[$0.member] != nil }
       holdings.queued = try await store.countWaiting().values.reduce(0, +)
-      holdings.finished = try await (store as? any FinishedJobCounting)?.countFinished() ?? 0
+      holdings.finished = try await (store as? any FinishedJobStore)?.countFinished() ?? 0
     } catch {
       throw .store(error)
     }
@@ -148,11 +148,11 @@ actor NodeMaintenance: NodeActor {
 
   // MARK: Taking
 
-  func adopt(_ page: [WholeJob]) async throws(SupervisorError) {
+  func adopt(_ page: [WholeJob], ages: [Int]) async throws(SupervisorError) {
     guard let jobs else { throw .nodeUnavailable(nil, "node \(node) uses a shared store") }
     try beginAdoption()
     defer { adoptions -= 1 }
-    try await jobs.receive(page)
+    try await jobs.receive(page, ages: ages)
   }
 
   /// - Returns: `false` if the messages' webhook is not configured on this node.

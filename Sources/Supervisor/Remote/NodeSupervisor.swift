@@ -185,7 +185,9 @@ public distributed actor NodeSupervisor {
   distributed func decommission() async throws -> NodeHoldings? { try await maintenance.decommission() }
 
   /// Stores the jobs of a peer that is being decommissioned. Returns once they are on disk.
-  distributed func adoptJobs(_ jobs: [WholeJob]) async throws { try await maintenance.adopt(jobs) }
+  distributed func adoptJobs(_ jobs: [WholeJob], ages: [Int]) async throws {
+    try await maintenance.adopt(jobs, ages: ages)
+  }
 
   /// Likewise for webhook messages. Returns `false` if this node lacks their webhook.
   distributed func adoptWebhooks(_ messages: [PendingWebhook]) async throws -> Bool {

@@ -144,7 +144,7 @@ enum PeerCalls {
     query("storeView(_:)", "store.view") { try await $0.storeView($1.value()) },
     query("holdings()", "node.holdings") { node, _ in try await node.holdings() },
     query("decommission()", "node.decommission") { node, _ in try await node.decommission() },
-    command("adoptJobs(_:)", "jobs.adopt") { try await $0.adoptJobs($1.value()) },
+    command("adoptJobs(_:ages:)", "jobs.adopt") { try await $0.adoptJobs($1.value(), ages: $1.value()) },
     query("adoptWebhooks(_:)", "webhooks.adopt") { try await $0.adoptWebhooks($1.value()) },
     query("awaitWork(_:known:)", "work.await") { try await $0.awaitWork($1.value(), known: $1.value()) },
     query("takeWork(_:)", "work.take") { try await $0.takeWork($1.value()) },
