@@ -1,7 +1,7 @@
 import Gossip
 
 /// Says for each kind of record whether an export carries it. `ExportCoverageTests` fails if one is in neither list,
-/// and does the same for tables and columns.
+/// and `test_export_coverage.py` does the same for tables and columns.
 enum ExportCoverage {
   static let exportedKinds: [UInt8: String] = [
     2: "API keys and revocations",

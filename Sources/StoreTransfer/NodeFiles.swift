@@ -9,10 +9,12 @@ import Terminal
 ///
 /// Read it before the store's snapshot. A firing or a delivery in between is then repeated under its id, never lost.
 struct NodeFiles: Sendable {
-  private(set) var records: [Record] = []
+  var records: [Record] = []
   /// For each webhook, the log position up to which no delivery is pending.
-  private(set) var checkpoints: [(webhook: String, position: Int64)] = []
+  var checkpoints: [(webhook: String, position: Int64)] = []
+}
 
+extension NodeFiles {
   static func recordFile(_ configuration: NodeConfiguration) -> RecordFile {
     RecordFile(path: "\(configuration.dataDirectory)/records")
   }

@@ -1,6 +1,9 @@
 """Fixtures of the cluster tests. One PostgreSQL server serves the run, with a new database for each use."""
 
+import http.server
 import itertools
+import json
+import threading
 
 import pytest
 from harness import Gates, sql
@@ -45,3 +48,30 @@ def sandbox():
 @pytest.fixture
 def gates(sandbox):
     return Gates(sandbox)
+
+
+@pytest.fixture
+def receiver():
+    """A webhook receiver that fails until `is_up` is set."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            is_up = server.is_up
+            (server.accepted if is_up else server.refused)[message["data"]["job"]] = self.headers["webhook-id"], message
+            self.send_response(204 if is_up else 500)
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    class Server(http.server.HTTPServer):
+        request_queue_size = 64
+
+    with Server(("127.0.0.1", 0), Handler) as server:
+        server.is_up, server.accepted, server.refused = False, {}, {}
+        url = f"http://127.0.0.1:{server.server_port}/"
+        server.config = {"webhooks": [{"name": "hook", "url": url, "secret": "s" * 32, "allow_private": True}]}
+        threading.Thread(target=server.serve_forever, args=[0.05]).start()
+        yield server
+        server.shutdown()
