@@ -9,7 +9,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
     discussion: """
       `hero-supervisor node` starts a node. The other commands call a running node,
       except `store export`, `store import`, `config`, `cluster keygen`, `cluster
-      certs`, `profile` and `version`.
+      certs`, `cluster init`, `profile` and `version`.
 
       EXAMPLES
         hero-supervisor node

@@ -25,7 +25,8 @@ struct StoreCommand: ParsableCommand {
 struct StoreOptions: ParsableArguments {
   @Option(
     name: .customLong("config"),
-    help: ArgumentHelp("The node's configuration file. (default: $HERO_CONFIG, or none)", valueName: "file"),
+    help: ArgumentHelp(
+      "The node's configuration file. (default: $HERO_CONFIG, or node.json in the data directory)", valueName: "file"),
     completion: .file(extensions: ["json"]))
   var file: String?
 

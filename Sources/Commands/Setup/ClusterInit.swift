@@ -72,13 +72,14 @@ struct ClusterInit: AsyncParsableCommand {
       StandardStreams.error(storeNote)
       return StandardStreams.out(json: .object(result))
     }
-    let restore = recover == nil ? "" : "Restore the backup before the node starts (`hero-supervisor store import`).\n"
+    let restore =
+      recover == nil ? "" : "First restore the backup, as the node's user, with `hero-supervisor store import`.\n"
     StandardStreams.out(
       """
       Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).
       \(storeNote)Move \(recoveryFile) to a safe place off this machine; it holds the cluster's keys.
 
-      \(restore)\(options.startInstructions)Then, within \(JoinToken.defaultSeconds / 3600) hours, run this on each other machine:
+      \(restore)\(options.startInstructions(for: plan))Then, within \(JoinToken.defaultSeconds / 3600) hours, run this on each other machine:
         hero-supervisor cluster join \(token.text)
 
       """)

@@ -46,7 +46,7 @@ struct ClusterJoin: AsyncParsableCommand {
     if options.json { return StandardStreams.out(json: .object(plan.summary)) }
     StandardStreams.out(
       "Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).\n"
-        + options.startInstructions)
+        + options.startInstructions(for: plan))
   }
 
   private func readToken() throws(CommandFailure) -> JoinToken {

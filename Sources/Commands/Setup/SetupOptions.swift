@@ -77,10 +77,11 @@ struct SetupOptions: ParsableArguments {
   }
 
   /// Tells the user how to start the node.
-  var startInstructions: String {
-    guard let dataDir else {
-      return "Start it with `systemctl enable --now hero-supervisor`, or in the foreground:\n  hero-supervisor node\n"
+  func startInstructions(for plan: NodePlan) -> String {
+    if plan.node.dataDirectory == DataDirectory.standard(environment: [:], isRoot: true) {
+      return "Start it (without systemd, run `hero-supervisor node`):\n  systemctl enable --now hero-supervisor\n"
     }
+    guard let dataDir else { return "Start it:\n  hero-supervisor node\n" }
     let isPlain = dataDir.utf8.allSatisfy { isPortableNameByte($0) || $0 == UInt8(ascii: "/") }
     let word = isPlain ? dataDir : "'\(dataDir.replacing("'", with: #"'\''"#))'"
     return "Start it:\n  hero-supervisor node --data-dir \(word)\n"
