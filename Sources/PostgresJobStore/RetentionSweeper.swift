@@ -83,6 +83,12 @@ final class RetentionSweeper {
       Self.deleteEvents(
         where: "node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
         [node, .double(retention.days * 86_400)]),
+      // The webhook checkpoints of former nodes go with their logs.
+      Statement(
+        sql: """
+          DELETE FROM hero_webhooks AS w WHERE NOT EXISTS (SELECT 1 FROM hero_log WHERE node = w.node)
+            AND NOT EXISTS (SELECT 1 FROM hero_nodes WHERE name = w.node)
+          """),
     ])
   }
 

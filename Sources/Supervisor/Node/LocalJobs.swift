@@ -228,7 +228,7 @@ actor LocalJobs: NodeActor {
     if let runner = await local.runners[record.job.runner] { return runner }
     if record.status.isFinal { throw .store(.wrongState(id, record.status)) }
     try await refuseIfMoving(record)
-    throw .runnerNotFound(record.job.runner)
+    throw await local.notHosted(record.job.runner)
   }
 
   /// Throws `moving` for an unfinished job of a released runner. Only the new owner, which may already have the job,

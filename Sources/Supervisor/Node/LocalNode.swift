@@ -13,6 +13,8 @@ actor LocalNode {
   private var removing: Set<RunnerName> = []
   /// Runners that this node is recording as its own in the store and beginning to host (`RunnerOwnership.acquire`).
   private(set) var acquiring: Set<RunnerName> = []
+  /// Runners that a shared store lists under another process with this node's name, as after a lost data directory.
+  private var heldByPredecessor: Set<RunnerName> = []
   private let acquisitionEnds: Waiters
   nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
@@ -30,8 +32,16 @@ actor LocalNode {
     if let runner = runners[name] { return runner }
     // A node that has lost its lease hosts no runners. Report that, rather than that the runner does not exist.
     try context.lifecycle.refuseIfSuspended()
-    throw .runnerNotFound(name)
+    throw notHosted(name)
   }
+
+  /// The error for a runner that this node does not host.
+  func notHosted(_ name: RunnerName) -> SupervisorError {
+    guard heldByPredecessor.contains(name) else { return .runnerNotFound(name) }
+    return .nodeNotReached(context.node, "runner \(name) has no owner at present")
+  }
+
+  func setHeldByPredecessor(_ names: [RunnerName]) { heldByPredecessor = Set(names) }
 
   /// Returns those of the named runners that are hosted; all hosted runners if `names` is `nil`.
   func runners(named names: [RunnerName]?) -> [Runner] { names?.compactMap { runners[$0] } ?? Array(runners.values) }

@@ -240,6 +240,8 @@ public actor Scheduler {
     if error.isTransient { throw error }
     switch error {
     case .store(.conflict) where isRepeat || directory.notes(of: schedule.name).triggers.contains(time): return .fired
+    // The runner is between two owners.
+    case .runnerNotFound where registry.isKnown(job.runner): throw error
     // A unique key is meant to reject jobs. `ScheduleMonitor` finds the other causes itself, and also sees them end.
     case .duplicate, .runnerNotFound, .executorNotAllowed: directory.setFiringError(nil, of: schedule.name)
     default: directory.setFiringError("\(error)", of: schedule.name)

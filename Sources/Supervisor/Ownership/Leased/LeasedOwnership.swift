@@ -183,6 +183,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   @discardableResult
   private func learnOwners() async throws(SupervisorError) -> [OwnedRunner] {
     let all = try await mappingStoreErrors(await shared.ownedRunners())
+    await local.setHeldByPredecessor(all.filter { $0.owner == node && !$0.isMine }.map(\.runner.name))
     for owned in all {
       let (name, epoch) = (owned.runner.name, owned.runner.epoch)
       if view.ownership.nextEpoch(name) <= epoch {
