@@ -48,7 +48,7 @@ struct ScheduleMethodTests {
   @Test func `what is no schedule is refused with the field`() async throws {
     try await TestNode.run { node async throws in
       let job: JSON = ["runner": "r", "payload": "true"]
-      let long: JSON = ["runner": "r", "payload": .string(String(repeating: "x", count: 1100))]
+      let long: JSON = ["runner": "r", "payload": .string(String(repeating: "x", count: 16_385))]
       let wrong: [(JSONObject, String)] = [
         (["job": job], "cron"), (["cron": "x", "job": job], "cron"), (["cron": "@daily"], "job"),
         (["cron": "@daily", "every_seconds": 5, "job": job], "every_seconds"),
