@@ -19,7 +19,7 @@ package struct StoreCheck: Sendable, CustomTestStringConvertible {
 
   package static let all: [StoreCheck] = [
     creation, transitions, concurrency, waiting, contents, order, queries, paging, deletion, runners, history, outputs,
-    reopening, exports, backlogs,
+    reopening, exports, backlogs, rates,
   ].flatMap(\.self)
 
   /// Those that depend on where their tasks run.

@@ -23,6 +23,25 @@ import Testing
     }
   }
 
+  @Test func `a queue stays unloaded until the limits of a job that runs elsewhere can be read`() async throws {
+    try await withRegistry { registry, store in
+      let (backlogs, job) = (SharedBacklogs(registry.router.services, store), sampleJob())
+      let settings = RunnerSettings(name: job.runner, queue: QueueName(trusted: "q"))
+      let queue = await registry.local.add(settings, isStopped: true, epoch: 1, isLoaded: false).queue
+      _ = try await store.create(JobRecord(job: job, status: .running, createdAt: .now), output: nil)
+      let running = RunningJob(id: job.id, runner: job.runner, start: 1, isMine: false, isLost: false)
+      await store.report(.init(waiting: [], running: [running]))
+      await store.setUnreadable(true)
+      await backlogs.reload([job.runner])
+      #expect(await queue.unloadedRunners == [job.runner])
+      await store.setUnreadable(false)
+      await backlogs.catchUp()
+      #expect(await queue.unloadedRunners.isEmpty)
+      await registry.context.ends.fail(job.id, "stopped")
+      #expect(await eventually { await queue.elsewhere.isEmpty })
+    }
+  }
+
   @Test func `a thousand retries at once cause few reloads, and none is forgotten`() async throws {
     try await withRegistry { registry, store in
       let backlogs = SharedBacklogs(registry.router.services, store)

@@ -1,0 +1,18 @@
+import Foundation
+import Testing
+
+/// SwiftPM lets a target import any module that happens to be built before it, declared or not.
+struct LayeringTests {
+  @Test(arguments: ["Queueing", "Execution", "JobStoreSupport", "SQLiteJobStore", "PostgresJobStore"])
+  func `queues, execution and stores import neither each other nor the cluster`(target: String) throws {
+    var forbidden = ["Queueing", "Execution", "SQLiteJobStore", "PostgresJobStore", "Cluster", "Supervisor"]
+    if !target.contains("Store") { forbidden += ["JobStoreSupport", "Gossip"] }
+    let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Sources/\(target)"
+    let files = try FileManager.default.subpathsOfDirectory(atPath: folder).filter { $0.hasSuffix(".swift") }
+    #expect(!files.isEmpty)
+    for file in files {
+      let head = try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8).prefix(500)
+      #expect(forbidden.filter { head.contains("import \($0)\n") } == [], "\(file)")
+    }
+  }
+}
