@@ -154,7 +154,7 @@ let package = Package(
     .target(
       name: "PostgresJobStore",
       dependencies: [
-        "CLibPQ", "Cluster", "EventLoop", "ExactText", "Gossip", "JobModel", "JobStoreSupport",
+        "CLibPQ", "EventLoop", "ExactText", "Gossip", "JobModel", "JobStoreSupport",
         .product(name: "Logging", package: "swift-log"),
         .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),

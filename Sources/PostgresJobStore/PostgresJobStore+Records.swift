@@ -1,4 +1,3 @@
-import Cluster
 import ExactText
 import Gossip
 import JobModel

@@ -1,5 +1,3 @@
-import Gossip
-
 /// A database that holds the records of all nodes.
 package protocol RecordDatabase: Sendable {
   /// Writes records and returns all changes since `position`, in one transaction.
