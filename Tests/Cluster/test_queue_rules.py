@@ -43,6 +43,7 @@ def test_rates_hold_through_moves_restarts_and_a_kill(sandbox, store, gates):
     check_at(n2)
     cluster.stop(n1, n2)
     check_at(n3)
+    cluster.start(n1)
     cluster.kill(n3)
     cluster.start(n3)
     check_at(n3)
@@ -53,16 +54,16 @@ def test_rates_hold_through_moves_restarts_and_a_kill(sandbox, store, gates):
 
 def test_the_starts_of_a_killed_owner_count(sandbox, store, gates):
     cluster = Cluster(sandbox, store, size=2)
-    n1, n2 = cluster.nodes
-    cluster.runner("r", n1)
+    heir, owner = cluster.nodes
+    cluster.runner("r", owner)
     limit = {"key": "k", "rate": HOURLY}
-    submit(n1, *[gates.job(job_id, "r", False, limit=limit) for job_id in ("first", "second")])
-    n1.call("job.result", job_id="first")
-    cluster.kill(n1)
-    overtake(n2, "r")
-    cluster.start(n1)
-    wait_for("the job to arrive", lambda: settled(n2, "job.get", job_id="second")["node"] == n2.name)
-    overtake(n2, "r")
+    submit(owner, *[gates.job(job_id, "r", False, limit=limit) for job_id in ("first", "second")])
+    owner.call("job.result", job_id="first")
+    cluster.kill(owner)
+    overtake(heir, "r")
+    cluster.start(owner)
+    wait_for("the job to arrive", lambda: settled(heir, "job.get", job_id="second")["node"] == heir.name)
+    overtake(heir, "r")
     assert gates.starts() == ["first"]
 
 

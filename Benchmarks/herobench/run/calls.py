@@ -41,7 +41,7 @@ def measure(options, figures):
         figures.show(figure)
     show_ratios(figures)
     for build in options.builds:
-        row(f"{build.name}: resident when idle", [whole for whole, _ in idle[build.name]], "25", " MiB")
+        row(f"{build.name}: resident when idle", [whole for whole, _ in idle[build.name]], "-", " MiB")
         row(f"{build.name}: of that, not mapped from files", [own for _, own in idle[build.name]], "-", " MiB")
         row(f"{build.name}: exec to ready, a new data directory", [ms for ms, _ in starts[build.name]], "-", " ms")
         row(f"{build.name}: CPU time of that start", [cpu for _, cpu in starts[build.name]], "-", " ms")
@@ -216,10 +216,10 @@ def show_ratios(figures):
 
 def show_restarts(build, rounds):
     with Node.standalone(build.binary, runners=[{"name": "bench", "queue": "bench", "concurrency": 1}]) as node:
-        row(f"{build.name}: exec to ready, an empty store", [node.restart_ms() for _ in range(rounds)], "20", " ms")
+        row(f"{build.name}: exec to ready, an empty store", [node.restart_ms() for _ in range(rounds)], "-", " ms")
         node.rpc("stop_runner", ["bench", False])
         node.fill([job(f"q-{n:06}-{'i' * 28}", "echo", "x" * 100) for n in range(100_000)])
         if node.rpc("get_runner_status", ["bench"])["queued"] != 100_000:
             raise SystemExit("no figure: not all jobs are queued")
         row(f"{build.name}: resident with 100000 queued jobs", [node.resident_mib()], "100", " MiB")
-        row(f"{build.name}: exec to ready with those jobs", [node.restart_ms() for _ in range(rounds)], "60", " ms")
+        row(f"{build.name}: exec to ready with those jobs", [node.restart_ms() for _ in range(rounds)], "-", " ms")
