@@ -27,6 +27,7 @@ RestrictNamespaces=no
 SystemCallFilter=@mount
 ProtectKernelTunables=no
 ProtectKernelLogs=no
+ProtectHostname=no
 """
 
 # Leaves processes behind that are in no session, group or family of the job, and do not know its environment.
@@ -148,7 +149,7 @@ def service():
 def containment():
     """says in log and metrics that control groups contain its jobs"""
     line = next((line for line in journal().splitlines() if "jobs are contained by" in line), "")
-    expect("control groups" in line, line or journal())
+    expect("contained by cgroups" in line, line or journal())
     with urllib.request.urlopen("http://127.0.0.1:8082/metrics", timeout=10) as answer:
         metric = [line for line in answer.read().decode().splitlines() if line.startswith("hero_job_containment{")]
     expect(metric == ['hero_job_containment{means="control_group"} 1'], str(metric))
@@ -239,7 +240,7 @@ def kill():
     eventually("the job of on_node_loss requeue runs again", lambda: processes("mark-kill-again"))
     again, (_, once) = job_status("again"), hero("job", "result", "once")
     expect("its node stopped while it ran (attempt 1 of 3)" in once and not processes("mark-kill-once"), once)
-    expect("control groups" in journal(), journal())
+    expect("contained by cgroups" in journal(), journal())
     must("hero-supervisor", "job", "stop", "again")
     return f"jobs gone after {gone:.2f} s, node ready after {back:.2f} s; requeue: {again['status']}; fail: {once}"
 
@@ -334,7 +335,7 @@ def configured():
     configure(limited())
     must("systemctl", "restart", UNIT)
     line = next(line for line in journal().splitlines() if "jobs are contained by" in line)
-    expect("control groups" in line, line)
+    expect("contained by cgroups" in line, line)
     (jobs,) = GROUP.glob("hero-jobs-*")
     enabled = (jobs / "cgroup.subtree_control").read_text().split()
     expect({"cpu", "memory", "pids"} <= set(enabled), str(enabled))

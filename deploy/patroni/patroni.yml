@@ -55,6 +55,9 @@ postgresql:
   data_dir: /var/lib/postgresql/@VERSION@/hero
   pgpass: /var/lib/postgresql/hero.pgpass
   use_unix_socket: true
+  # Otherwise a new standby waits minutes for a checkpoint.
+  basebackup:
+    checkpoint: fast
   authentication:
     superuser:
       username: postgres
