@@ -126,7 +126,7 @@ public actor ClusterNode {
     (self.identity, self.pushPull, self.snapshots) = (identity, pushPull, snapshots)
     discovery = Discovery(context, identity, pushPull, snapshots)
     monitor = LinkMonitor(context)
-    membershipKeeper = MembershipKeeper(context)
+    membershipKeeper = MembershipKeeper(context, snapshots)
   }
 
   /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
@@ -361,7 +361,7 @@ public actor ClusterNode {
       // Emit a member event so that observers refresh their member lists.
       if let me = await node.member(node.name) { node.onEvent(.member(me)) }
     }
-    snapshots?.assumeIsolated { $0.schedule() }
+    tasks.start(on: snapshots) { await $0.dropForgotten() }
   }
 
   /// Pings a peer over its link, and counts a pong as the acknowledgement of the SWIM probe `number`.

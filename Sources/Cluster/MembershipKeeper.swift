@@ -6,6 +6,7 @@ import Logging
 package actor MembershipKeeper {
   package nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
   private let node: ClusterContext
+  private let snapshots: SnapshotWriter
   private let file: MembershipFile
   private var saved: (state: MembershipState, age: Duration)?
   /// Signal it when a member or a claim has changed.
@@ -15,7 +16,8 @@ package actor MembershipKeeper {
   private static let refreshInterval = Duration.seconds(3600)
   private static let retryInterval = Duration.seconds(5)
 
-  init(_ node: ClusterContext) {
+  init(_ node: ClusterContext, _ snapshots: SnapshotWriter) {
+    self.snapshots = snapshots
     self.node = node
     file = MembershipFile(path: "\(node.configuration.snapshotPath).state", cluster: node.configuration.cluster)
     changes = ChangeSignal(on: node.loop)
@@ -28,7 +30,10 @@ package actor MembershipKeeper {
         "cannot read the saved members; this node learns them from its peers",
         metadata: ["path": "\(file.path)", "reason": "\(error)"])
     }
-    return saved?.state.updates.map(\.name) ?? []
+    let peers = saved?.state.updates ?? []
+    // The snapshot is written later than this file, and a member must not count as failed without having been tried.
+    await snapshots.add(peers.filter { $0.state != .left }.map(\.profile.address))
+    return peers.map(\.name)
   }
 
   /// Merges what `load` has read, and saves every change from then on. Call it once, after the attempt to join.

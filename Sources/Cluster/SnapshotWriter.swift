@@ -36,6 +36,16 @@ actor SnapshotWriter {
     }
   }
 
+  /// Adds addresses to try when joining.
+  func add(_ peers: [MemberAddress]) { snapshot.peers += Set(peers).subtracting(snapshot.peers) }
+
+  /// Drops the addresses of forgotten members, which a node that is left alone would otherwise keep trying.
+  func dropForgotten() async {
+    let known = Set(await node.gossip.membership.members.map(\.profile.address))
+    snapshot.peers.removeAll { !known.contains($0) }
+    schedule()
+  }
+
   func write() async {
     repeat {
       state = .writing

@@ -57,8 +57,7 @@ def test_drain_waits_for_jobs_of_a_peer(sandbox, new_store, gates):
 
 
 def test_handed_over_jobs_keep_their_age_for_retention(sandbox, new_store):
-    config = {"retention": {"max_jobs": 1}, "cluster": {"join_timeout_seconds": 1}}
-    cluster = Cluster(sandbox, new_store("sqlite"), size=2, config=config)
+    cluster = Cluster(sandbox, new_store("sqlite"), size=2, config={"retention": {"max_jobs": 1}})
     n1, n2 = cluster.nodes
     cluster.runner("r", n2)
     n2.call("job.run", job=job("old", "r", "true"))
@@ -73,6 +72,7 @@ def test_handed_over_jobs_keep_their_age_for_retention(sandbox, new_store):
     cluster.start(n1)
     wait_for("retention", lambda: len(n1.jobs()) == 1)
     assert n1.jobs()[0]["id"] == "new"
+    assert n1.call("cluster.status")["alone"] is None
 
 
 def test_decommission_keeps_jobs_history_and_webhooks(sandbox, store, gates, receiver):

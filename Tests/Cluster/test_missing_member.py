@@ -43,6 +43,17 @@ def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
     assert settled(n1, "job.result", job_id="before") == {"success": "done"}
 
 
+def test_remembered_members_are_tried_before_they_count_as_failed(sandbox, new_store):
+    cluster = Cluster(sandbox, new_store("sqlite"), size=2)
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n2)
+    cluster.stop(n1)
+    # As after a crash before the first write of its peers' addresses. n1 has no seeds.
+    (n1.data / "cluster.peers").unlink()
+    cluster.start(n1)
+    assert n1.call("get_runner_status", actor_id="r")["node"] == "n2"
+
+
 def test_results_name_the_node_whose_part_they_lack(cluster):
     n1, _, n3 = cluster.nodes
     cluster.runner("r", n3)
