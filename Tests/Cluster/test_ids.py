@@ -1,0 +1,154 @@
+"""An id names one job, and unique keys hold, in a whole SQLite cluster."""
+
+import contextlib
+import json
+import re
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import Cluster, error_code, members, settled
+from live_nodes import KEY, PATIENCE, job, wait_for
+
+TAKEN = -32004
+LATER = "2090-01-01T00:00:00Z"
+
+
+@pytest.fixture
+def cluster(sandbox, new_store):
+    cluster = Cluster(sandbox, new_store("sqlite"))
+    cluster.runner("a", cluster.nodes[0])
+    cluster.runner("b", cluster.nodes[1])
+    return cluster
+
+
+def codes(node, jobs, **params):
+    return [outcome.get("error", {}).get("code") for outcome in node.call("jobs.submit", jobs=jobs, **params)]
+
+
+def unchecked(node, method, **params):
+    """Returns the Hero-Unreachable header of a successful call."""
+    with contextlib.closing(node.connect(node.address, timeout=PATIENCE)) as connection:
+        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+        connection.request("POST", "/", request, {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json"})
+        response = connection.getresponse()
+        assert b'"error"' not in response.read()
+        return response.getheader("Hero-Unreachable")
+
+
+def echo(job_id, runner, payload="", **fields):
+    return job(job_id, runner, payload, executor="echo", **fields)
+
+
+def test_a_job_runs_once_although_its_runner_has_moved(cluster, gates):
+    n1, n2, n3 = cluster.nodes
+    done, running = gates.job("done", "a", held=False), gates.job("running", "a")
+    n3.call("job.run", job=done)
+    cluster.stop(n1)
+    cluster.start(n1)
+    assert n3.call("job.run", job=done) == {"success": "done\n"}
+    cluster.move("a", n1)
+    assert codes(n1, [running]) == [None]
+    gates.wait_for_start("running")
+    cluster.move("a", n3)
+    for node in cluster.nodes:
+        assert node.call("job.run", job=done) == node.call("job.run", job=done, wait_seconds=60) == {"success": "done\n"}
+        assert codes(node, [done, running]) == codes(node, [done, running], atomic=True) == [None, None]
+        assert codes(node, [done, running, echo("other", "b")], atomic=True) == [None] * 3
+        assert error_code(node, "job.run", job=echo("done", "b")) == TAKEN
+        assert error_code(node, "jobs.create", job=echo("running", "a")) == TAKEN
+    with ThreadPoolExecutor() as pool:
+        result = pool.submit(n2.call, "job.run", job=running)
+        gates.open("running")
+        assert result.result() == {"success": "running\n"}
+    assert gates.starts() == ["done", "running"]
+
+
+def test_a_unique_key_holds_on_former_owners(cluster, gates):
+    n1, n2, n3 = cluster.nodes
+    key, window, late = {"key": "k"}, {"key": "w", "for": 3600}, {"key": "k", "while": ["queued", "running"]}
+    n1.call("job.run", job=echo("old", "a", unique=key))
+    n1.call("job.run", job=echo("recent", "a", unique=window))
+    cluster.move("a", n2)
+    assert codes(n1, [gates.job("holder", "a", unique=key), echo("late", "a", unique=late)], start=False) == [None] * 2
+    n1.call("job.start", job_id="holder")
+    gates.wait_for_start("holder")
+    cluster.move("a", n3)
+    jobs = [echo("x", "a", unique=key), echo("y", "a", unique=window), echo("z", "b", unique=key)]
+    assert codes(n1, jobs) == [TAKEN, TAKEN, None]
+    assert codes(n1, jobs[:1], atomic=True) == [TAKEN]
+    assert error_code(n2, "job.start", job_id="late") == error_code(n2, "job.retry", job_id="old") == TAKEN
+    n2.call("job.delete", job_id="late")
+    gates.open("holder")
+    n1.call("job.result", job_id="holder")
+    assert codes(n1, jobs[:1]) == [None]
+
+
+def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
+    n1, n2, n3 = cluster.nodes
+    ids = [f"j{number:03}" for number in range(300)]
+    a, b = ([echo(job_id, runner, run_at=LATER) for job_id in ids] for runner in "ab")
+    with ThreadPoolExecutor() as pool:
+        first, second = pool.map(codes, [n1, n2], [a, b])
+        assert all({one, other} == {None, TAKEN} for one, other in zip(first, second, strict=True))
+        moves = pool.submit(lambda: [cluster.move(runner, node) for node in (n3, n1, n2) for runner in "ab"])
+        while not moves.done():
+            for before, now in zip(first + second, codes(n3, a + b), strict=True):
+                assert now in (before, -32005)
+        moves.result()
+    assert sorted(found["id"] for found in n3.jobs()) == ids
+
+
+def test_a_silent_member_is_named_until_it_replies(cluster):
+    n1, n2, n3 = cluster.nodes
+    n3.process.send_signal(signal.SIGSTOP)
+    for node in (n1, n2):
+        assert unchecked(node, "jobs.create", job=echo("1", "a")) == "n3"
+        assert unchecked(node, "job.run", job=echo("2", "a")) == "n3"
+        assert unchecked(node, "jobs.submit", jobs=[echo("3", "a")]) == "n3"
+        assert unchecked(node, "jobs.submit", jobs=[echo("4", "a")], atomic=True) == "n3"
+        assert error_code(node, "jobs.create", job=echo("1", "b")) == TAKEN
+    n3.process.send_signal(signal.SIGCONT)
+    wait_for("n3 to be asked again", lambda: unchecked(n2, "jobs.create", job=echo("1", "a")) is None)
+
+
+def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, gates):
+    n1, n2, n3 = cluster.nodes
+    for job_id in ("same", "unstarted", "differs", "running", "queued"):
+        n1.call("job.run", job=echo(job_id, "a", "first"))
+    assert codes(n1, [echo("moving", "a", "first", run_at=LATER)]) == [None]
+    cluster.kill(n1)
+    wait_for("n1 to fail", lambda: members(n2)["n1"] == members(n3)["n1"] == "failed")
+    settled(n2, "job.run", job=echo("same", "a", "first"))
+    assert unchecked(n2, "jobs.create", job=echo("unstarted", "a", "first")) == "n1"
+    n2.call("job.run", job=echo("differs", "b", "second"))
+    n2.call("job.run", job=echo("moving", "a", "second"))
+    n2.call("runner.update", name="b", concurrency=1)
+    assert codes(n2, [gates.job("running", "b")]) == [None]
+    gates.wait_for_start("running")
+
+    def results(job_id):
+        responses = [node.respond("job.result", {"job_id": job_id, "wait_seconds": 0}) for node in cluster.nodes]
+        return {response.get("result", {}).get("success") for response in responses}
+
+    def listed():
+        return sorted(re.sub("~[0-9a-f]{16}$", "~", found["id"]) for found in n3.jobs())
+
+    with ThreadPoolExecutor() as pool:
+        waiter = pool.submit(n3.call, "job.run", job=echo("queued", "b", "second"))
+        wait_for("the job to be queued", lambda: "queued" in listed())
+        cluster.start(n1)
+        wait_for("the losers to give way", lambda: results("running") == results("queued") == {"first"})
+        gates.open("running")
+        assert waiter.result() == {"success": "second"}
+    expected = "differs differs~ moving moving~ queued queued~ running running~ same unstarted".split()
+    wait_for(lambda: f"{listed()} to be settled", lambda: listed() == expected)
+    derived = {found["id"].split("~")[0]: found["id"] for found in n3.jobs() if "~" in found["id"]}
+    assert sorted([*results("differs"), *results(derived["differs"])]) == ["first", "second"]
+    assert results("same") == results("unstarted") == {"first"}
+    assert results(derived["running"]) == {"running\n"}
+    settled(n1, "job.start", job_id=derived["moving"], now=True)
+    assert n1.call("job.result", job_id=derived["moving"]) == {"success": "first"}
+    events = n3.call("events.list", kinds=["job.moved"])["events"]
+    for job_id, new_id in derived.items():
+        assert any(event["job"] == job_id and new_id in event["reason"] for event in events)
