@@ -25,16 +25,26 @@ def start(sandbox, store, config=None):
     return cluster
 
 
-def test_a_kill_after_the_first_job_is_stored_leaves_all_queued(sandbox, store):
-    cluster = start(sandbox, store)
-    n1, n2 = cluster.nodes
+def submit_and_kill(cluster, node):
+    """Kills the called node as soon as one job is visible, and returns how many were submitted."""
     jobs = [waiting(f"j{number}", "ab"[number % 2]) for number in range(3000)]
     with ThreadPoolExecutor() as pool:
-        pool.submit(codes, n2, jobs)
-        wait_for("the first job", lambda: n1.call("jobs.query", limit=1)["jobs"])
-        cluster.kill(n1, n2)
-    cluster.start(n1, n2)
-    wait_for("all jobs to be listed", lambda: len(n1.jobs(status="queued")) == len(jobs))
+        pool.submit(codes, node, jobs)
+        wait_for("the first job", lambda: cluster.nodes[0].call("jobs.query", limit=1)["jobs"])
+        cluster.kill(node)
+    return len(jobs)
+
+
+def test_killing_the_called_node_does_not_split_a_submission(sandbox, store):
+    cluster = start(sandbox, store)
+    assert submit_and_kill(cluster, cluster.nodes[1]) == len(cluster.nodes[0].jobs(status="queued"))
+
+
+def test_killing_the_owner_does_not_split_a_submission(sandbox, store):
+    cluster = Cluster(sandbox, store, size=1, config={"runners": [{"name": "a"}, {"name": "b"}]})
+    (node,) = cluster.nodes
+    wait_for("the runners", lambda: len(node.call("list_runners")) == 2)
+    assert submit_and_kill(cluster, node) == len(node.start().jobs(status="queued"))
 
 
 def test_a_refusal_writes_nothing_and_accepted_jobs_run_in_order(sandbox, store, gates):

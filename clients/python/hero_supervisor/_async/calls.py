@@ -26,6 +26,7 @@ class AsyncCalls:
 
     def __init__(self, transport: AsyncTransport) -> None:
         self._transport = transport
+        self._unchecked: tuple[str, ...] = ()
 
     async def close(self) -> None:
         await self._transport.close()
@@ -45,7 +46,12 @@ class AsyncCalls:
                 if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
                     raise
             await sleep(pause)
-        if result.unreachable:
+        if method in ("jobs.create", "job.run", "jobs.submit"):
+            # Once for an outage, not once for each job.
+            if result.unreachable and result.unreachable != self._unchecked:
+                log.warning("job ids and unique keys are not checked at: %s", ", ".join(result.unreachable))
+            self._unchecked = result.unreachable
+        elif result.unreachable:
             log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
         return result
 

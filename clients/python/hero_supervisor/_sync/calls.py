@@ -27,6 +27,7 @@ class Calls:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
+        self._unchecked: tuple[str, ...] = ()
 
     def close(self) -> None:
         self._transport.close()
@@ -46,7 +47,12 @@ class Calls:
                 if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
                     raise
             sleep(pause)
-        if result.unreachable:
+        if method in ("jobs.create", "job.run", "jobs.submit"):
+            # Once for an outage, not once for each job.
+            if result.unreachable and result.unreachable != self._unchecked:
+                log.warning("job ids and unique keys are not checked at: %s", ", ".join(result.unreachable))
+            self._unchecked = result.unreachable
+        elif result.unreachable:
             log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
         return result
 
