@@ -16,7 +16,7 @@ import Testing
       once.maxAttempts = 1
       let context = node.registry.context
       let local = LocalNode(context, configured: [runner("again", queue: "again"), once])
-      _ = try await CrashRecovery(context: context, store: node.store, local: local).run(hostsConfigured: true)
+      _ = try await CrashRecovery(store: node.store, local: local, logger: context.logger).run(hostsConfigured: true)
       for (name, status) in expected {
         let record = try await node.store.record(JobID(trusted: name))
         #expect(record.status == status, "\(name)")

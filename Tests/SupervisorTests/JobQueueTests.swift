@@ -39,7 +39,7 @@ private final class Consumer: QueueConsumer {
 
   private func withQueue(_ body: @escaping @Sendable (JobQueue, Consumer) async throws -> Void) async throws {
     try await withContext { context, _ in
-      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      let (queue, consumer) = (context.local.makeQueue(QueueName(trusted: "q")), Consumer())
       await queue.add(consumer, isOpen: true)
       try await body(queue, consumer)
       await queue.close()
@@ -93,7 +93,7 @@ private final class Consumer: QueueConsumer {
 
   @Test func `expired jobs in the store are read, also if another first page is loaded meanwhile`() async throws {
     try await withContext { context, store in
-      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      let (queue, consumer) = (context.local.makeQueue(QueueName(trusted: "q")), Consumer())
       for runner in [consumer, Consumer("other")] { await queue.add(runner, isOpen: false) }
       var page = BacklogPage()
       (page.delayedFrom, page.nextDeadline) = (.now + .seconds(3600), Timestamp(milliseconds: 1))
@@ -107,7 +107,7 @@ private final class Consumer: QueueConsumer {
 
   @Test func `a job starts only once the store has recorded that its dependencies are met`() async throws {
     try await withContext { context, store in
-      let (queue, consumer) = (JobQueue(name: QueueName(trusted: "q"), context: context), Consumer())
+      let (queue, consumer) = (context.local.makeQueue(QueueName(trusted: "q")), Consumer())
       await queue.add(consumer, isOpen: true)
       await context.dependencies.use { _, _ in .completed }
       var (ticket, options) = (self.ticket(1), JobOptions())

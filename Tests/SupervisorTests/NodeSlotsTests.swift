@@ -49,7 +49,10 @@ import Testing
 
   @Test(arguments: [
     ["/proc/self/status": "Cpus_allowed:\t00,00000004"],
-    ["/proc/self/cgroup": "0::/a/b", "/sys/fs/cgroup/a/cpu.max": "50000 100000", "/sys/fs/cgroup/a/b/cpu.max": "max 100000"],
+    [
+      "/proc/self/cgroup": "0::/a/b", "/sys/fs/cgroup/a/cpu.max": "50000 100000",
+      "/sys/fs/cgroup/a/b/cpu.max": "max 100000",
+    ],
   ])
   func `an affinity mask or a quota lowers the number of CPUs`(files: [String: String]) {
     #expect(UsableProcessors.count(reading: { files[$0].map { [$0] } ?? [] }) == 1)

@@ -16,9 +16,9 @@ struct RunnerTests {
     _ body: @escaping @Sendable (Runner, ScriptedStore) async throws -> Void
   ) async throws {
     try await withContext(by: launcher) { context, store in
-      let queue = JobQueue(name: QueueName(trusted: "q"), context: context)
+      let queue = context.local.makeQueue(QueueName(trusted: "q"))
       let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: queue.name, concurrency: concurrency)
-      let runner = Runner(settings, queue: queue, context: context, isStopped: false)
+      let runner = context.local.makeRunner(settings, queue: queue, isStopped: false)
       await queue.add(runner, isOpen: true)
       try await Self.$context.withValue(context) { try await body(runner, store) }
       await runner.idle()
@@ -95,7 +95,7 @@ struct RunnerTests {
         try await runner.loop.sleep(for: .milliseconds(2))
       }
       // Another node has recovered it, and the runner came back with it.
-      let later = Runner(runner.settings, queue: runner.queue, context: Self.context!, isStopped: false, epoch: 3)
+      let later = Self.context!.local.makeRunner(runner.settings, queue: runner.queue, isStopped: false, epoch: 3)
       await later.take(Backlog.Ticket(started: try await store.record(id)))
       await runner.killAll("the lease is lost")
       await runner.idle()

@@ -31,3 +31,8 @@ extension JobDependencies {
     Task.detached { await responder.answer(events) }
   }
 }
+
+extension RunnerContext {
+  /// A new node without runners.
+  var local: LocalNode { LocalNode(self, configured: []) }
+}

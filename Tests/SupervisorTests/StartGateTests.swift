@@ -8,7 +8,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct StartGateTests {
   @Test func `a hold lasts until its queue has nothing to retry or is closed`() async throws {
     try await withContext { context, _ in
-      let (gate, queue) = (context.gate, JobQueue(name: QueueName(trusted: "q"), context: context))
+      let (gate, queue) = (context.gate, context.local.makeQueue(QueueName(trusted: "q")))
       await gate.failed(queue, sampleJob().id, .store, "busy", pause: .milliseconds(1))
       #expect(await eventually { await gate.summary == nil })
       await gate.failed(queue, sampleJob().id, .store, "full", pause: .seconds(3600))

@@ -43,7 +43,7 @@ private final class ScriptedPeers: Sendable {
       let system = ClusterSystem(node: context.node.member, loop: context.loop, errors: SupervisorError.self) {
         (peer, message, _) throws(ClusterError) in try peers.answer(message, at: peer)
       }
-      let batches = SummaryBatches(context, Peers(system))
+      let batches = SummaryBatches(Peers(system), tasks: context.tasks, on: context.loop)
       let found = await lookups.concurrentMap(on: context.loop) { lookup in
         do {
           let summary = try await batches.summary(JobID(trusted: lookup.job), at: NodeName(trusted: lookup.peer))

@@ -6,7 +6,7 @@ import Testing
   @Test func `a second start does not replace the round, which repeats while work remains`() async throws {
     try await withContext { context, _ in
       context.lifecycle.enter(.open)
-      let retries = TransferRetries(context)
+      let retries = TransferRetries(context.lifecycle, on: context.loop)
       let (rounds, continuation) = AsyncStream.makeStream(of: String.self)
       for name in ["first", "second"] {
         await retries.start {

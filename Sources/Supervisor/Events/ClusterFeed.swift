@@ -57,9 +57,9 @@ struct ClusterSnapshot: Hashable, Sendable {
 
   init(_ registry: RunnerRegistry) {
     let ownership = registry.view.ownership
-    settings = registry.context.overrides.all
-    schedules = registry.context.schedules.definitions
-    problems = registry.context.schedules.problems
+    settings = registry.overrides.all
+    schedules = registry.schedules.definitions
+    problems = registry.schedules.problems
     for member in ownership.members.values {
       let state: NodeState =
         if !member.isPresent { member.state == .left ? .left : .failed } else {

@@ -19,8 +19,12 @@ actor EventLogTail {
     var state = State.quiet
   }
 
-  private nonisolated let context: RunnerContext
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+  private nonisolated let node: NodeName
+  private nonisolated let store: any JobStore
+  private nonisolated let retainedEvents: Int
+  private nonisolated let tasks: BackgroundTasks
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var watches: [UInt64: Watch] = [:]
   private var filters = EventFilterIndex()
   /// The waits that end when this node stops hosting a runner.
@@ -35,12 +39,18 @@ actor EventLogTail {
 
   private static var pageSize: Int { 500 }
 
-  init(_ context: RunnerContext) { self.context = context }
+  init(node: NodeName, store: any JobStore, retainedEvents: Int, tasks: BackgroundTasks, loop: EventLoop) {
+    self.node = node
+    self.store = store
+    self.retainedEvents = retainedEvents
+    self.tasks = tasks
+    self.loop = loop
+  }
 
   /// Registers a filter, and returns the number of its watch. Events that are logged from now on wake it.
   func watch(_ filter: EventFilter) -> UInt64 {
     lastWatch += 1
-    watches[lastWatch] = Watch(signal: ChangeSignal(on: context.loop))
+    watches[lastWatch] = Watch(signal: ChangeSignal(on: loop))
     filters.add(filter, as: lastWatch)
     return lastWatch
   }
@@ -61,7 +71,7 @@ actor EventLogTail {
   func wait(for watch: UInt64, atMost time: Duration, whileHosting runner: RunnerName? = nil) async -> Int64? {
     if !isFollowing {
       isFollowing = true
-      context.tasks.start { await self.follow() }
+      tasks.start { await self.follow() }
     }
     if let runner { byRunner[runner, default: []].insert(watch) }
     defer { if let runner { byRunner.remove(watch, at: runner) } }
@@ -77,11 +87,11 @@ actor EventLogTail {
 
   /// Reads the log as it grows, until a commit finds no watch.
   private func follow() async {
-    let signal = context.store.logSignal
+    let signal = store.logSignal
     while !watches.isEmpty, !Task.isCancelled {
       let seen = signal.count
-      let page = try? await context.store.log(
-        of: context.node, from: position.map(LogPlace.after) ?? .end, limit: position == nil ? 1 : Self.pageSize,
+      let page = try? await store.log(
+        of: node, from: position.map(LogPlace.after) ?? .end, limit: position == nil ? 1 : Self.pageSize,
         matching: EventFilter())
       compare(page)
       if page?.isFull != true { await signal.wait(after: seen, atMost: page == nil ? .seconds(1) : nil) }
@@ -101,7 +111,7 @@ actor EventLogTail {
     }
     // Let the polls report their progress before retention overtakes their callers' cursors.
     unreported += page.events.count
-    if unreported >= context.settings.retainedEvents / 4 { wakeAll(quietUpTo: page.last) }
+    if unreported >= retainedEvents / 4 { wakeAll(quietUpTo: page.last) }
   }
 
   private func wakeAll(quietUpTo: Int64?) {

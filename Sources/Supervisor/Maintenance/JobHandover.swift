@@ -21,7 +21,7 @@ actor JobHandover: NodeActor {
     self.services = services
     self.ownership = ownership
     self.store = store
-    turns = Waiters(on: services.context.loop)
+    turns = Waiters(on: services.loop)
   }
 
   /// Runs a change of a finished job between two pages. Otherwise the receiver's copy would undo it.

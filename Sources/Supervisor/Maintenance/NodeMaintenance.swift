@@ -30,8 +30,8 @@ actor NodeMaintenance: NodeActor {
   init(_ services: NodeServices, _ hosting: RunnerHosting, transfers: GossipOwnership?) {
     self.services = services
     self.hosting = hosting
-    stepEnds = Waiters(on: services.context.loop)
-    if let transfers, case .embedded(let store) = services.context.store.kind {
+    stepEnds = Waiters(on: services.loop)
+    if let transfers, case .embedded(let store) = services.store.kind {
       jobs = JobHandover(services, transfers, store)
     } else {
       jobs = nil
@@ -48,8 +48,8 @@ actor NodeMaintenance: NodeActor {
     var holdings = NodeHoldings()
     holdings.runners = await Set(local.runners.keys).union(local.acquiring).count
     // Before the queued jobs, among which an attempt may end.
-    holdings.running = await context.held.count + context.execution.peerJobs.load(ordering: .relaxed)
-    guard case .embedded(let store) = context.store.kind else { return holdings }
+    holdings.running = await local.held.count + local.execution.peerJobs.load(ordering: .relaxed)
+    guard case .embedded(let store) = services.store.kind else { return holdings }
     do throws(JobStoreError) {
       let (transfers, members) = (try await store.transfers(), view.ownership.members)
       let partners = transfers.incoming.map(\.giver) + transfers.moved.map(\.receiver)
@@ -74,10 +74,10 @@ actor NodeMaintenance: NodeActor {
   /// - Returns: what the node still holds; `nil` once it is decommissioned.
   func decommission() async throws(SupervisorError) -> NodeHoldings? {
     if state == .resting {
-      try context.lifecycle.requireOpen()
+      try services.lifecycle.requireOpen()
       state = .working
       // In a task of its own, so that a caller who hangs up does not interrupt a page.
-      context.tasks.start { await self.step() }
+      services.tasks.start { await self.step() }
     }
     await stepEnds.waitUnlessCancelled(while: { state == .working }, atMost: Self.stepTime * 2)
     if case .failed(let error) = state {
@@ -102,7 +102,7 @@ actor NodeMaintenance: NodeActor {
       try await publishDeparture(isDecommissioned: true)
       state = .decommissioned
       do { try await stopNode?() } catch { throw .store(.unavailable("cannot write to disk: \(error)")) }
-      context.logger.notice("node decommissioned")
+      services.logger.notice("node decommissioned")
     } catch {
       state = .failed(error)
     }
@@ -126,14 +126,14 @@ actor NodeMaintenance: NodeActor {
       guard let jobs else { return true }
       if try await jobs.sendPage(to: heirs[0]) { return false }
       // Webhooks come last, when no job is left that could cause another message.
-      if try await mappingStoreErrors(await context.store.query(JobQuery(limit: 1, parts: []))).jobs.isEmpty {
+      if try await mappingStoreErrors(await services.store.query(JobQuery(limit: 1, parts: []))).jobs.isEmpty {
         let areSent = try await webhooks?.handOver { (messages) async throws(SupervisorError) in
           try await self.send(messages, to: heirs)
         }
         if areSent != false, view.ownership.isDrained { return true }
       }
     }
-    try? await context.loop.sleep(for: .milliseconds(50))
+    try? await services.loop.sleep(for: .milliseconds(50))
     return false
   }
 
@@ -164,7 +164,7 @@ actor NodeMaintenance: NodeActor {
   }
 
   private func beginAdoption() throws(SupervisorError) {
-    try context.lifecycle.requireOpen()
+    try services.lifecycle.requireOpen()
     // This node may be about to be decommissioned itself.
     if view.ownership.isDrained { throw .store(.unavailable("node \(node) is drained", retryAfterMilliseconds: 1000)) }
     adoptions += 1
@@ -185,7 +185,7 @@ actor NodeMaintenance: NodeActor {
     guard let cluster = view.cluster, let me = await cluster.member(node.member) else { return }
     let departure = Departure(
       run: me.profile.startedAt, holdings: try await holdings(),
-      logEnd: try await mappingStoreErrors(await context.store.log(of: node, from: .end, limit: 1)).last,
+      logEnd: try await mappingStoreErrors(await services.store.log(of: node, from: .end, limit: 1)).last,
       isDecommissioned: isDecommissioned)
     do { try await cluster.publish(Departure.subject(of: node), body: departure.wireBytes) } catch {
       throw .store(.unavailable(error.reason))

@@ -18,9 +18,9 @@ extension LocalJobs {
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let record = try await record(id)
     try scope.check(record.job)
-    let history = try await mappingStoreErrors(await context.store.history(id))
+    let history = try await mappingStoreErrors(await services.store.history(id))
     return JobDetails(
-      record: record, history: history, node: context.node, waiting: await reasonForWaiting(record))
+      record: record, history: history, node: services.node, waiting: await reasonForWaiting(record))
   }
 
   private func reasonForWaiting(_ record: JobRecord) async -> String? {
@@ -34,25 +34,25 @@ extension LocalJobs {
       guard let owner = view.claim(of: name)?.ownerName else { return "its runner \(name) is not registered" }
       return "being transferred to node \(owner), which owns runner \(name)"
     }
-    if let reason = await context.gate.reason(of: runner.queue.name) {
+    if let reason = await local.gate.reason(of: runner.queue.name) {
       return "queue \(runner.queue.name) is on hold: \(reason)"
     }
     guard await runner.state == .running else { return "runner \(name) is stopped" }
-    if context.overrides.isHeld { return RestoreHold.notice }
-    if context.overrides[name].isPaused { return "runner \(name) is paused" }
+    if local.overrides.isHeld { return RestoreHold.notice }
+    if local.overrides[name].isPaused { return "runner \(name) is paused" }
     if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
       return "runner \(other) requires labels that this node lacks: \(settings.nodes.text)"
     }
     // What is known of a watched job may not be stored yet.
-    let watched = await context.dependencies.unmet(for: record.job.id)
+    let watched = await local.dependencies.unmet(for: record.job.id)
     let unmet = watched.isEmpty ? (record.unmetDependencies ?? record.job.options?.after ?? []).sorted() : watched
     if let reason = await lostDependency(among: unmet) { return reason }
-    if let missing = await context.dependencies.firstMissing(of: unmet) {
+    if let missing = await local.dependencies.firstMissing(of: unmet) {
       let others = unmet.filter { $0 != missing }.map(\.rawValue).joined(separator: ", ")
       return "waiting for job \"\(missing)\", which does not exist\(others.isEmpty ? "" : ", and for \(others)")"
     }
     if !unmet.isEmpty { return "after \(unmet.map(\.rawValue).joined(separator: ", "))" }
-    if let time = record.notBefore, time > context.store.time.now {
+    if let time = record.notBefore, time > services.store.time.now {
       return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
     }
     if let reason = await missingWorker(for: record.job, runner) { return reason }
@@ -65,7 +65,7 @@ extension LocalJobs {
       let count = limit?.concurrency == 10_000 && limit?.rate != nil ? "" : ", \(limit?.concurrency ?? 1) at a time"
       return "behind other jobs with limit key \(key.rawValue)\(count)\(rateText)"
     case .caller:
-      let maximum = context.settings.maxRunningPerCaller ?? 1
+      let maximum = local.execution.settings.maxRunningPerCaller ?? 1
       return "behind other jobs of its caller_id, \(maximum) at a time in a queue (jobs.max_running_per_caller)"
     case nil: break
     }
@@ -83,8 +83,8 @@ extension LocalJobs {
   private func missingNode(for job: Job, _ runner: Runner) async -> String? {
     guard runner.workers == .cluster else { return nil }
     let demands = await runner.queue.demands.values
-    if context.execution.slots.total > 0, runner.executors.contains(job.executor),
-      demands.allSatisfy({ $0.isMet(by: context.labels[node]) })
+    if local.execution.slots.total > 0, runner.executors.contains(job.executor),
+      demands.allSatisfy({ $0.isMet(by: local.labels[node]) })
     {
       return nil
     }
@@ -97,7 +97,7 @@ extension LocalJobs {
   /// Explains a dependency that no reachable node has, while a node that may have it is down or forgotten.
   private func lostDependency(among ids: [JobID]) async -> String? {
     for id in ids {
-      let gone = await context.dependencies.unreachedNodes(for: id).filter { !view.isPresent($0.member) }
+      let gone = await local.dependencies.unreachedNodes(for: id).filter { !view.isPresent($0.member) }
       guard !gone.isEmpty else { continue }
       let down = gone.filter { view.ownership.members[$0.member] != nil }
       let names = (down.isEmpty ? gone : down).map(\.rawValue).joined(separator: ", ")
@@ -135,7 +135,7 @@ extension LocalJobs {
     while true {
       let from = place
       let page = try await mappingStoreErrors(
-        await context.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
+        await services.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
       ).only(request.filter)
       let remaining = ContinuousClock.now.duration(to: deadline)
       // `oldest` is set if requested events were pruned, which the caller must learn at once.

@@ -4,12 +4,12 @@ import EventLoop
 
 extension LocalJobs {
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       return try await local.runner(request.runner).fetch(request)
     } catch .runnerNotFound(let name) {
       // The node may have begun to stop while the fetch was waiting.
-      try context.lifecycle.refuseIfStopping()
+      try services.lifecycle.refuseIfStopping()
       throw .runnerNotFound(name)
     }
   }
@@ -44,7 +44,7 @@ extension LocalJobs {
   func finish(
     _ lease: WorkLease, _ report: AttemptReport, fetching next: @escaping @Sendable () async -> [LeasedJob]
   ) async throws(SupervisorError) -> [LeasedJob] {
-    let leased = Promise<[LeasedJob]>(on: context.loop)
+    let leased = Promise<[LeasedJob]>(on: services.loop)
     do throws(SupervisorError) {
       try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
       if Task.isCancelled { throw .store(.cancelled) }
@@ -56,7 +56,7 @@ extension LocalJobs {
   }
 
   private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {
-    await context.held.holder(of: lease.job)?.running[lease.job]?.lease
+    await local.held.holder(of: lease.job)?.running[lease.job]?.lease
   }
 
   /// Throws a retryable error if the store shows the job as still running under this lease.

@@ -23,13 +23,13 @@ actor LocalJobs: NodeActor {
   /// Queues jobs that were created, in this order.
   /// - Returns: each job's error, or `nil` if it was accepted.
   func start(_ jobs: [Job]) async -> [SupervisorError?] {
-    await BatchTurn.failures(of: jobs, on: context.loop) { (job) async throws(SupervisorError) in
+    await BatchTurn.failures(of: jobs, on: services.loop) { (job) async throws(SupervisorError) in
       try await self.start(job)
     }
   }
 
   private func start(_ job: Job) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       let runner = try await local.runner(job.runner)
       if job.takesKeyWhenQueued { return try await start(record(job.id), by: runner) }
@@ -53,14 +53,14 @@ actor LocalJobs: NodeActor {
   }
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     let record = try await record(id)
     try await start(record, by: runner(of: record, scope))
   }
 
   /// Like `start`, but also cancels the wait for the job's scheduled time (`runAt`) or for the end of a backoff.
   func startNow(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     let record = try await record(id)
     let runner = try await runner(of: record, scope)
     if record.job.takesKeyAtStart { try await start(record, by: runner) }
@@ -77,16 +77,16 @@ actor LocalJobs: NodeActor {
     try scope.check(record.job)
     if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
     try await refuseIfMoving(record)
-    try await mappingStoreErrors(await context.store.delete(id))
+    try await mappingStoreErrors(await services.store.delete(id))
   }
 
   /// Requeues a finished job, and transfers it if another node owns its runner.
   func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     let record = try await record(id)
     let job = record.job
     try scope.check(job)
-    if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= context.store.time.now {
+    if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= services.store.time.now {
       throw .nodeUnavailable(nil, "the start_before of job \"\(id)\" (\(deadline)) has passed; submit a new job")
     }
     guard let admission else { return try await retry(job) }
@@ -95,14 +95,14 @@ actor LocalJobs: NodeActor {
 
   private func retry(_ job: Job) async throws(SupervisorError) {
     if let runner = await local.runners[job.runner] { return try await runner.retry(job.id) }
-    try await context.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
+    try await local.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await self.ownership.retryForOwner(job)
     }
   }
 
   /// Whether an identical job is running or has ended on this node.
   func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
-    let record = try await mappingStoreErrors(await context.store.record(job.id))
+    let record = try await mappingStoreErrors(await services.store.record(job.id))
     return (record.status.isFinal || record.status == .running) && record.job == job
   }
 
@@ -110,7 +110,7 @@ actor LocalJobs: NodeActor {
 
   /// Looks up several jobs for a peer. With a shared store it returns nothing, since peers read that store themselves.
   func summaries(_ ids: [JobID]) async -> [JobSummary?] {
-    guard case .embedded(let store) = context.store.kind else { return [] }
+    guard case .embedded(let store) = services.store.kind else { return [] }
     return await store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
   }
 
@@ -135,7 +135,7 @@ actor LocalJobs: NodeActor {
     await ownership.prepareWait(for: id)
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
-    do throws(JobStoreError) { record = try await context.store.finished(id) } catch {
+    do throws(JobStoreError) { record = try await services.store.finished(id) } catch {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
@@ -145,7 +145,7 @@ actor LocalJobs: NodeActor {
   }
 
   func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
-    try await mappingStoreErrors(await context.store.query(query))
+    try await mappingStoreErrors(await services.store.query(query))
   }
 
   /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.
@@ -188,15 +188,15 @@ actor LocalJobs: NodeActor {
     of record: JobRecord, attempt: Int
   ) async throws(SupervisorError) -> (output: JobOutput, signal: ChangeSignal?, seen: UInt64) {
     let id = record.job.id
-    guard record.status == .running, attempt == record.attempt, let runner = await context.held.holder(of: id) else {
+    guard record.status == .running, attempt == record.attempt, let runner = await local.held.holder(of: id) else {
       // An attempt that does not exist has no output.
       guard attempt > 0, attempt <= record.attempt else { return (JobOutput(), nil, 0) }
-      let output = try await mappingStoreErrors(await context.store.output(id, attempt: attempt))
+      let output = try await mappingStoreErrors(await services.store.output(id, attempt: attempt))
       return (output, nil, 0)
     }
     if let signal = await runner.running[id]?.lease?.outputSignal {
       let seen = signal.count
-      let output = try await mappingStoreErrors(await context.store.output(id))
+      let output = try await mappingStoreErrors(await services.store.output(id))
       return (output, signal, seen)
     }
     let seenProcessCount = runner.processSignal.count
@@ -209,7 +209,7 @@ actor LocalJobs: NodeActor {
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {
     if isHidden(id) { throw .store(.notFound(id)) }
-    do throws(JobStoreError) { return try await context.store.record(id) } catch {
+    do throws(JobStoreError) { return try await services.store.record(id) } catch {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
@@ -224,7 +224,7 @@ actor LocalJobs: NodeActor {
     let id = record.job.id
     try scope.check(record.job)
     // A job that was running when its runner changed owner finishes on this node.
-    if record.status == .running, let holder = await context.held.holder(of: id) { return holder }
+    if record.status == .running, let holder = await local.held.holder(of: id) { return holder }
     if let runner = await local.runners[record.job.runner] { return runner }
     if record.status.isFinal { throw .store(.wrongState(id, record.status)) }
     try await refuseIfMoving(record)

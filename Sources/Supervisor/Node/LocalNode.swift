@@ -4,7 +4,27 @@ import Logging
 /// The runners and queues that this node hosts. It knows nothing of other nodes: a `RunnerOwnership` adds and detaches
 /// runners.
 actor LocalNode {
-  private let context: RunnerContext
+  // What the runners share.
+  nonisolated let execution: NodeExecution
+  nonisolated let held: HeldJobs
+  nonisolated let gate: StartGate
+  nonisolated let dependencies: JobDependencies
+  nonisolated let ends: JobEndRecorder
+  nonisolated let rates: RateLedger?
+  nonisolated let uniqueKeys: UniqueKeys
+  nonisolated let callers: CallerLimits
+  nonisolated let overrides: RunnerDirectory
+  nonisolated let labels: LabelDirectory
+  nonisolated let measurements: JobMeasurements
+  nonisolated let loop: EventLoop
+  private nonisolated let node: NodeName
+  private nonisolated let store: any JobStore
+  private nonisolated let workspaces: Workspaces
+  private nonisolated let events: RunnerEvents
+  private nonisolated let lifecycle: NodeLifecycle
+  private nonisolated let tasks: BackgroundTasks
+  private nonisolated let logger: Logger
+
   /// Settings of the runners that the configuration names.
   let configured: [RunnerName: RunnerSettings]
   private(set) var runners: [RunnerName: Runner] = [:]
@@ -16,29 +36,48 @@ actor LocalNode {
   /// Runners that a shared store lists under another process with this node's name, as after a lost data directory.
   private var heldByPredecessor: Set<RunnerName> = []
   private let acquisitionEnds: Waiters
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
   nonisolated let tail: EventLogTail
 
   init(_ context: RunnerContext, configured: [RunnerSettings]) {
-    self.context = context
-    tail = EventLogTail(context)
+    execution = context.execution
+    held = context.held
+    gate = context.gate
+    dependencies = context.dependencies
+    ends = context.ends
+    rates = context.rates
+    uniqueKeys = context.uniqueKeys
+    callers = context.callers
+    overrides = context.overrides
+    labels = context.labels
+    measurements = context.measurements
+    loop = context.loop
+    node = context.node
+    store = context.store
+    workspaces = context.workspaces
+    events = context.events
+    lifecycle = context.lifecycle
+    tasks = context.tasks
+    logger = context.logger
+    tail = EventLogTail(
+      node: node, store: store, retainedEvents: context.settings.retainedEvents, tasks: tasks, loop: loop)
     self.configured = Dictionary(configured.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
-    acquisitionEnds = Waiters(on: context.loop)
+    acquisitionEnds = Waiters(on: loop)
   }
 
   /// Returns the hosted runner of this name.
   func runner(_ name: RunnerName) throws(SupervisorError) -> Runner {
     if let runner = runners[name] { return runner }
     // A node that has lost its lease hosts no runners. Report that, rather than that the runner does not exist.
-    try context.lifecycle.refuseIfSuspended()
+    try lifecycle.refuseIfSuspended()
     throw notHosted(name)
   }
 
   /// The error for a runner that this node does not host.
   func notHosted(_ name: RunnerName) -> SupervisorError {
     guard heldByPredecessor.contains(name) else { return .runnerNotFound(name) }
-    return .nodeNotReached(context.node, "runner \(name) has no owner at present")
+    return .nodeNotReached(node, "runner \(name) has no owner at present")
   }
 
   func setHeldByPredecessor(_ names: [RunnerName]) { heldByPredecessor = Set(names) }
@@ -70,7 +109,7 @@ actor LocalNode {
 
   /// Replaces the in-memory counts of ended jobs with the store's. Keeps the in-memory counts if the store fails.
   private func withStoredCounts(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
-    guard !statuses.isEmpty, let ended = try? await context.store.endedJobs(of: statuses.map(\.name)) else {
+    guard !statuses.isEmpty, let ended = try? await store.endedJobs(of: statuses.map(\.name)) else {
       return statuses
     }
     return statuses.map { $0.with(ended[$0.name] ?? EndedJobs()) }
@@ -79,24 +118,24 @@ actor LocalNode {
   /// Counts the ended jobs in this node's store for each of `names`, in order. Local runners count as zero, because
   /// their status already includes these jobs.
   func endedJobs(of names: [RunnerName]) async throws(SupervisorError) -> [EndedJobs] {
-    let ended = try await mappingStoreErrors(await context.store.endedJobs(of: names))
+    let ended = try await mappingStoreErrors(await store.endedJobs(of: names))
     return names.map { runners[$0] == nil ? ended[$0] ?? EndedJobs() : EndedJobs() }
   }
 
   /// Returns why a runner's queue is on hold; `nil` if it is not.
   func holdReason(_ runner: RunnerName) async -> String? {
     guard let queue = runners[runner]?.queue else { return nil }
-    return await context.gate.reason(of: queue.name)
+    return await gate.reason(of: queue.name)
   }
 
   // MARK: Settings
 
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func effective(_ settings: RunnerSettings) -> RunnerSettings {
-    var settings = context.overrides[settings.name].applied(to: settings, withheld: context.executors.withheld)
-    settings.isMisplaced = !settings.nodes.isMet(by: context.labels[context.node])
+    var settings = overrides[settings.name].applied(to: settings, withheld: execution.executors.withheld)
+    settings.isMisplaced = !settings.nodes.isMet(by: labels[node])
     if settings.isMisplaced, settings.workers != .cluster {
-      context.logger.warning(
+      logger.warning(
         "this node's labels do not meet a runner's requirements, so it starts none of that runner's jobs",
         metadata: ["runner": "\(settings.name)", "requires": "\(settings.nodes.text)"])
     }
@@ -115,24 +154,45 @@ actor LocalNode {
     let settings = effective(settings(for: name, queue: runner.queue.name))
     await runner.adjust(settings)
     await runner.queue.adjust(runner)
-    context.logger.info(
+    logger.info(
       "runner adjusted",
       metadata: [
-        "runner": "\(name)", "concurrency": "\(settings.concurrency)", "paused": "\(context.overrides[name].isPaused)",
+        "runner": "\(name)", "concurrency": "\(settings.concurrency)", "paused": "\(overrides[name].isPaused)",
       ])
   }
 
   /// Returns all effective settings of a hosted runner.
   func effectiveSettings(of name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
-    RunnerOverrides(try runner(name).settings, isPaused: context.overrides[name].isPaused)
+    RunnerOverrides(try runner(name).settings, isPaused: overrides[name].isPaused)
   }
 
   /// Validates a job against its runner's settings, including those changed at run time.
   func check(_ job: Job, queue: QueueName) async throws(SupervisorError) {
-    let settings = context.overrides[job.runner].applied(
-      to: settings(for: job.runner, queue: queue), withheld: context.executors.withheld)
-    let runner = Runner(settings, queue: JobQueue(name: queue, context: context), context: context, isStopped: true)
-    _ = try await runner.check(job)
+    _ = try await unhostedRunner(RegisteredRunner(name: job.runner, queue: queue, isStopped: true)).check(job)
+  }
+
+  // MARK: Creating
+
+  /// Returns an instance of a runner that takes no jobs from any queue.
+  nonisolated func unhostedRunner(_ entry: RegisteredRunner) -> Runner {
+    let settings = overrides[entry.name].applied(
+      to: settings(for: entry.name, queue: entry.queue), withheld: execution.executors.withheld)
+    return makeRunner(settings, queue: makeQueue(entry.queue), isStopped: entry.isStopped, epoch: entry.epoch)
+  }
+
+  nonisolated func makeQueue(_ name: QueueName) -> JobQueue {
+    JobQueue(
+      name: name, settings: execution.settings, store: store, dependencies: dependencies, ends: ends, rates: rates,
+      loop: loop, logger: logger)
+  }
+
+  nonisolated func makeRunner(_ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64 = 1) -> Runner
+  {
+    Runner(
+      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: store, execution: execution, held: held,
+      gate: gate, dependencies: dependencies, ends: ends, uniqueKeys: uniqueKeys, callers: callers,
+      overrides: overrides, events: events, lifecycle: lifecycle, measurements: measurements, tasks: tasks, loop: loop,
+      logger: logger)
   }
 
   // MARK: Hosting
@@ -148,12 +208,11 @@ actor LocalNode {
   func add(
     _ settings: RunnerSettings, isStopped: Bool, epoch: UInt64, isOpen: Bool = true, isLoaded: Bool = true
   ) async -> Runner {
-    let queue = queues[settings.queue] ?? JobQueue(name: settings.queue, context: context)
+    let queue = queues[settings.queue] ?? makeQueue(settings.queue)
     queues[settings.queue] = queue
     // An acquisition may have waited for the store until after `shutDown`, which would not wait for this queue's jobs.
-    if context.lifecycle.phase == .stopping { await queue.close() }
-    let runner = Runner(
-      effective(settings), queue: queue, context: context, isStopped: isStopped, epoch: epoch)
+    if lifecycle.phase == .stopping { await queue.close() }
+    let runner = makeRunner(effective(settings), queue: queue, isStopped: isStopped, epoch: epoch)
     runners[settings.name] = runner
     await queue.add(runner, isOpen: isOpen && !isStopped, isLoaded: isLoaded)
     return runner
@@ -167,7 +226,7 @@ actor LocalNode {
     await runner.queue.setOpen(name, false)
     await runner.queue.remove(name)
     await dropIfUnused(runner.queue)
-    context.logger.info(
+    logger.info(
       "runner has a new owner", metadata: ["runner": "\(name)", "node": "\(owner)", "epoch": "\(epoch)"])
     return runner
   }
@@ -209,14 +268,14 @@ actor LocalNode {
   /// Forgets a runner and ends its jobs.
   func forget(_ name: RunnerName) async throws(SupervisorError) {
     let runner = try runner(name)
-    try await mappingStoreErrors(await context.store.forget(name))
+    try await mappingStoreErrors(await store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
     await runner.queue.removeForGood(name)
     let outcome = await Result.of { () async throws(SupervisorError) in try await endJobs(ofRemoved: runner) }
     await runner.queue.forgetRemoval(of: name)
     try outcome.get()
-    context.logger.info("runner removed", metadata: ["runner": "\(name)"])
+    logger.info("runner removed", metadata: ["runner": "\(name)"])
   }
 
   private func endJobs(ofRemoved runner: Runner) async throws(SupervisorError) {
@@ -228,8 +287,8 @@ actor LocalNode {
     for status in [JobStatus.created, .queued, .running, .queued] {
       // The store has forgotten the runner, so no later call could end these jobs. Wait until it is available again.
       while let error = await stopJobs(of: runner, status, reason) {
-        guard case .unavailable = error, context.lifecycle.phase < .leaving,
-          (try? await context.loop.sleep(for: .milliseconds(200))) != nil
+        guard case .unavailable = error, lifecycle.phase < .leaving,
+          (try? await loop.sleep(for: .milliseconds(200))) != nil
         else { throw .store(error) }
       }
     }
@@ -244,7 +303,7 @@ actor LocalNode {
     query.status = status
     while true {
       let page: JobPage
-      do { page = try await context.store.query(query) } catch { return error }
+      do { page = try await store.query(query) } catch { return error }
       let outcomes = await page.jobs.concurrentMap { record in
         await Result.of { () async throws(SupervisorError) in try await runner.stop(record.job.id, reason: reason) }
       }
@@ -268,13 +327,13 @@ actor LocalNode {
 
   /// Kills the job processes left by this node's previous run, and begins to remove their workspaces.
   func killOrphans(_ recorded: [ProcessIdentity], hadJobs: Bool = true) async {
-    let instance = context.settings.instance
+    let instance = execution.settings.instance
     let killed =
-      (try? await context.loop.blocking { Orphans.kill(instance: instance, recorded: recorded, hadJobs: hadJobs) }) ?? 0
+      (try? await loop.blocking { Orphans.kill(instance: instance, recorded: recorded, hadJobs: hadJobs) }) ?? 0
     if killed > 0 {
-      context.logger.warning("killed orphaned processes of the previous run", metadata: ["processes": "\(killed)"])
+      logger.warning("killed orphaned processes of the previous run", metadata: ["processes": "\(killed)"])
     }
-    await context.workspaces.startSweep()
+    await workspaces.startSweep()
   }
 
   /// Lets all runners that are not stopped start jobs. Called once the node knows which runners it owns.
@@ -293,7 +352,7 @@ actor LocalNode {
   /// - Returns: the new registration, which the caller must announce.
   func startRunner(_ name: RunnerName) async throws(SupervisorError) -> RegisteredRunner {
     let runner = try runner(name)
-    try context.lifecycle.refuseIfStopping()
+    try lifecycle.refuseIfStopping()
     let entry = try await saveRegistration(runner, isStopped: false)
     await runner.startRunner()
     return entry
@@ -314,15 +373,15 @@ actor LocalNode {
     guard runners[runner.name] === runner, !removing.contains(runner.name) else { throw .runnerNotFound(runner.name) }
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)
-    try await mappingStoreErrors(await context.store.save(entry))
+    try await mappingStoreErrors(await store.save(entry))
     return entry
   }
 
   /// Stops starting jobs for the node's shutdown, gives the running ones `time` to finish, and then kills the rest.
   func shutDown(within time: Duration) async {
-    context.lifecycle.enter(.stopping)
+    lifecycle.enter(.stopping)
     for queue in queues.values { await queue.close() }
     // Every runner with a job in progress, including released or replaced ones that are no longer in `runners`.
-    _ = await context.held.runners.concurrentMap { await $0.shutDown(within: time) }
+    _ = await held.runners.concurrentMap { await $0.shutDown(within: time) }
   }
 }

@@ -7,6 +7,7 @@ final class NodeExecution: Sendable {
   let work: WorkLoop
   let slots: NodeSlots
   let executors: Executors
+  let processes: ProcessGuard
   let settings: JobSettings
   /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
   let peerJobs = Atomic(0)
@@ -18,13 +19,15 @@ final class NodeExecution: Sendable {
   private static let shortagePause = Duration.seconds(1)
 
   init(
-    _ engine: WorkExecution, executors: Executors, settings: JobSettings, tasks: BackgroundTasks, on loop: EventLoop,
+    _ engine: WorkExecution, executors: Executors, processes: ProcessGuard, settings: JobSettings,
+    tasks: BackgroundTasks, on loop: EventLoop,
     logger: Logger
   ) {
     work = WorkLoop(engine, logger: logger)
     slots = NodeSlots(limit: settings.slots)
     self.executors = executors
     self.settings = settings
+    self.processes = processes
     self.tasks = tasks
     self.loop = loop
     self.logger = logger

@@ -1,7 +1,7 @@
 extension NodeComponent {
   /// Has queues count the starts that this node's store has against their rate limits.
   func loadRates(of queues: [JobQueue]) async throws(SupervisorError) {
-    let starts = try await mappingStoreErrors(await context.rates?.starts(of: queues.map(\.name)))
+    let starts = try await mappingStoreErrors(await local.rates?.starts(of: queues.map(\.name)))
     for queue in queues { await queue.countEarlier(starts?[queue.name] ?? []) }
   }
 }

@@ -25,7 +25,7 @@ actor FaultReports: NodeActor {
   /// Reports this node's faults to its peers. Called when they change, and periodically while they last.
   func publish(_ faults: [PathFault]) {
     reports[node] = (faults, .now)
-    context.tasks.start { [peers, view, node] in
+    services.tasks.start { [peers, view, node] in
       await peers.notify(view.ownership.peers) { try await $0.noteFaults(faults, of: node) }
     }
   }

@@ -38,19 +38,19 @@ actor PlacementLoop: NodeActor {
 
   /// Learns the labels of nodes and the settings of runners, now and whenever they change.
   func observeSettings() {
-    context.labels.observe { [view, reconciliation, loop = context.loop] (node, labels) in
+    local.labels.observe { [view, reconciliation, loop = services.loop] (node, labels) in
       view.learn(labels, of: node)
       loop.execute { reconciliation.request() }
     }
-    for name in Set(local.configured.keys).union(context.overrides.names) { refreshConstraints(of: name) }
-    context.overrides.observeHold { [weak local, view, loop = context.loop] in
+    for name in Set(local.configured.keys).union(local.overrides.names) { refreshConstraints(of: name) }
+    local.overrides.observeHold { [weak local, view, loop = services.loop] in
       // Wakes the scheduler.
       loop.execute { view.changed() }
       guard let local else { return }
       Task(executorPreference: loop) { for name in await local.runners.keys { await local.adjust(name) } }
     }
-    context.overrides.observe { [weak self, local, context] name in
-      Task(executorPreference: context.loop) {
+    local.overrides.observe { [weak self, local, services] name in
+      Task(executorPreference: services.loop) {
         await local.adjust(name)
         await self?.refreshConstraints(of: name)
       }
@@ -60,7 +60,7 @@ actor PlacementLoop: NodeActor {
   /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
   private func refreshConstraints(of name: RunnerName) {
     let settings = local.configured[name]
-    let overrides = context.overrides[name]
+    let overrides = local.overrides[name]
     var demand = settings?.nodes ?? NodeDemand()
     // The labels of a cluster runner select the nodes that execute its jobs. Its owner needs none of them.
     let isClustered = (overrides.workers ?? settings?.workers) == .cluster
@@ -76,12 +76,12 @@ actor PlacementLoop: NodeActor {
     view.attach(cluster)
     // A shared store knows all runners itself.
     var keeper: MembershipKeeper?
-    if case .embedded = context.store.kind { keeper = await cluster.membershipKeeper }
+    if case .embedded = services.store.kind { keeper = await cluster.membershipKeeper }
     view.setExpected(await keeper?.load() ?? [])
     await cluster.join()
     // Starting alone beside live members of another version would make two clusters.
     while await cluster.versionConflict != nil, await !cluster.isClosed {
-      guard (try? await context.loop.sleep(for: .milliseconds(100))) != nil else { return }
+      guard (try? await services.loop.sleep(for: .milliseconds(100))) != nil else { return }
     }
     // A signal closes the cluster to interrupt the join. The node then knows no peer's claims, and must start no job.
     guard await !cluster.hasToStop, await !cluster.isClosed else { return }
@@ -97,20 +97,20 @@ actor PlacementLoop: NodeActor {
     view.setExpected([])
     guard await storeCheck.admit(to: cluster), await !cluster.isClosed else { return }
     await hosting.reclaim()
-    guard context.lifecycle.phase == .joining else { return }
+    guard services.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
   }
 
   /// Lets the node take calls, and starts the reconciliation task.
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async {
-    context.lifecycle.enter(.open)
+    services.lifecycle.enter(.open)
     await carryOut(await ownership.open(at: address))
     await local.open()
     // A standalone node has all configured runners before it serves its first call.
     if address == nil { await carryOut(await placements()) }
     reconciliation.request()
-    task = Task(executorPreference: context.loop) { await self.run() }
+    task = Task(executorPreference: services.loop) { await self.run() }
   }
 
   func stop() async {
@@ -134,9 +134,9 @@ actor PlacementLoop: NodeActor {
   private func learn(_ claim: RunnerClaim) {
     let before = claim.runnerName.flatMap(view.claim)
     view.learn(claim)
-    guard context.lifecycle.phase != .joining else { return }
+    guard services.lifecycle.phase != .joining else { return }
     let isMine = claim.owner == node.member && claim.state != .removed
-    if !isMine { Task(executorPreference: context.loop) { await self.hosting.yield(claim) } }
+    if !isMine { Task(executorPreference: services.loop) { await self.hosting.yield(claim) } }
     if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch {
       reconciliation.request(isUrgent: false)
     }
@@ -146,13 +146,13 @@ actor PlacementLoop: NodeActor {
 
   private func run() async {
     var earliest = ContinuousClock.now
-    while await reconciliation.next(notBefore: earliest), context.lifecycle.phase == .open {
+    while await reconciliation.next(notBefore: earliest), services.lifecycle.phase == .open {
       let start = ContinuousClock.now
       if let cluster = view.cluster {
         view.keep(await cluster.members)
         view.setIsolated(await cluster.isolatedMembers)
       }
-      if context.lifecycle.isSuspended { continue }
+      if services.lifecycle.isSuspended { continue }
       await carryOut(await ownership.failovers())
       await carryOut(await placements())
       checkPlacementTimeout()
@@ -161,7 +161,7 @@ actor PlacementLoop: NodeActor {
       earliest = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
       // Try again soon even if no event arrives: a member that is still joining may be able to take a queue by then.
       if ownership.hasPendingFailovers || !unplaced.isEmpty || !view.ownership.misplacedQueues.isEmpty {
-        try? await context.loop.sleep(for: .milliseconds(500))
+        try? await services.loop.sleep(for: .milliseconds(500))
         reconciliation.request()
       }
     }
@@ -197,7 +197,7 @@ actor PlacementLoop: NodeActor {
             // Only `debug`: the usual cause is an outage of the shared store, which the store logs itself.
             case .vacant: (.debug, "take over runners")
             }
-          context.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
+          services.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
         }
       }
     }
@@ -218,8 +218,8 @@ actor PlacementLoop: NodeActor {
   }
 
   private func reportAdoption(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
-    context.measurements.adopted(count)
-    context.logger.notice(
+    local.measurements.adopted(count)
+    services.logger.notice(
       message, metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
   }
 
@@ -246,7 +246,7 @@ actor PlacementLoop: NodeActor {
       // Notify each successor only once. The successor can change: until the owner's death is known, it is that owner.
       prioritized.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
-    context.tasks.start {
+    services.tasks.start {
       try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.want(name) }
     }
   }
@@ -269,13 +269,13 @@ actor PlacementLoop: NodeActor {
   /// Lets the node become ready after `placementTimeout` even if configured runners have no owner. The node that should
   /// host them may have a configuration without them, and would then never do so.
   private func checkPlacementTimeout() {
-    guard !hasWaitedForConfigured, let opened = context.lifecycle.opened,
+    guard !hasWaitedForConfigured, let opened = services.lifecycle.opened,
       opened.duration(to: .now) > Self.placementTimeout
     else { return }
     hasWaitedForConfigured = true
     let names = unplaced.map(\.rawValue).joined(separator: ", ")
     guard !names.isEmpty else { return }
-    context.logger.warning(
+    services.logger.warning(
       "no node hosts these configured runners; do all nodes have the same configuration?",
       metadata: ["runners": "\(names)"])
   }

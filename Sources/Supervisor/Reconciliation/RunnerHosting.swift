@@ -18,7 +18,7 @@ actor RunnerHosting: NodeActor {
   init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
     self.services = services
     self.ownership = ownership
-    registrations = Waiters(on: services.context.loop)
+    registrations = Waiters(on: services.loop)
   }
 
   // MARK: Claims
@@ -63,7 +63,7 @@ actor RunnerHosting: NodeActor {
   /// Takes ownership of runners and announces the claims.
   /// - Parameter former: the current owner, if it is releasing the runners to this node; otherwise `nil`.
   func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
-    try context.lifecycle.requireOpen()
+    try services.lifecycle.requireOpen()
     guard !entries.isEmpty else { return }
     let owned = try await acquire(entries, from: former)
     await publish(owned.map { RunnerClaim($0, owner: node) })
@@ -105,17 +105,17 @@ actor RunnerHosting: NodeActor {
     // Withdraw before listing the running jobs, or one that another runner starts in between would not be stopped.
     await ownership.withdrawJobs(of: name)
     // Jobs that were running when the runner moved away are still here, some on other runners of the queue.
-    let running = await context.held.jobs(of: name).union(context.held.jobs(lentBy: name))
+    let running = await local.held.jobs(of: name).union(local.held.jobs(lentBy: name))
     var ending: [(id: JobID, holder: Runner)] = []
     // The claim is checked again because the name may have been registered here meanwhile.
     for id in running where view.claim(of: name)?.owner != node.member {
-      guard let holder = await context.held.holder(of: id) else { continue }
+      guard let holder = await local.held.holder(of: id) else { continue }
       if await !holder.end(id, reason: "its runner \(name) was removed") { ending.append((id, holder)) }
     }
     // An attempt that was too far on to be stopped may queue its job again. `abandon` sees that only once it is stored.
     for (id, holder) in ending { _ = try? await holder.attemptEndsJob(id) }
     do { try await ownership.abandon(name) } catch {
-      context.logger.warning(
+      services.logger.warning(
         "cannot fail the waiting jobs of a removed runner", metadata: ["runner": "\(name)", "reason": "\(error)"])
     }
   }
@@ -131,7 +131,7 @@ actor RunnerHosting: NodeActor {
   }
 
   func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
-    try context.lifecycle.requireOpen()
+    try services.lifecycle.requireOpen()
     await registrations.wait(while: { registering.contains(name) })
     if try isRegistered(name, queue) { return }
     registering.insert(name)
@@ -146,7 +146,7 @@ actor RunnerHosting: NodeActor {
     guard let owner = view.claim(of: name)?.owner, view.isPresent(owner) else {
       throw .store(.unavailable("another claim on runner \(name) has won, try again", retryAfterMilliseconds: 1000))
     }
-    context.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
+    services.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
   }
 
   func remove(_ name: RunnerName) async throws(SupervisorError) {
@@ -197,7 +197,7 @@ actor RunnerHosting: NodeActor {
     let names = entries.map(\.name)
     // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
-    await context.rates?.flush()
+    await local.rates?.flush()
     do throws(SupervisorError) {
       try await peers.ask(target, "moving queue \(queue)") { try await $0.takeOver(entries, from: node) }
     } catch {

@@ -14,9 +14,9 @@ actor StoreCheck: NodeActor {
   init(_ services: NodeServices) { self.services = services }
 
   private var store: (any ClusterStore)? {
-    if case .shared(let store) = context.store.kind { store as? any ClusterStore } else { nil }
+    if case .shared(let store) = services.store.kind { store as? any ClusterStore } else { nil }
   }
-  private var isJoining: Bool { context.lifecycle.phase == .joining }
+  private var isJoining: Bool { services.lifecycle.phase == .joining }
 
   func storeView(for session: Int64) async throws(SupervisorError) -> StoreView {
     guard let store else { return StoreView(identity: "", hasCaller: true, isJoining: isJoining) }
@@ -28,7 +28,7 @@ actor StoreCheck: NodeActor {
   func admit(to cluster: ClusterNode) async -> Bool {
     guard await check(cluster) else { return false }
     await cluster.confirmDatabase()
-    context.tasks.start { [loop = context.loop] in
+    services.tasks.start { [loop = services.loop] in
       while (try? await loop.sleep(for: Self.pollInterval)) != nil, await self.check(cluster) {}
     }
     return true

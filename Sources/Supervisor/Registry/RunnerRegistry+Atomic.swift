@@ -50,7 +50,10 @@ extension RunnerRegistry {
     guard isShared else { return await submitInSteps(jobs, starts: starts) }
     let invalid = await validate(jobs, owners)
     guard invalid.allSatisfy({ $0 == nil }) else { return invalid }
-    switch try await AtomicSubmission(context: context, store: store, starts: starts, generations: nil).write(jobs) {
+    switch try await AtomicSubmission(
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: store, starts: starts,
+      generations: nil
+    ).write(jobs) {
     case .refused(let errors): return errors
     case .stored: return invalid
     }

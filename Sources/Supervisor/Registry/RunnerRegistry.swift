@@ -32,6 +32,8 @@ public actor RunnerRegistry {
   /// How long calls to other nodes take.
   public nonisolated let peerCalls: Histogram
   nonisolated var node: NodeName { context.node }
+  nonisolated var loop: EventLoop { context.loop }
+  nonisolated var store: any JobStore { context.store }
   public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
   /// Creates a registry that does not serve yet; call `recover` next.

@@ -80,7 +80,7 @@ public distributed actor NodeSupervisor {
   distributed func statuses() async -> [RunnerStatus] { await local.statuses() }
 
   /// Returns this node's per-minute job statistics for the last hour, omitting idle minutes.
-  distributed func history() async -> [JobMinute] { jobs.context.measurements.lastHour }
+  distributed func history() async -> [JobMinute] { local.measurements.lastHour }
 
   /// The webhooks of this node.
   distributed func webhooks() async -> [WebhookStatus] { await webhookStatuses() }
@@ -286,7 +286,7 @@ public distributed actor NodeSupervisor {
 
   /// Returns the local jobs that depend on job `id`, which may be on any node.
   distributed func dependents(_ id: JobID, _ limit: Int) async -> [JobDependent] {
-    await jobs.context.dependencies.dependents(of: id, limit: limit)
+    await local.dependencies.dependents(of: id, limit: limit)
   }
 
   /// Reads a page of this node's event log, or of any node's log in a shared store.

@@ -17,7 +17,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     self.services = services
     self.router = router
     self.jobs = jobs
-    batches = SummaryBatches(services.context, services.peers)
+    batches = SummaryBatches(services.peers, tasks: services.tasks, on: services.loop)
   }
 
   nonisolated var storeHasAllJobs: Bool { !router.isClustered }

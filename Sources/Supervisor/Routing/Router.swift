@@ -38,7 +38,7 @@ actor Router: NodeActor {
   /// The node on which a runner lives.
   nonisolated func owner(of name: RunnerName) throws(SupervisorError) -> NodeName {
     guard let claim = view.claim(of: name) else {
-      throw isClustered && context.lifecycle.phase == .joining ? .joining : .runnerNotFound(name)
+      throw isClustered && services.lifecycle.phase == .joining ? .joining : .runnerNotFound(name)
     }
     return claim.ownerName
   }

@@ -144,15 +144,15 @@ actor SharedRouting: NodeActor, JobRouting {
   private func storeForOwner(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     try await local.check(job, queue: claim.queueName)
-    try await context.callers.refuseExcess(job)
+    try await local.callers.refuseExcess(job)
     let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)
-    let creation = try await context.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
+    let creation = try await local.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
       do throws(JobStoreError) { return try await self.shared.createForOwner(record) } catch .fenced {
         throw .runnerNotFound(job.runner)
       } catch { throw .store(error) }
     }
     guard case .existed(let present) = creation else {
-      return context.logger.info(
+      return services.logger.info(
         "wrote a job directly to the store, because the owner of its runner is unreachable",
         metadata: ["job": "\(job.id)", "runner": "\(job.runner)", "owner": "\(claim.owner.rawValue)"])
     }
@@ -162,7 +162,7 @@ actor SharedRouting: NodeActor, JobRouting {
   /// Queues a created job for its owner. One that is queued or running stays as it is.
   private func enqueue(_ record: JobRecord) async throws(SupervisorError) {
     guard record.status == .created, record.job.takesKeyAtStart else { return try await enqueue(record.job.id) }
-    try await context.uniqueKeys.unlessDuplicate(record.job, isRetry: true) { () async throws(SupervisorError) in
+    try await local.uniqueKeys.unlessDuplicate(record.job, isRetry: true) { () async throws(SupervisorError) in
       try await self.enqueue(record.job.id)
     }
   }

@@ -16,14 +16,16 @@ actor SummaryBatches {
     let answer: Promise<Result<[JobSummary?], SupervisorError>>
   }
 
-  private nonisolated let context: RunnerContext
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.serialExecutor }
+  private nonisolated let tasks: BackgroundTasks
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let peers: Peers
   /// The batches that have not been sent yet, oldest first. Each has a task that will call `sendOldest`.
   private var unsent: [Batch] = []
 
-  init(_ context: RunnerContext, _ peers: Peers) {
-    self.context = context
+  init(_ peers: Peers, tasks: BackgroundTasks, on loop: EventLoop) {
+    self.tasks = tasks
+    self.loop = loop
     self.peers = peers
   }
 
@@ -34,9 +36,9 @@ actor SummaryBatches {
   func summary(_ id: JobID, at peer: NodeName) async throws(SupervisorError) -> JobSummary? {
     let place = unsent.lastIndex { $0.peer == peer && $0.ids.count < Self.capacity } ?? unsent.count
     if place == unsent.count {
-      guard context.loop.hasReadyWork else { return nil }
-      unsent.append(Batch(peer: peer, answer: Promise(on: context.loop)))
-      context.tasks.start { await self.sendOldest() }
+      guard loop.hasReadyWork else { return nil }
+      unsent.append(Batch(peer: peer, answer: Promise(on: loop)))
+      tasks.start { await self.sendOldest() }
     }
     let (answer, index) = (unsent[place].answer, unsent[place].ids.count)
     unsent[place].ids.append(id)

@@ -1,7 +1,7 @@
 import EventLoop
 import Logging
 
-/// The parts that a runner works with, put together once by the composition root.
+/// What the composition root gives to `RunnerRegistry`, which unpacks it. No part below the registry keeps it.
 public final class RunnerContext: Sendable {
   /// The event loop on which the runners execute.
   public let loop: EventLoop
@@ -13,8 +13,6 @@ public final class RunnerContext: Sendable {
   public let settings: JobSettings
   /// Ensures that the processes of jobs do not outlive the node.
   public let processes: ProcessGuard
-  /// The loop as the executor of a node's actors. Stored, because every call of one reads it.
-  let serialExecutor: UnownedSerialExecutor
   let workspaces: Workspaces
   /// The logger for runners, queues and jobs.
   public let logger: Logger
@@ -50,7 +48,6 @@ public final class RunnerContext: Sendable {
     labels: LabelDirectory = LabelDirectory()
   ) {
     self.loop = loop
-    serialExecutor = loop.asUnownedSerialExecutor()
     self.store = store
     self.executors = executors
     self.settings = settings
@@ -67,7 +64,8 @@ public final class RunnerContext: Sendable {
     let engine = WorkExecution(
       loop: loop, executors: executors, settings: settings, processes: processes, launcher: launcher, groups: groups,
       workspaces: workspaces)
-    execution = NodeExecution(engine, executors: executors, settings: settings, tasks: tasks, on: loop, logger: logger)
+    execution = NodeExecution(
+      engine, executors: executors, processes: processes, settings: settings, tasks: tasks, on: loop, logger: logger)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
       node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
@@ -76,24 +74,4 @@ public final class RunnerContext: Sendable {
   }
 
   var node: NodeName { settings.node }
-
-}
-
-extension JobQueue {
-  init(name: QueueName, context: RunnerContext) {
-    self.init(
-      name: name, settings: context.settings, store: context.store, dependencies: context.dependencies,
-      ends: context.ends, rates: context.rates, loop: context.loop, logger: context.logger)
-  }
-}
-
-extension Runner {
-  init(_ settings: RunnerSettings, queue: JobQueue, context: RunnerContext, isStopped: Bool, epoch: UInt64 = 1) {
-    self.init(
-      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: context.store, execution: context.execution,
-      held: context.held, gate: context.gate, dependencies: context.dependencies, ends: context.ends,
-      uniqueKeys: context.uniqueKeys, callers: context.callers, overrides: context.overrides, events: context.events,
-      lifecycle: context.lifecycle, measurements: context.measurements, tasks: context.tasks, loop: context.loop,
-      logger: context.logger)
-  }
 }

@@ -30,7 +30,7 @@ actor ScheduleMonitor {
       checkClock()
       await checkSchedules()
       if registry.view.changeCount == seen, await !registry.view.change(within: .seconds(30)) { return }
-    } while (try? await registry.context.loop.sleep(for: Self.settlingTime)) != nil
+    } while (try? await registry.loop.sleep(for: Self.settlingTime)) != nil
   }
 
   private func checkSchedules() async {

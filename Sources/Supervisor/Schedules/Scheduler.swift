@@ -38,7 +38,7 @@ public actor Scheduler {
 
   /// Starts firing schedules. Call it once the node knows which runners it owns.
   public func start() {
-    let loop = registry.context.loop
+    let loop = registry.loop
     // `run` sleeps until the cluster view changes, so signalling the view wakes it.
     directory.observe { [view = registry.view] in loop.execute { view.changed() } }
     let monitor = ScheduleMonitor(registry, records, logger: logger)
@@ -65,10 +65,10 @@ public actor Scheduler {
   /// - Returns: how long to sleep before the next check.
   private func fireDue() -> Duration {
     if registry.overrides.isHeld { return Self.longestSleep }
-    let now = registry.context.store.time.now
+    let now = registry.store.time.now
     let second = now.milliseconds / 1000
     var next = second + Int64(Self.longestSleep / .seconds(1))
-    let isStoreShared = if case .shared = registry.context.store.kind { true } else { false }
+    let isStoreShared = if case .shared = registry.store.kind { true } else { false }
     let former = nextDue
     nextDue = [:]
     for entry in directory.all where firingTasks[entry.schedule.name] == nil {
@@ -108,7 +108,7 @@ public actor Scheduler {
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
   private func fire(_ firings: [Int64], _ entry: ScheduleDirectory.Entry, makesJobs: Bool) {
     let schedule = entry.schedule
-    firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
+    firingTasks[schedule.name] = Task(executorPreference: registry.loop) {
       var (before, isCatchingUp) = (entry.last, false)
       for time in firings {
         let outcome = await self.fire(time, schedule, after: before, makesJob: makesJobs, isCatchingUp: isCatchingUp)
@@ -124,12 +124,12 @@ public actor Scheduler {
 
   /// Creates the job of a firing that this node announced but did not complete, and that a peer has listed as owed.
   private func fireOwed(_ owed: Firing.Owed, _ schedule: Schedule) {
-    firingTasks[schedule.name] = Task(executorPreference: registry.context.loop) {
+    firingTasks[schedule.name] = Task(executorPreference: registry.loop) {
       do {
         if try await !self.isSuperseded(schedule) { _ = try await self.submit(at: owed.time, schedule, isRepeat: true) }
         try await self.publish(.settle(owed), schedule.name)
       } catch {
-        try? await self.registry.context.loop.sleep(for: .seconds(1))
+        try? await self.registry.loop.sleep(for: .seconds(1))
       }
       await self.firingEnded(schedule.name)
     }
@@ -188,7 +188,7 @@ public actor Scheduler {
       logger.warning(
         "cannot create a scheduled job yet", metadata: ["schedule": "\(schedule.name)", "reason": "\(reason)"])
       directory.setFiringError(reason, of: schedule.name)
-      try? await registry.context.loop.sleep(for: .seconds(1))
+      try? await registry.loop.sleep(for: .seconds(1))
       return nil
     }
   }
@@ -198,7 +198,7 @@ public actor Scheduler {
   private func waitForTurn(_ schedule: Schedule, after formerTime: Int64) async throws -> Bool {
     guard let limit = schedule.job.options?.limit, limit.concurrency > 1 else { return true }
     while try await !registry.unfinishedRuns(of: schedule, including: formerTime).isEmpty {
-      try await registry.context.loop.sleep(for: .milliseconds(500))
+      try await registry.loop.sleep(for: .milliseconds(500))
       guard directory[schedule.name]?.schedule == schedule, registry.isOwner(of: schedule.job.runner) else {
         return false
       }

@@ -18,7 +18,9 @@ struct AtomicSubmission: Sendable {
     case nothing(JobRecord)
   }
 
-  let context: RunnerContext
+  let callers: CallerLimits
+  let uniqueKeys: UniqueKeys
+  let loop: EventLoop
   let store: any AtomicJobStore
   let starts: Bool
   /// The generation of each runner's queue; `nil` if the jobs are written on behalf of their owners.
@@ -29,8 +31,8 @@ struct AtomicSubmission: Sendable {
 
   func write(_ jobs: [Job]) async throws(SupervisorError) -> Outcome {
     let keys = Set(jobs.compactMap { KeyClaim($0, isNew: true)?.name })
-    let end = await context.uniqueKeys.lock(keys)
-    defer { context.uniqueKeys.unlock(keys, end) }
+    let end = await uniqueKeys.lock(keys)
+    defer { uniqueKeys.unlock(keys, end) }
     for _ in 1..<Self.attempts {
       do throws(SupervisorError) { return try await checkAndWrite(jobs) } catch {
         guard error == .store(.contended) else { throw error }
@@ -41,7 +43,7 @@ struct AtomicSubmission: Sendable {
 
   private func checkAndWrite(_ jobs: [Job]) async throws(SupervisorError) -> Outcome {
     let now = Timestamp.now
-    let needs = await jobs.concurrentMap(atOnce: 256, on: context.loop) { job in
+    let needs = await jobs.concurrentMap(atOnce: 256, on: loop) { job in
       await Result.of { () async throws(SupervisorError) in try await need(of: job, at: now) }
     }
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
@@ -103,6 +105,6 @@ struct AtomicSubmission: Sendable {
       entry.load.bytes += job.payload.utf8.count
       loads[caller] = entry
     }
-    for (job, load) in loads.values { try await context.callers.refuseExcess(job, total: load) }
+    for (job, load) in loads.values { try await callers.refuseExcess(job, total: load) }
   }
 }

@@ -41,7 +41,7 @@ final class ClusterAdmission: NodeComponent {
         return try await write(verdicts)
       }
       names.release(reservation)
-      try? await context.loop.sleep(for: pause)
+      try? await services.loop.sleep(for: pause)
       (waited, pause) = (waited + pause, min(pause * 2, .milliseconds(200)))
     }
   }
@@ -84,7 +84,7 @@ final class ClusterAdmission: NodeComponent {
       // A created job is on its way to this node, its runner's owner, and can only be started here.
       refusal = record == nil || record?.job == job ? refusal ?? .moving(job.id, to: node) : .store(.conflict(job.id))
     }
-    if let present = try? await context.store.record(job.id) {
+    if let present = try? await services.store.record(job.id) {
       // A repeated call needs the key only if it starts the job.
       guard starts, present.status == .created, job.takesKeyAtStart else { return .local }
     } else if let refusal {

@@ -48,12 +48,12 @@ actor InquiryRounds: NodeActor {
     for start in stride(from: 0, to: claims.count, by: Self.capacity) {
       let part = claims[start...].prefix(Self.capacity)
       if unsent.last.map({ $0.claims.count + part.count > Self.capacity }) ?? true {
-        unsent.append(Round(findings: Promise(on: context.loop)))
+        unsent.append(Round(findings: Promise(on: services.loop)))
       }
       let last = unsent.count - 1
       let (offset, promise) = (unsent[last].claims.count, unsent[last].findings)
       unsent[last].claims += part
-      if !exchange(&isSending, with: true) { context.tasks.start { await self.sendAll() } }
+      if !exchange(&isSending, with: true) { services.tasks.start { await self.sendAll() } }
       let findings = await promise.value()
       if !findings.unchecked.isEmpty { all.unchecked.formUnion(findings.unchecked) }
       if findings.obstacles.isEmpty { continue }
@@ -130,10 +130,10 @@ actor InquiryRounds: NodeActor {
   private func noteSilence(of member: Member) {
     guard !Task.isCancelled else { return }
     silent[member.nodeName] = member.incarnation
-    context.logger.notice(
+    services.logger.notice(
       "accepting jobs without checking their ids at a member that does not reply",
       metadata: ["node": "\(member.nodeName)"])
-    context.tasks.start { await self.probe(member) }
+    services.tasks.start { await self.probe(member) }
   }
 
   /// Sends empty inquiries until the peer replies in time, or is no longer this incarnation of a live member.

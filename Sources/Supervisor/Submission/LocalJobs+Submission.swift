@@ -43,7 +43,7 @@ extension LocalJobs {
       try await self.write(job, starts: true, verdicts[0])
     }
     if let ended { return ended.outcome }
-    return try await mappingStoreErrors(await context.store.finished(job.id)).outcome
+    return try await mappingStoreErrors(await services.store.finished(job.id)).outcome
   }
 
   /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
@@ -59,9 +59,9 @@ extension LocalJobs {
     }
     // Only the lookup of a unique key lets later jobs overtake.
     guard jobs.contains(where: { $0.options?.unique != nil }) else {
-      return await failures(of: Array(jobs.indices), on: context.loop, write)
+      return await failures(of: Array(jobs.indices), on: services.loop, write)
     }
-    return await BatchTurn.failures(of: Array(jobs.indices), on: context.loop, write)
+    return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, write)
   }
 
   /// - Returns: the record if the job is known to have ended.
@@ -79,7 +79,7 @@ extension LocalJobs {
   }
 
   private func runner(ofNew job: Job) async throws(SupervisorError) -> Runner {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     try ownership.refuseIfMoving(job.id)
     return try await local.runner(job.runner)
   }
@@ -90,7 +90,7 @@ extension LocalJobs {
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
     for (index, job) in jobs.enumerated() {
       // Other clients are served meanwhile.
-      if index % 256 == 255 { await context.loop.yieldToIO() }
+      if index % 256 == 255 { await services.loop.yieldToIO() }
       do throws(SupervisorError) { _ = try await local.runner(job.runner).check(job) } catch { errors[index] = error }
     }
     return errors
@@ -113,7 +113,7 @@ extension LocalJobs {
   }
 
   private func writeTogether(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
-    guard let store = context.store as? any AtomicJobStore else {
+    guard let store = services.store as? any AtomicJobStore else {
       throw .nodeUnavailable(node, "its store cannot write several jobs in one transaction")
     }
     var (runners, generations): ([RunnerName: Runner], [RunnerName: UInt64]) = ([:], [:])
@@ -126,7 +126,9 @@ extension LocalJobs {
       await runner.beginWrite()
       generations[job.runner] = await runner.queue.generation
     }
-    let submission = AtomicSubmission(context: context, store: store, starts: starts, generations: generations)
+    let submission = AtomicSubmission(
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: store, starts: starts,
+      generations: generations)
     switch try await submission.write(jobs) {
     case .refused(let errors): return errors
     case .stored(let records):

@@ -25,7 +25,7 @@ actor NameReservations: NodeActor {
     self.store = store
     self.staged = staged
     rounds = InquiryRounds(services)
-    ledger = NameLedger(node: services.context.node, process: .random(in: 0 ... .max))
+    ledger = NameLedger(node: services.node, process: .random(in: 0 ... .max))
   }
 
   // MARK: Reserving
@@ -46,7 +46,7 @@ actor NameReservations: NodeActor {
         for index in claims.indices { findings.obstacles[index] = [(node, .busy)] }
         return Reservation(ticket: ticket, findings: findings)
       }
-      try? await context.loop.sleep(for: pause)
+      try? await services.loop.sleep(for: pause)
       (waited, pause) = (waited + pause, min(pause * 2, .milliseconds(100)))
       ledger.restart(ticket)
     }
@@ -109,7 +109,7 @@ actor NameReservations: NodeActor {
     let incoming = staged.assumeIsolated { $0.incoming }
     guard incoming.count > 0 else { return [:] }
     var obstacles: [Int: NameObstacle] = [:]
-    let now = context.store.time.now
+    let now = services.store.time.now
     for (index, claim) in claims.enumerated() {
       if let id = claim.id, incoming.giver(of: id) != nil {
         obstacles[index] = .busy

@@ -4,9 +4,9 @@ import Logging
 /// Recovers a node's own store after a restart: kills the processes of the previous run, then restores every
 /// acknowledged job to a legal state. No job starts before `LocalNode.open`.
 struct CrashRecovery {
-  let context: RunnerContext
   let store: any EmbeddedJobStore
   let local: LocalNode
+  let logger: Logger
 
   /// - Parameter hostsConfigured: whether to host all configured runners; in a cluster, placement decides later.
   /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
@@ -45,11 +45,11 @@ struct CrashRecovery {
         try await requeueOrFail(started, by: settings)
       }
     }
-    await context.ends.fail(jobsWithoutRunner, "its runner is no longer registered")
+    await local.ends.fail(jobsWithoutRunner, "its runner is no longer registered")
     // The pages include the jobs that were just requeued.
     try await readFirstPages(of: names.compactMap { hosted[$0] })
     if !names.isEmpty {
-      context.logger.info(
+      logger.info(
         "unfinished jobs recovered",
         metadata: [
           "interrupted": "\(running.count)", "backlogs": "\(backlogs.count)", "failed": "\(jobsWithoutRunner.count)",
@@ -76,10 +76,7 @@ struct CrashRecovery {
 
   /// Recreates a runner that has another owner, to serve the leases that this node granted to remote workers.
   private func releasedInstance(_ entry: RegisteredRunner) -> Runner {
-    let settings = context.overrides[entry.name].applied(
-      to: local.settings(for: entry.name, queue: entry.queue), withheld: context.executors.withheld)
-    let queue = JobQueue(name: entry.queue, context: context)
-    return Runner(settings, queue: queue, context: context, isStopped: entry.isStopped, epoch: entry.epoch)
+    local.unhostedRunner(entry)
   }
 
   /// Restores the configured runners, then the registered ones; none takes jobs yet.
@@ -95,7 +92,7 @@ struct CrashRecovery {
     }
     for entry in registered {
       if let present = local.configured[entry.name], present.queue != entry.queue {
-        context.logger.warning(
+        logger.warning(
           "a runner's configured queue differs from its registered queue; the configuration wins",
           metadata: ["runner": "\(entry.name)", "queue": "\(present.queue)", "registered": "\(entry.queue)"])
       }
@@ -122,6 +119,6 @@ struct CrashRecovery {
     let reason = "its node stopped while it ran (attempt \(started.countedAttempts) of \(maximum))"
     let record = try await mappingStoreErrors(
       await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
-    context.ends.logEnd(of: record, reason: reason)
+    local.ends.logEnd(of: record, reason: reason)
   }
 }

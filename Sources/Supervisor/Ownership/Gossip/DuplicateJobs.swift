@@ -43,13 +43,13 @@ actor DuplicateJobs: NodeActor {
   /// Starts a comparison with a live peer. With an absent one it starts when that returns.
   func compare(with peer: NodeName) {
     guard let store, view.isPresent(peer.member), comparisons.updateValue(true, forKey: peer) == nil else { return }
-    context.tasks.start { await self.compare(store, with: peer) }
+    services.tasks.start { await self.compare(store, with: peer) }
   }
 
   private func compare(_ store: any JobNameStore, with peer: NodeName) async {
     defer { comparisons[peer] = nil }
     var cursor: Int64?
-    while view.isPresent(peer.member), context.lifecycle.phase < .leaving {
+    while view.isPresent(peer.member), services.lifecycle.phase < .leaving {
       // Begin again, unless all is done.
       if cursor == nil, comparisons.updateValue(false, forKey: peer) == false { return }
       let start = ContinuousClock.now
@@ -62,7 +62,7 @@ actor DuplicateJobs: NodeActor {
         // The peer link may not be up yet.
         cursor = cursor ?? .max
       }
-      guard (try? await context.loop.sleep(for: rest)) != nil else { return }
+      guard (try? await services.loop.sleep(for: rest)) != nil else { return }
     }
   }
 
@@ -72,7 +72,7 @@ actor DuplicateJobs: NodeActor {
   func check(_ id: JobID) {
     guard view.cluster != nil else { return }
     suspects.insert(id)
-    if !exchange(&isChecking, with: true) { context.tasks.start { await self.checkSuspects() } }
+    if !exchange(&isChecking, with: true) { services.tasks.start { await self.checkSuspects() } }
   }
 
   /// Call this before waiting for a job's end. A node of protocol 5 may have started another copy of a created job,

@@ -27,7 +27,7 @@ actor DuplicateResolver: NodeActor {
     self.services = services
     self.store = store
     self.names = names
-    decisions = Waiters(on: services.context.loop)
+    decisions = Waiters(on: services.loop)
   }
 
   /// Call it on the loop.
@@ -37,22 +37,22 @@ actor DuplicateResolver: NodeActor {
   func settle(_ ids: [JobID]) {
     guard let store, !ids.isEmpty else { return }
     unsettled.formUnion(ids)
-    if !exchange(&isWorking, with: true) { context.tasks.start { await self.settleAll(in: store) } }
+    if !exchange(&isWorking, with: true) { services.tasks.start { await self.settleAll(in: store) } }
   }
 
   private func settleAll(in store: any JobNameStore) async {
     defer { isWorking = false }
-    while !unsettled.isEmpty, context.lifecycle.phase < .leaving {
+    while !unsettled.isEmpty, services.lifecycle.phase < .leaving {
       let ids = Array(exchange(&unsettled, with: []))
       let areSettled = await ids.concurrentMap(atOnce: 32) { (try? await self.settle($0, in: store)) == true }
       unsettled.formUnion(zip(ids, areSettled).filter { !$1 }.map(\.0))
-      if !unsettled.isEmpty, (try? await context.loop.sleep(for: .milliseconds(250))) == nil { return }
+      if !unsettled.isEmpty, (try? await services.loop.sleep(for: .milliseconds(250))) == nil { return }
     }
   }
 
   /// - Returns: `false` if the id must be looked at again.
   private func settle(_ id: JobID, in store: any JobNameStore) async throws -> Bool {
-    guard context.lifecycle.phase == .open else { return false }
+    guard services.lifecycle.phase == .open else { return false }
     if hidden.contains(id), try await find(id)?.status == .running { return false }
     let reservation = await names.reserve([NameClaim(id: id)])
     deciding.insert(id)
@@ -103,7 +103,7 @@ actor DuplicateResolver: NodeActor {
     if let kept {
       noteRenaming(of: id, to: kept.job.id, peer: peer)
     } else {
-      context.logger.notice(
+      services.logger.notice(
         "a duplicate of a job was started on another node, which keeps its result",
         metadata: ["job": "\(id)", "node": "\(peer)"])
     }
@@ -129,7 +129,7 @@ actor DuplicateResolver: NodeActor {
   }
 
   private func noteRenaming(of id: JobID, to derived: JobID, peer: NodeName) {
-    context.logger.warning(
+    services.logger.warning(
       "two jobs had the same id; one of them was renamed",
       metadata: ["job": "\(id)", "renamed": "\(derived)", "node": "\(peer)"])
     // A third copy may have been given the same id.
@@ -137,7 +137,7 @@ actor DuplicateResolver: NodeActor {
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
-    do throws(JobStoreError) { return try await context.store.record(id) } catch .notFound { return nil }
+    do throws(JobStoreError) { return try await services.store.record(id) } catch .notFound { return nil }
   }
 }
 

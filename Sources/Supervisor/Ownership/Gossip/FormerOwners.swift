@@ -35,10 +35,10 @@ struct FormerOwners: NodeComponent {
 
   /// Answers a peer's `survey`.
   func leftovers(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError) -> QueueLeftovers {
-    await context.rates?.flush()
-    let starts = try await mappingStoreErrors(await context.rates?.store.ratedStarts(of: queues, after: last))
+    await local.rates?.flush()
+    let starts = try await mappingStoreErrors(await local.rates?.store.ratedStarts(of: queues, after: last))
     return QueueLeftovers(
-      runners: await giver.runners(of: Set(queues)), starts: starts ?? [], now: context.store.time.now)
+      runners: await giver.runners(of: Set(queues)), starts: starts ?? [], now: services.store.time.now)
   }
 
   /// Asks all reachable peers about queues that are about to start jobs here.
@@ -49,7 +49,7 @@ struct FormerOwners: NodeComponent {
   {
     guard !queues.isEmpty else { return [:] }
     let nodes = view.ownership.peers.filter { $0 == former || view.ownership.members[$0.member]?.state == .alive }
-    let answers = await nodes.concurrentMap(on: context.loop) { peer in
+    let answers = await nodes.concurrentMap(on: services.loop) { peer in
       await Result.of { () async throws(SupervisorError) in
         try await copy(queues, from: peer, within: peer == former ? ClusterSystem.defaultLimit : Self.patience).runners
       }
@@ -60,7 +60,7 @@ struct FormerOwners: NodeComponent {
       case .success(let runners): for runner in runners { givers[runner, default: []].insert(peer) }
       case .failure(let error) where peer == former: throw error
       case .failure(let error):
-        context.logger.info(
+        services.logger.info(
           "the limits of queues do not count a node that cannot be asked",
           metadata: ["node": "\(peer)", "reason": "\(error)"])
       }
@@ -78,7 +78,7 @@ struct FormerOwners: NodeComponent {
   /// Calls `catchUp` for all queues until it succeeds or the peer is gone.
   func catchUp(with peer: NodeName) async {
     while view.isPresent(peer.member), (try? await catchUp(Array(local.queues.values), with: peer)) == nil {
-      guard (try? await context.loop.sleep(for: Self.patience)) != nil else { return }
+      guard (try? await services.loop.sleep(for: Self.patience)) != nil else { return }
     }
   }
 
@@ -92,9 +92,9 @@ struct FormerOwners: NodeComponent {
       let page = try await peers.ask(peer, within: limit, "the limits of queues") { [last] in
         try await $0.leftovers(of: queues, after: last)
       }
-      let now = context.store.time.now
+      let now = services.store.time.now
       let starts = page.starts.map { $0.rebased(from: page.now, to: now) }
-      if !starts.isEmpty { try await mappingStoreErrors(await context.rates?.store.keep(starts, refunding: [])) }
+      if !starts.isEmpty { try await mappingStoreErrors(await local.rates?.store.keep(starts, refunding: [])) }
       guard let next = starts.continuation else { return (page.runners, last != nil || !starts.isEmpty) }
       last = next
     }

@@ -18,7 +18,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
     self.services = services
     self.store = store
-    staged = StagedJobs(services.context, store)
+    staged = StagedJobs(store, on: services.loop)
     let nameStore = store as? any JobNameStore
     names = NameReservations(services, nameStore, staged)
     duplicates = DuplicateJobs(services, nameStore, names)
@@ -32,7 +32,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     // Read the transfers before `CrashRecovery` runs. The queues that it restores set timers, which would stay open if
     // this read failed afterwards.
     let transfers = try await mappingStoreErrors(await store.transfers())
-    let released = try await CrashRecovery(context: context, store: store, local: local).run(
+    let released = try await CrashRecovery(store: store, local: local, logger: services.logger).run(
       hostsConfigured: isStandalone)
     try await loadRates(of: Array(await local.queues.values))
     await receiver.restore(transfers.incoming)
@@ -50,7 +50,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     let runners = await local.runners.values.filter { $0.epoch > 1 }
     let givers = try? await formerOwners.survey(Array(Set(runners.map(\.queue.name))))
     do { try await loadRates(of: Array(await local.queues.values)) } catch {
-      context.logger.warning("cannot read the windows of rate limits", metadata: ["reason": "\(error)"])
+      services.logger.warning("cannot read the windows of rate limits", metadata: ["reason": "\(error)"])
     }
     for runner in runners {
       for giver in givers?[runner.name] ?? [] { await receiver.beginPull(runner, from: giver) }
@@ -59,11 +59,11 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func handle(_ event: ClusterNode.Event) {
     if case .member(let member) = event, member.state == .alive, member.nodeName != node, !member.profile.isDraining {
-      context.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
+      services.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
     }
     switch event {
     case .member(let member): duplicates.assumeIsolated { $0.memberChanged(member) }
-    case .faults: context.tasks.start { await self.warnOfIsolation() }
+    case .faults: services.tasks.start { await self.warnOfIsolation() }
     case .claim, .mustStop: break
     }
   }
@@ -98,7 +98,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     // A runner in its first epoch has had no other owner.
     let queues = Array(Set(entries.filter { $0.epoch > 1 }.map(\.queue)))
     let givers = try await formerOwners.survey(queues, releasedBy: former)
-    let starts = try await mappingStoreErrors(await context.rates?.starts(of: queues)) ?? [:]
+    let starts = try await mappingStoreErrors(await local.rates?.starts(of: queues)) ?? [:]
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
     // A runner may still be hosted here under an older epoch: it went to another node and is coming back before this
@@ -156,7 +156,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     do throws(JobStoreError) {
       let created = try await store.all(.created, of: name, \.job.id)
       let queued = try await store.waiting(of: name, limit: .max)
-      if let error = await context.ends.fail(created + queued, "its runner \(name) was removed") { throw error }
+      if let error = await local.ends.fail(created + queued, "its runner \(name) was removed") { throw error }
       try await store.forgetReleased(name)
     } catch {
       // Keep the runner as released, so that `failovers` repeats the cleanup.
@@ -196,7 +196,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
   /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
   private func warnOfIsolation() async {
     guard let time = await view.lastingIsolation, view.ownership.hasRunners else { return }
-    context.logger.warning(
+    services.logger.warning(
       "no member can call this node, and its runners stay here, since their jobs are in its own store",
       metadata: ["seconds": "\(time.components.seconds)"])
   }

@@ -46,8 +46,8 @@ actor JobGiver: NodeActor {
     self.store = store
     self.staged = staged
     self.names = names
-    retries = TransferRetries(services.context)
-    decisions = Waiters(on: services.context.loop)
+    retries = TransferRetries(services.lifecycle, on: services.loop)
+    decisions = Waiters(on: services.loop)
   }
 
   /// How long a new owner that does not pull its jobs delays a shutdown.
@@ -83,7 +83,7 @@ actor JobGiver: NodeActor {
     let deadline = ContinuousClock.now + Self.handOverLimit
     while let name = released.first(where: { isPending($0.key, $0.value) })?.key {
       guard deadline > .now, await view.change(within: .milliseconds(20)) else {
-        return context.logger.warning(
+        return services.logger.warning(
           "jobs that were not handed over wait for this node's return", metadata: ["runner": "\(name)"])
       }
     }
@@ -106,7 +106,7 @@ actor JobGiver: NodeActor {
   private func signals(of former: ReleasedRunner) -> Signals {
     let queue = former.entry.queue
     if signals[queue] == nil {
-      signals[queue] = Signals(changes: ChangeSignal(on: context.loop), progress: Waiters(on: context.loop))
+      signals[queue] = Signals(changes: ChangeSignal(on: services.loop), progress: Waiters(on: services.loop))
     }
     return signals[queue]!
   }
@@ -126,7 +126,7 @@ actor JobGiver: NodeActor {
     changed(name)
     released[name] = former
     settled.remove(name)
-    progress[name] = (Task(executorPreference: context.loop) { await self.transferJobs(of: name) }, false)
+    progress[name] = (Task(executorPreference: services.loop) { await self.transferJobs(of: name) }, false)
     await former.runner?.observe(
       handler {
         $0.changed(queue: queue)
@@ -134,7 +134,7 @@ actor JobGiver: NodeActor {
         $0.changed(name)
       })
     // The runner that executes one of its jobs may stay on this node, and then has no observer.
-    await context.held.observeLentJobs(eventHandler { $0.changed($1) })
+    await local.held.observeLentJobs(eventHandler { $0.changed($1) })
   }
 
   /// Redirects a transfer after the runner has changed owner again.
@@ -147,7 +147,7 @@ actor JobGiver: NodeActor {
     settled.remove(name)
     outgoing.withdraw(name)
     task.cancel()
-    progress[name]?.task = Task(executorPreference: context.loop) {
+    progress[name]?.task = Task(executorPreference: services.loop) {
       await task.value
       await self.transferJobs(of: name)
     }
@@ -180,7 +180,7 @@ actor JobGiver: NodeActor {
     // The runner may have returned to this node meanwhile, and loaded these jobs again.
     for (index, id) in ids.enumerated() where released[name]?.runner === runner {
       await runner.queue.withdraw(id)
-      if (index + 1).isMultiple(of: 2000) { await context.loop.yieldToIO() }
+      if (index + 1).isMultiple(of: 2000) { await services.loop.yieldToIO() }
     }
   }
 
@@ -244,8 +244,8 @@ actor JobGiver: NodeActor {
         guard released[name]?.entry == former.entry else { continue }
         progress[name]?.isIdle = !hasBacklog
         signals.progress.resumeAll()
-        if !hasBacklog, await context.held.jobs(of: name).isEmpty {
-          let hasLentJobs = await !context.held.jobs(lentBy: name).isEmpty
+        if !hasBacklog, await local.held.jobs(of: name).isEmpty {
+          let hasLentJobs = await !local.held.jobs(lentBy: name).isEmpty
           // A client's call that looked the runner up before its release may have stored a job since the read above. If
           // anything has changed, read again.
           guard signals.changes.count == seenChangeCount else { continue }
@@ -258,7 +258,7 @@ actor JobGiver: NodeActor {
           }
           remove(name)
           // Leases outlast a shutdown, and the next run needs the registration to resume them.
-          if context.lifecycle.phase < .stopping { try? await store.forgetReleased(name) }
+          if services.lifecycle.phase < .stopping { try? await store.forgetReleased(name) }
           return
         }
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
@@ -266,11 +266,11 @@ actor JobGiver: NodeActor {
         }
         // `receive` returns when the new owner has finished pulling, so usually no job is left. If one is, asking again
         // at once would most likely fail to move it too, so pause first.
-        try await context.loop.sleep(for: pause)
+        try await services.loop.sleep(for: pause)
         pause = min(pause * 2, .seconds(2))
       } catch {
         guard !Task.isCancelled else { return }
-        context.logger.debug(
+        services.logger.debug(
           "jobs wait for their runner's new owner",
           metadata: ["runner": "\(name)", "node": "\(former.newOwner)", "reason": "\(error)"])
         guard await view.change(within: pause) else { return }
@@ -303,7 +303,7 @@ actor JobGiver: NodeActor {
       }
       let signals = signals(of: former)
       let seenChangeCount = signals.changes.count
-      let heldBefore = await context.held.jobs(of: request.runner)
+      let heldBefore = await local.held.jobs(of: request.runner)
       let leased = try await detachedJobs(of: request.runner)
       let isPassingOn = await isAnyQueued(
         Set(request.known?.running ?? []).subtracting(heldBefore), for: request.receiver)
@@ -313,7 +313,7 @@ actor JobGiver: NodeActor {
         former.newOwner == request.receiver, former.entry.epoch == request.epoch
       else { throw notReleased(request.runner) }
       let isWriting = await former.runner?.isWriting == true
-      let held = await context.held.jobs(of: request.runner)
+      let held = await local.held.jobs(of: request.runner)
       // A job that was queued again during the reads would be in neither list, and be overtaken.
       guard heldBefore.isSubset(of: held) else { continue }
       let running = held.union(leased.subtracting(ids))
@@ -351,9 +351,9 @@ actor JobGiver: NodeActor {
 
   /// Returns the jobs that may go on running after this node has stopped: remote workers keep their leases.
   private func detachedJobs(of name: RunnerName) async throws(SupervisorError) -> Set<JobID> {
-    guard context.lifecycle.phase == .stopping else { return [] }
+    guard services.lifecycle.phase == .stopping else { return [] }
     var ids = Set(try await mappingStoreErrors(await store.all(.running, of: name, \.job.id)))
-    ids.subtract(await context.held.jobs(lentBy: name))
+    ids.subtract(await local.held.jobs(lentBy: name))
     return ids
   }
 
@@ -391,7 +391,7 @@ actor JobGiver: NodeActor {
     for id in ids.prefix(Self.batchJobs) where bytes < Self.batchBytes {
       // From here on no runner of the queue can start it.
       await former.runner?.queue.withdraw(id)
-      if await context.held.contains(id) { break }
+      if await local.held.contains(id) { break }
       guard let record = try? await store.record(id), record.status == .queued || record.status == .created
       else { continue }
       records.append(record)
@@ -410,7 +410,7 @@ actor JobGiver: NodeActor {
       waiting.append(id)
     }
     guard !waiting.isEmpty else { return }
-    await context.ends.fail(waiting, reason)
+    await local.ends.fail(waiting, reason)
     changed(runner)
   }
 
@@ -462,7 +462,7 @@ actor JobGiver: NodeActor {
         try await peers.ask(receiver, "jobs that were moved") { try await $0.confirm(ids) }
         try await forgetMoved(ids)
       } catch {
-        context.logger.debug(
+        services.logger.debug(
           "cannot reach a node to which jobs were moved", metadata: ["node": "\(receiver)", "reason": "\(error)"])
       }
     }

@@ -25,8 +25,8 @@ actor JobReceiver: NodeActor {
     self.staged = staged
     self.forwarder = forwarder
     self.duplicates = duplicates
-    retries = TransferRetries(services.context)
-    tasks = BackgroundTasks(on: services.context.loop)
+    retries = TransferRetries(services.lifecycle, on: services.loop)
+    tasks = BackgroundTasks(on: services.loop)
   }
 
   /// How long a live but unreachable giver may block local jobs from starting.
@@ -49,7 +49,7 @@ actor JobReceiver: NodeActor {
   /// Pulls a runner's jobs at its previous owner's request. Returns when they have arrived and none runs there any
   /// more.
   func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws(SupervisorError) {
-    try context.lifecycle.refuseIfStopping()
+    try services.lifecycle.refuseIfStopping()
     let runner = try await local.runner(name)
     guard runner.epoch >= epoch else { throw SupervisorError.runnerNotFound(name) }
     await beginPull(runner, from: giver)
@@ -76,7 +76,7 @@ actor JobReceiver: NodeActor {
       await self.pull(runner, transfer, hasRates: hasRates)
       await self.endPull(runner, transfer)
     }
-    pulls[transfer] = (runner, task, Waiters(on: context.loop))
+    pulls[transfer] = (runner, task, Waiters(on: services.loop))
   }
 
   private func endPull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
@@ -117,7 +117,7 @@ actor JobReceiver: NodeActor {
           try await take(release, from: transfer, runner, &request)
           // Back off while the giver cannot commit any move.
           if request.acknowledged.isEmpty {
-            guard (try? await context.loop.sleep(for: pause)) != nil else { return }
+            guard (try? await services.loop.sleep(for: pause)) != nil else { return }
             pause = min(pause * 2, .seconds(2))
           } else {
             pause = .milliseconds(20)
@@ -137,7 +137,7 @@ actor JobReceiver: NodeActor {
         }
         let now = ContinuousClock.now
         if let deadline, deadline < now {
-          context.logger.warning(
+          services.logger.warning(
             "starting jobs although a former owner of their runner is unreachable",
             metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
           await queue.end(transfer)
@@ -186,11 +186,11 @@ actor JobReceiver: NodeActor {
       do throws(SupervisorError) {
         return await runner.queue.countElsewhere(try await Backlog.Ticket.started(ids, in: store))
       } catch {
-        context.logger.warning(
+        services.logger.warning(
           "cannot read the limits of running jobs, trying again",
           metadata: ["runner": "\(runner.name)", "reason": "\(error)"])
       }
-    } while (try? await context.loop.sleep(for: .seconds(1))) != nil
+    } while (try? await services.loop.sleep(for: .seconds(1))) != nil
   }
 
   /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
@@ -223,7 +223,7 @@ actor JobReceiver: NodeActor {
 
   /// Admits staged jobs that the giver confirms as moved.
   func confirm(_ ids: [TransferID]) async throws(SupervisorError) {
-    guard context.lifecycle.opened != nil else { throw SupervisorError.joining }
+    guard services.lifecycle.opened != nil else { throw SupervisorError.joining }
     let ordered = await staged.incoming.inQueueOrder(ids)
     if let error = await resolveInOrder(ordered.map { ($0, true) }).first { throw error }
   }
@@ -234,7 +234,7 @@ actor JobReceiver: NodeActor {
       do {
         try await claimStaged(from: giver)
       } catch {
-        context.logger.debug(
+        services.logger.debug(
           "cannot reach a node that may have moved jobs here",
           metadata: ["node": "\(giver)", "reason": "\(error)"])
       }
@@ -281,7 +281,7 @@ actor JobReceiver: NodeActor {
   /// running, or have requeued, a job that precedes them, and the pull makes the queue wait for that job.
   private func resumePull(of name: RunnerName, from giver: NodeName) async {
     guard pulls[Backlog.Transfer(runner: name, giver: giver)] == nil, view.isPresent(giver.member),
-      (try? context.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
+      (try? services.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
     else { return }
     await beginPull(runner, from: giver)
   }
@@ -317,7 +317,7 @@ actor JobReceiver: NodeActor {
     if let runner = await local.runners[name] {
       if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
     } else if isRemoved, await forwarder.newOwner(of: name) == nil {
-      await context.ends.fail(record.job.id, "its runner \(name) was removed")
+      await local.ends.fail(record.job.id, "its runner \(name) was removed")
     }
   }
 
@@ -329,7 +329,7 @@ actor JobReceiver: NodeActor {
   /// instances still run occupy slots of the new one until they end.
   func reloadReturned(_ runner: Runner, from previous: Runner?) async {
     // Several earlier instances of the runner may still hold jobs.
-    var instances = await context.held.runners.filter { $0.name == runner.name && $0 !== runner }
+    var instances = await local.held.runners.filter { $0.name == runner.name && $0 !== runner }
     if let previous, !instances.contains(where: { $0 === previous }) { instances.append(previous) }
     var running: [(instance: Runner, jobs: [JobID])] = []
     for instance in instances {
@@ -356,8 +356,8 @@ actor JobReceiver: NodeActor {
       }
     }
     // Another runner that has left may still execute a job of this one, and would requeue it in a closed queue.
-    for id in await context.held.jobs(lentBy: runner.name) {
-      guard let holder = await context.held.holder(of: id), holder.queue !== runner.queue else { continue }
+    for id in await local.held.jobs(lentBy: runner.name) {
+      guard let holder = await local.held.holder(of: id), holder.queue !== runner.queue else { continue }
       tasks.start {
         guard (try? await holder.attemptEndsJob(id)) == false else { return }
         await runner.queue.read(runner.name)

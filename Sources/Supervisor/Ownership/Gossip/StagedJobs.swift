@@ -2,17 +2,17 @@ import EventLoop
 
 /// Jobs that a giver has offered and that this node has on disk, but may not run until the giver has decided.
 actor StagedJobs {
-  private let context: RunnerContext
+  private nonisolated let loop: EventLoop
   private let store: any EmbeddedJobStore
   private(set) var incoming = IncomingTransfers()
   /// Calls that wait while another call resolves the same transfer.
   private let resolutions: Waiters
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext, _ store: any EmbeddedJobStore) {
-    self.context = context
+  init(_ store: any EmbeddedJobStore, on loop: EventLoop) {
+    self.loop = loop
     self.store = store
-    resolutions = Waiters(on: context.loop)
+    resolutions = Waiters(on: loop)
   }
 
   func restore(_ jobs: [IncomingJob]) { incoming = IncomingTransfers(jobs) }

@@ -3,20 +3,22 @@ import EventLoop
 /// Repeats the messages of transfers whose responses were lost, with backoff, until none is left. Usually all are
 /// resolved before the first round.
 actor TransferRetries {
-  private let context: RunnerContext
+  private let lifecycle: NodeLifecycle
+  private let loop: EventLoop
   private var task: Task<Void, Never>?
   private var isClosed = false
-  nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  init(_ context: RunnerContext) {
-    self.context = context
+  init(_ lifecycle: NodeLifecycle, on loop: EventLoop) {
+    self.lifecycle = lifecycle
+    self.loop = loop
   }
 
   /// Starts the rounds unless they are running.
   /// - Parameter round: sends the messages once, and returns whether any transfer is still unresolved.
   func start(_ round: @escaping @Sendable () async -> Bool) {
     guard task == nil, !isClosed else { return }
-    task = Task(executorPreference: context.loop) { await self.run(round) }
+    task = Task(executorPreference: loop) { await self.run(round) }
   }
 
   func close() async {
@@ -27,9 +29,9 @@ actor TransferRetries {
 
   private func run(_ round: @Sendable () async -> Bool) async {
     var pause = Duration.milliseconds(500)
-    while (try? await context.loop.sleep(for: pause)) != nil, !isClosed {
+    while (try? await loop.sleep(for: pause)) != nil, !isClosed {
       pause = min(pause * 2, .seconds(2))
-      if context.lifecycle.opened != nil, await !round() { break }
+      if lifecycle.opened != nil, await !round() { break }
     }
     task = nil
   }

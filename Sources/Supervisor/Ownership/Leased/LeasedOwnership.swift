@@ -21,7 +21,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     self.shared = shared
     backlogs = SharedBacklogs(services, shared)
     leases = PeerLeases(services, shared)
-    tasks = BackgroundTasks(on: services.context.loop)
+    tasks = BackgroundTasks(on: services.loop)
   }
 
   /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
@@ -34,22 +34,22 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     // Kill the previous run's processes first: `begin` ends that run's lease, after which its jobs may be run again.
     await local.killOrphans([])
     try await mappingStoreErrors(await shared.begin())
-    context.tasks.start { [context, reconciliation] in
-      while (try? await context.loop.sleep(for: Self.pollInterval)) != nil { reconciliation.request() }
+    services.tasks.start { [services, reconciliation] in
+      while (try? await services.loop.sleep(for: Self.pollInterval)) != nil { reconciliation.request() }
     }
   }
 
   func open(at address: String?) async -> [PlacementAction] {
     // A failure is only logged: the store keeps the address in memory, and writes it if it inserts the lease again.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
-      context.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
+      services.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
     }
     return await failovers()
   }
 
   nonisolated func handle(_ event: ClusterNode.Event) {
     guard case .member(let member) = event, member.state == .failed else { return }
-    context.tasks.start { await self.leases.endLease(of: member) }
+    services.tasks.start { await self.leases.endLease(of: member) }
   }
 
   func handOver() {}
@@ -63,16 +63,16 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   private func storeChanged(_ event: SharedStoreEvent) {
     switch event {
-    case .leaseHeld(let end): context.tasks.start { await self.context.processes.setKillDeadline(to: end) }
+    case .leaseHeld(let end): services.tasks.start { await self.local.execution.processes.setKillDeadline(to: end) }
     case .leaseLost(let reason):
-      context.lifecycle.suspend(reason)
+      services.lifecycle.suspend(reason)
       view.changed()
-      context.tasks.start { await self.stopAtOnce(reason) }
+      services.tasks.start { await self.stopAtOnce(reason) }
     case .leaseRegained:
-      context.lifecycle.resume()
+      services.lifecycle.resume()
       reconciliation.request()
-    case .queued(let names): context.tasks.start { await self.backlogs.reloadPaced(names) }
-    case .recovered: context.tasks.start { await self.backlogs.reload(nil) }
+    case .queued(let names): services.tasks.start { await self.backlogs.reloadPaced(names) }
+    case .recovered: services.tasks.start { await self.backlogs.reload(nil) }
     // Handle these two without a task: the store's next response may enqueue a job of this node behind the announced
     // jobs, and the queue must know by then that it has to wait for them.
     case .arriving(let name, let position): backlogs.expectJobs(of: name, after: position)
@@ -87,7 +87,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       track(runner, owner: node, epoch: runner.epoch)
       await runner.killAll(reason)
     }
-    for runner in await context.held.runners { await runner.killAll(reason) }
+    for runner in await local.held.runners { await runner.killAll(reason) }
     await leases.announceLoss()
   }
 
@@ -96,14 +96,14 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   func failovers() async -> [PlacementAction] {
     await releaseIfIsolated()
     do throws(SupervisorError) {
-      if !context.lifecycle.isSuspended { await leases.tryToEndLeases() }
+      if !services.lifecycle.isSuspended { await leases.tryToEndLeases() }
       let all = try await learnOwners()
       var state = await local.placementState
       if all.contains(where: { !$0.isAlive && !$0.isMine }) {
         state.candidates = try await mappingStoreErrors(await shared.leaseholders())
       }
       let due = view.ownership.due(all, state)
-      guard !context.lifecycle.isSuspended else { return [] }
+      guard !services.lifecycle.isSuspended else { return [] }
       await backlogs.catchUp()
       // Reclaiming this process's own runners after a lost lease does not count as adoption.
       let own = Set(all.filter(\.isMine).map(\.runner.name))
@@ -111,7 +111,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       let cleanups = formerlyHosted.filter(view.isRemoved).map(PlacementAction.end)
       return cleanups + (due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))])
     } catch {
-      context.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
+      services.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
       return []
     }
   }
@@ -126,7 +126,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   ) async throws(SupervisorError) -> [RegisteredRunner] {
     let owned = try await mappingStoreErrors(await shared.claim(entries, consented: former != nil))
     var newlyHosted: [RunnerName] = []
-    for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !context.lifecycle.isSuspended {
+    for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !services.lifecycle.isSuspended {
       // Drop a `Runner` actor that is still hosted under an older epoch: another node may have owned the runner since,
       // without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
@@ -160,7 +160,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
     // `failovers` repeats the cleanup after an error.
-    if let error = await context.ends.fail(queued, "its runner \(name) was removed") { throw .store(error) }
+    if let error = await local.ends.fail(queued, "its runner \(name) was removed") { throw .store(error) }
     formerlyHosted.remove(name)
   }
 
@@ -205,10 +205,10 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     let names = hosted.map(\.name).sorted()
     // Stop starting jobs here before another node can start them.
     await local.setOpen(names, false)
-    await context.rates?.flush()
+    await local.rates?.flush()
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
-      return context.logger.warning(
+      return services.logger.warning(
         "no member can call this node, and its runners cannot be released yet", metadata: ["reason": "\(error)"])
     }
     for runner in hosted {
@@ -217,7 +217,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
       let successor = view.ownership.place(runner.settings.queue, besides: node) ?? node
       await release(runner.name, to: successor, epoch: runner.epoch)
     }
-    context.logger.warning(
+    services.logger.warning(
       "no member can call this node: others take its runners, and running jobs finish here",
       metadata: [
         "seconds": "\(time.components.seconds)", "runners": "\(names.map(\.rawValue).joined(separator: ", "))",

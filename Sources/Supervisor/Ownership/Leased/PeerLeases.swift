@@ -28,16 +28,16 @@ actor PeerLeases: NodeActor {
     // row (`PeerLease.beat`). The peer can end the lease only while that number is the one that it read before this
     // call, so it cannot end a lease under which jobs run again.
     guard await shared.declareLeaseOver() else { return .inForce }
-    for runner in await context.held.runners where await !runner.isQuiescent { return .inForce }
+    for runner in await local.held.runners where await !runner.isQuiescent { return .inForce }
     return .over
   }
 
   /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
   func announceLoss() async {
-    guard context.lifecycle.isSuspended else { return }
-    for runner in await context.held.runners { await runner.waitUntilQuiescent() }
+    guard services.lifecycle.isSuspended else { return }
+    for runner in await local.held.runners { await runner.waitUntilQuiescent() }
     let session = Int(shared.session)
-    guard context.lifecycle.isSuspended, !Task.isCancelled else { return }
+    guard services.lifecycle.isSuspended, !Task.isCancelled else { return }
     await peers.notify(view.ownership.peers) { try await $0.leaseIsOver(session) }
   }
 
@@ -45,8 +45,8 @@ actor PeerLeases: NodeActor {
 
   /// Handles a peer's report that it has lost its lease.
   func leaseIsOver(_ session: Int64) {
-    guard !context.lifecycle.isSuspended, context.lifecycle.phase == .open else { return }
-    context.tasks.start {
+    guard !services.lifecycle.isSuspended, services.lifecycle.phase == .open else { return }
+    services.tasks.start {
       await self.tryToEndLeases(declaredOver: session)
       self.reconciliation.request()
     }
@@ -55,7 +55,7 @@ actor PeerLeases: NodeActor {
   /// Ends the leases that are over. Only logs a failure, so as not to delay the adoption of known orphans.
   func tryToEndLeases(declaredOver: Int64? = nil) async {
     do throws(SupervisorError) { try await endLeases(declaredOver: declaredOver) } catch {
-      context.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
+      services.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
     }
   }
 
@@ -77,7 +77,7 @@ actor PeerLeases: NodeActor {
       guard case .end = verdict else { continue }
       let ended = try await mappingStoreErrors(await shared.end([NodeLease(lease)]))
       if !ended.isEmpty {
-        context.logger.notice(
+        services.logger.notice(
           "a node's lease has expired", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
       }
     }
@@ -91,18 +91,18 @@ actor PeerLeases: NodeActor {
   /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
   /// leases of processes that have already listened at this address, and they are read before the connection attempt.
   func endLease(of member: Member) async {
-    guard context.lifecycle.phase == .open, member.name != node.member else { return }
+    guard services.lifecycle.phase == .open, member.name != node.member else { return }
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
-      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: context.loop) else {
+      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: services.loop) else {
         return reconciliation.request()
       }
-      try? await context.loop.sleep(for: PortProbe.guardTime)
+      try? await services.loop.sleep(for: PortProbe.guardTime)
       _ = try await mappingStoreErrors(await shared.end(leases))
-      context.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
+      services.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
     } catch {
-      context.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
+      services.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
     }
     reconciliation.request()
   }

@@ -21,12 +21,12 @@ actor SharedBacklogs: NodeActor {
   /// Reloads the jobs of those named runners that this node hosts.
   /// - Parameter names: `nil` for all hosted runners, after an outage of the store.
   func reload(_ names: [RunnerName]?) async {
-    guard !context.lifecycle.isSuspended else { return }
+    guard !services.lifecycle.isSuspended else { return }
     let found = await local.runners(named: names)
     guard !found.isEmpty else { return }
     do throws(SupervisorError) { try await loadJobs(of: found, afterOutage: names == nil) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
-      context.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
+      services.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
   }
 
@@ -42,14 +42,14 @@ actor SharedBacklogs: NodeActor {
       requested = []
       let start = ContinuousClock.now
       await reload(Array(due))
-      try? await context.loop.sleep(for: min(start.duration(to: .now) * 9, .seconds(1)))
+      try? await services.loop.sleep(for: min(start.duration(to: .now) * 9, .seconds(1)))
     }
   }
 
   /// Reconciles with the store to catch missed notifications: unknown waiting jobs, jobs of lost nodes, runners whose
   /// jobs could not be read, and jobs that no longer run elsewhere.
   func catchUp() async {
-    guard !context.lifecycle.isSuspended, await !local.runners.isEmpty else { return }
+    guard !services.lifecycle.isSuspended, await !local.runners.isEmpty else { return }
     guard let check = try? await shared.check() else { return }
     var names = Set(check.lost)
     var elsewhere: [RunnerName: Set<JobID>] = [:]
@@ -165,7 +165,7 @@ actor SharedBacklogs: NodeActor {
 
   /// Whether this process started a job that none of its runners holds any more.
   private nonisolated func isAbandoned(_ job: RunningJob) -> Bool {
-    job.isMine && !context.held.assumeIsolated { $0.contains(job.id) }
+    job.isMine && !local.held.assumeIsolated { $0.contains(job.id) }
   }
 
   /// Reads the runners' unfinished jobs, after recovering those abandoned by dead processes or by this one.
@@ -197,16 +197,16 @@ actor SharedBacklogs: NodeActor {
       }
     } catch {
       // `catchUp` finds them again.
-      context.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
+      services.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
     }
   }
 
   /// Frees the slot of a job that runs elsewhere when it ends. If the job is requeued instead, this wait goes on; the
   /// next `reload` of its runner then frees the slot.
   private func awaitEnd(of id: JobID, _ runner: RunnerName) {
-    context.logger.info(
+    services.logger.info(
       "a job runs elsewhere, and takes a slot of its runner here", metadata: ["job": "\(id)", "runner": "\(runner)"])
-    elsewhere[id] = Task(executorPreference: context.loop) {
+    elsewhere[id] = Task(executorPreference: services.loop) {
       let isOver: Bool
       do throws(JobStoreError) {
         _ = try await self.shared.finished(id)
