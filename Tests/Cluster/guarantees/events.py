@@ -67,7 +67,7 @@ def restore(scene):
     backup, old = str(scene.sandbox.path / "backup"), scene.cluster
     # Firings after a backup are rightly repeated by its restore.
     settled(scene.node, "schedule.pause", name="firings")
-    scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "--out", backup)
+    scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", backup)
     old.kill(*old.nodes)
     scene.cluster = Cluster(scene.sandbox, {}, size=0, config=old.config | {"store": scene.new_store()})
     nodes = [scene.cluster.add(f"restored{number}") for number in (1, 2)]

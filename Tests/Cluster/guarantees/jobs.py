@@ -1,5 +1,7 @@
 """Features of a job's identity, attempts and outcome."""
 
+import os
+
 from live_nodes import wait_for
 
 from .scene import Feature
@@ -90,13 +92,16 @@ class Peers(Feature):
     settings, is_busy = {"workers": "cluster", "lease_seconds": 10}, True
 
     def arrange(self):
-        for number in range(3):
+        # The owner may fill its own slots first.
+        for number in range(os.cpu_count() + 1):
             self.hold(number)
-        assert len({self.get(number)["attempts"][0]["node"] for number in range(3)}) == 3
+            if self.get(number)["attempts"][0]["node"] != self.scene.owner.name:
+                return
+        raise AssertionError("no job ran on a peer")
 
     def check(self):
         self.gates.open(*self.stored)
-        for number in range(3):
+        for number in range(len(self.stored)):
             self.wait(number)
             assert [attempt["outcome"] for attempt in self.get(number)["attempts"]].count("completed") == 1
 
