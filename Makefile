@@ -17,7 +17,7 @@ run: quick  ## Build, start a node and run sample jobs
 	@$(if $(filter 1,$(NODES)),scripts/run $(BUILD)/debug/hero-supervisor,scripts/cluster $(BUILD)/debug/hero-supervisor $(NODES))
 
 cluster: NODES = 3
-cluster: quick  ## Start three nodes and demonstrate failover (options: NODES=5, STORE=postgres)
+cluster: quick  ## Start three nodes and demonstrate scaling and failover (options: NODES=5, STORE=postgres)
 	@scripts/cluster $(BUILD)/debug/hero-supervisor $(NODES)
 
 check: deps  ## Lint, build and run the unit tests

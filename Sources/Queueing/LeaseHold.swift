@@ -75,7 +75,10 @@ package struct LeaseHold: Hashable, Sendable {
   {
     guard let ending, ending != .detached else { return nil }
     if let stopReason { return .finish(.failed, .error(stopReason), output, at: now) }
-    return enforcingTimeout(ending, seconds: record.job.timeoutSeconds).step(
+    var end = enforcingTimeout(ending, seconds: record.job.timeoutSeconds)
+    // `work.release` promises a remote worker that the attempt number is not used up.
+    if case .interrupted = end, lease.holder == nil, settings.allowsRestart(of: record.job) { end = .released }
+    return end.step(
       for: record, settings, output: output, loss: "its \(role) \(lease.worker) was lost while it ran",
       fraction: fraction, at: now)
   }

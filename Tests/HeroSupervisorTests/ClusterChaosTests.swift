@@ -108,6 +108,8 @@ struct ClusterChaosTests {
       try await scene.start(names)
       let runners = names.map { "runner-\($0)" }
       for (runner, name) in zip(runners, names) { try await scene.register(runner, at: name) }
+      let spread: JSONObject = ["name": .string(runners[0]), "workers": "cluster", "lease_seconds": 5]
+      _ = try await scene.admin("runner.update", spread, at: names[0])
       let clients = ChaosClients(scene, runners: runners)
       let minutes = ChaosMinutes(scene, names)
       try await minutes.run(clients: 4, clients, surroundings: surroundings) { dice, end async throws in

@@ -44,6 +44,7 @@ class Execution:
         self._executor = executor
         self._threads = threads
         self._is_cancelled = False
+        self.has_started = False
         #: The outcome of a stop or a timeout, which replaces the function's own.
         self._verdict: Optional[Outcome] = None
         #: The task that is awaiting the executor, while it does.
@@ -53,6 +54,7 @@ class Execution:
         """Returns the outcome once the function has ended, or `None` if the job should go back to its queue."""
         if self._is_cancelled:
             return self._verdict
+        self.has_started = True
         timeout = self._job.timeout
         timer = asyncio.get_running_loop().call_later(timeout, self._time_out) if timeout else None
         try:

@@ -18,7 +18,7 @@ from ._async.client import AsyncClient
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._output import DEFAULT_LIMIT, Output
-from .errors import HeroError, HTTPError, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
+from .errors import HeroError, HTTPError, InvalidParams, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
 from .types import LeasedJob
 
 log = logging.getLogger("hero_supervisor.worker")
@@ -314,7 +314,7 @@ class _Work:
         """Reports the job's outcome, or releases the job if there is none."""
         self._is_reporting = True
         try:
-            await self._call("work.finish" if outcome else "work.release", outcome or {})
+            await (self._call("work.finish", outcome) if outcome else self._release())
         except WrongState:
             # The lease expired, or an earlier report succeeded but its response was lost.
             log.warning("the lease of job %s had already ended when its outcome was reported", self.job.id)
@@ -322,6 +322,13 @@ class _Work:
             log.warning("the node rejected the outcome of job %s: %s", self.job.id, error)
             if outcome and (smaller := _outcome.fallback(outcome, error)):
                 await self._report(smaller)
+
+    async def _release(self) -> None:
+        """Gives the job back. If it has partly run and must not start twice, the node fails it."""
+        try:
+            await self._call("work.release", {"started": True} if self._execution.has_started else {})
+        except InvalidParams:  # Release 0.1.0 does not know the field.
+            await self._call("work.release", {})
 
     async def _call(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes a call for this lease, retrying temporary failures. Returns `None` once the lease is lost."""

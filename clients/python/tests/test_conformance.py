@@ -1,11 +1,13 @@
-"""The same jobs on a node, on `hero-supervisor worker` and on the Python worker.
+"""The same jobs on their owner, on a peer, on `hero-supervisor worker` and on the Python worker.
 
 Whatever a subclass overrides or adds is a row in the table of differences in docs/guides/workers.md.
 """
 
 import fcntl
 import json
+import os
 import signal
+from unittest import mock
 
 from cluster import BINARY, eventually
 from relay import Relay
@@ -167,6 +169,23 @@ class NodeTests(Cases, WorkerCase):
                 self.assert_outcome(job, "completed", 2, success="done")
 
 
+class PeerTests(Cases, WorkerCase):
+    nodes = 2
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.node.stop()
+        with mock.patch.dict(os.environ, HERO_JOBS_SLOTS="0"):
+            cls.node.start()
+        eventually(lambda: cls.client.cluster_status().ready, "the owner is ready")
+        assert cls.client.cluster_slots()[0]["total"] == 0
+
+    def setUp(self):
+        super().setUp()
+        self.client.update_runner(self.runner, workers="cluster")
+
+
 class RemoteCases(Cases):
     def setUp(self):
         super().setUp()
@@ -190,6 +209,13 @@ class RemoteCases(Cases):
         self.assertFalse(self.is_executing())
         details = self.client.get(job)
         self.assertEqual((details.status, details.attempt), ("queued", 0))
+
+    def test_forced_shutdown_fails_a_job_that_must_not_start_twice(self):
+        job = self.submit("hold()", max_attempts=1)
+        self.wait_for_file("started")
+        self.ask_worker_to_stop()
+        self.worker.terminate()
+        self.assert_outcome(job, "failed", error="the worker was stopped")
 
     def test_the_job_survives_a_restart_of_the_node(self):
         job = self.held()

@@ -289,7 +289,7 @@ worker.run()
                 process.wait(0.5)
             process.send_signal(signal.SIGINT)
             self.assertEqual(process.wait(60), 0)
-            self.assertEqual(node.ends, {"wait-1": {"released": True}})
+            self.assertEqual(node.ends, {"wait-1": {"released": True, "started": True}})
 
 
 class MisuseTests(unittest.TestCase):

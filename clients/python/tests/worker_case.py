@@ -19,10 +19,11 @@ HERE = pathlib.Path(__file__).resolve().parent
 class WorkerCase(unittest.TestCase):
     #: Sections of the node's configuration.
     settings = {}
+    nodes = 1
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, **cls.settings)
+        cls.cluster = Cluster(cls.nodes, **cls.settings)
         cls.addClassCleanup(cls.cluster.stop)
         cls.node = cls.cluster.nodes[0]
         cls.client = Client(cls.node.endpoint, cls.cluster.key)
