@@ -45,13 +45,13 @@ struct ClusterGraphTests {
     }
   }
 
-  @Test func `a rollback deletes its own job, and not one of the same id at another owner`() async throws {
+  @Test func `a rollback does not delete a job of the same id at another owner`() async throws {
     try await ClusterScene.run { scene async throws in
       try await scene.start(["n1", "n2"])
       for number in 1...2 { try await scene.register("r\(number)", at: "n\(number)") }
       try await scene.create("a", on: "r1", "true", at: "n1")
       let jobs = await [job("a", on: "r2", scene), job("x", on: "r1", executor: "unknown", scene)]
-      #expect(try await submit(jobs, scene) == [-32602, -32602])
+      #expect(try await submit(jobs, scene) == [-32004, -32602])
       #expect(try await scene.call("n2", "job.get", ["a"])["runner"] == "r1")
     }
   }

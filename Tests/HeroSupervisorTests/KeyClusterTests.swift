@@ -94,11 +94,15 @@ struct KeyClusterTests {
         "id": "x", "caller_id": "", "context_id": "", "payload": "true", "runner": "mine", "executor": "shell",
         "timeout": 0, "env_vars": [:], "created_at": "", "updated_at": "",
       ]
+      #expect(await refusal("jobs.create", ["job": job]) == -32004)
+      #expect(await refusal("job.run", ["job": job]) == -32004)
       for calls in 0..<40 {
+        _ = try await scene.admin("job.delete", ["job_id": "x"], at: "n2")
         _ = try await scene.call("n1", "jobs.create", ["params": ["secret": .string(key), "job": job]])
         let waiting = Task { await refusal("job.result", ["job_id": "x"]) }
         for _ in 0..<calls { _ = await refusal("job.status", ["job_id": "x"]) }
         _ = try await scene.call("n1", "job.delete", ["params": ["secret": .string(key), "job_id": "x"]])
+        _ = try await scene.run("x", on: "theirs", "echo secret", at: "n2")
         #expect(await waiting.value == -32002)
       }
       #expect(await refusal("job.result", ["job_id": "x"]) == -32002)
