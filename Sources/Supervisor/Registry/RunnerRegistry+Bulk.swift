@@ -4,9 +4,8 @@ import EventLoop
 // individually, as single calls.
 
 extension RunnerRegistry {
-  /// The limits of one batch: the number of jobs and their payload bytes. The runners' owner handles a batch without
-  /// yielding its event loop, at 20 to 45 µs a job.
-  private static var batchJobs: Int { 64 }
+  /// The limits of one batch: the number of jobs and their payload bytes.
+  private static var batchJobs: Int { LocalJobs.batchJobs }
   private static var batchBytes: Int { 4 << 20 }
   /// An estimate of a job's encoded size without its payload.
   private static var overheadBytesPerJob: Int { 500 }
@@ -135,9 +134,11 @@ extension RunnerRegistry {
   ) async -> [(Int, SupervisorError?)] {
     var answers: [(Int, SupervisorError?)] = []
     var rest = indices[...]
+    // An owner that checks ids with its peers gets several batches in a call, so that they share the round trip.
+    let batches = operation != .start && checksMembers && !router.lacksReceipts(owner.member) ? 4 : 1
     while !rest.isEmpty {
       var bytes = 0
-      let part = rest.prefix(Self.batchJobs).prefix { index in
+      let part = rest.prefix(batches * Self.batchJobs).prefix { index in
         defer { bytes += Self.overheadBytesPerJob + jobs[index].payload.utf8.count }
         return bytes < Self.batchBytes
       }

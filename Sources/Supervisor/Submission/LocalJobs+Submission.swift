@@ -53,15 +53,34 @@ extension LocalJobs {
     return await admission.admitting(jobs, starts: starts) { await self.write(jobs, starts: starts, $0) }
   }
 
+  /// The most jobs that are written without yielding the event loop, at 20 to 45 µs a job.
+  static var batchJobs: Int { 64 }
+
   private func write(_ jobs: [Job], starts: Bool, _ verdicts: [ClusterAdmission.Verdict]?) async -> [SupervisorError?] {
-    let write: @Sendable (Int) async throws(SupervisorError) -> Void = { (index) async throws(SupervisorError) in
-      _ = try await self.write(jobs[index], starts: starts, verdicts?[index] ?? .local)
+    var errors: [SupervisorError?] = []
+    // The caller retries the jobs of a runner that is not here, and later ones must not overtake them if it arrives.
+    var absent: [RunnerName: SupervisorError] = [:]
+    while errors.count < jobs.count {
+      if !errors.isEmpty { await services.loop.yieldToIO() }
+      let batch = Array(jobs.indices.dropFirst(errors.count).prefix(Self.batchJobs))
+      let write: @Sendable (Int) async throws(SupervisorError) -> Void = {
+        [absent] (index) async throws(SupervisorError) in
+        if let error = absent[jobs[index].runner] { throw error }
+        _ = try await self.write(jobs[index], starts: starts, verdicts?[index] ?? .local)
+      }
+      // Only the lookup of a unique key lets later jobs overtake.
+      if batch.contains(where: { jobs[$0].options?.unique != nil }) {
+        errors += await BatchTurn.failures(of: batch, on: services.loop, write)
+      } else {
+        errors += await failures(of: batch, on: services.loop, write)
+      }
+      for index in batch {
+        if let error = errors[index], Router.mayBeElsewhere(error, jobs[index].runner) {
+          absent[jobs[index].runner] = error
+        }
+      }
     }
-    // Only the lookup of a unique key lets later jobs overtake.
-    guard jobs.contains(where: { $0.options?.unique != nil }) else {
-      return await failures(of: Array(jobs.indices), on: services.loop, write)
-    }
-    return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, write)
+    return errors
   }
 
   /// - Returns: the record if the job is known to have ended.
