@@ -200,6 +200,7 @@ def test_bad_input_and_existing_state(machines, sandbox):
         ("--api", "nowhere"),
         ("--api", "127.0.0.1:0"),
         ("--cluster", n1.address),
+        ("--advertise", "0.0.0.0:7000"),
         ("--name", "a b"),
         ("--postgres", "env:UNSET"),
         ("--postgres", "nonsense"),

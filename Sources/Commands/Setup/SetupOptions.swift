@@ -67,6 +67,9 @@ struct SetupOptions: ParsableArguments {
     guard node.api.listen.port != node.cluster.listen.port || node.api.listen.port == 0 else {
       throw .usage("--api and --cluster both have port \(node.api.listen.port); give each its own")
     }
+    if let advertise = node.cluster.advertise, (try? advertise.socketAddress.isUnspecified) == true {
+      throw .usage("--advertise: peers cannot connect to \(advertise); pass an address of this machine")
+    }
     try NewDataDirectory.requireUnused(node.dataDirectory)
     for warning in loaded.warnings { StandardStreams.error("warning: \(warning)\n") }
     if all["HERO_CONFIG"]?.isEmpty == false {
