@@ -79,7 +79,7 @@ struct ConfigurationErrorTests {
       problems(#"{"api": {"listten": "127.0.0.1:1"}, "apii": {}, "zzz": 1}"#) == [
         #"api.listten: unknown key; did you mean "listen"? (c.json)"#,
         #"apii: unknown key; did you mean "api"? (c.json)"#,
-        "zzz: unknown key; valid keys: cluster, api, auth, store, executors, runners, jobs, retention, log, webhooks, schedules (c.json)",
+        "zzz: unknown key; valid keys: node_name, cluster, api, auth, store, executors, runners, jobs, retention, log, webhooks, schedules (c.json)",
       ])
   }
 
@@ -92,7 +92,7 @@ struct ConfigurationErrorTests {
     #expect(problems(#"{"cluster": {"tls": {"crl": "a"}}}"#).count == 3)
     #expect(
       problems(#"{"cluster": {"tls": {"key": "a"}}}"#) == [
-        "cluster.tls.key: unknown key; valid keys: certificate, private_key, ca, crl (c.json)"
+        "cluster.tls.key: unknown key; valid keys: certificate, private_key, ca, crl, ca_key (c.json)"
       ])
   }
 
