@@ -81,7 +81,8 @@ def test_postgres_decides_between_nodes_that_have_both_found_a_name_free(sandbox
           WHILE NOT EXISTS (SELECT FROM pg_locks WHERE pg_backend_pid() = ANY(pg_blocking_pids(pid))) LOOP
             PERFORM pg_sleep(0.02);
           END LOOP; RETURN NEW; END $$;
-        CREATE TRIGGER linger AFTER INSERT ON hero_jobs FOR EACH ROW WHEN (NEW.payload = 'first') EXECUTE FUNCTION linger()""",
+        CREATE TRIGGER linger AFTER INSERT ON hero_jobs
+          FOR EACH ROW WHEN (NEW.payload = 'first') EXECUTE FUNCTION linger()""",
     )
 
     def race(first, second):
@@ -103,3 +104,11 @@ def test_postgres_decides_between_nodes_that_have_both_found_a_name_free(sandbox
     assert race((n1, [first("2")], False), (n2, [rival("2"), waiting("x", "b")])) == [TAKEN, WITH_OTHERS]
     assert race((n1, [first("3")], False), (n2, [waiting("3", "b"), waiting("x", "b")])) == [TAKEN, WITH_OTHERS]
     assert sorted(found["id"] for found in n1.jobs()) == ["1", "2", "3", "b"]
+
+
+def test_postgres_takes_a_submission_for_a_dead_owner(sandbox, new_store):
+    cluster = start(sandbox, new_store("postgres"))
+    n1, n2 = cluster.nodes
+    cluster.kill(n1)
+    assert codes(n2, [job("first", "a"), job("second", "a", after=["first"])]) == [None, None]
+    assert n2.call("job.result", job_id="second") == {"success": ""}

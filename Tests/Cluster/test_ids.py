@@ -52,7 +52,8 @@ def test_a_job_runs_once_although_its_runner_has_moved(cluster, gates):
     gates.wait_for_start("running")
     cluster.move("a", n3)
     for node in cluster.nodes:
-        assert node.call("job.run", job=done) == node.call("job.run", job=done, wait_seconds=60) == {"success": "done\n"}
+        assert node.call("job.run", job=done) == {"success": "done\n"}
+        assert node.call("job.run", job=done, wait_seconds=60) == {"success": "done\n"}
         assert codes(node, [done, running]) == codes(node, [done, running], atomic=True) == [None, None]
         assert codes(node, [done, running, echo("other", "b")], atomic=True) == [None] * 3
         assert error_code(node, "job.run", job=echo("done", "b")) == TAKEN
@@ -61,6 +62,9 @@ def test_a_job_runs_once_although_its_runner_has_moved(cluster, gates):
         result = pool.submit(n2.call, "job.run", job=running)
         gates.open("running")
         assert result.result() == {"success": "running\n"}
+    n2.cli("cluster", "drain", "n3", "--wait")
+    n2.cli("cluster", "decommission", "n1")
+    assert unchecked(n2, "job.run", job=done) is None
     assert gates.starts() == ["done", "running"]
 
 
