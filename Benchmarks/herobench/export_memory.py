@@ -72,7 +72,7 @@ def main() -> None:
         arguments = ["export", "--cluster", "--endpoint", f"127.0.0.1:{nodes[0].port}", "--output", f"{home}/all"]
         peaks = [measure("store export --cluster", binary, arguments, jobs)]
         print(f"  file: {Path(home, 'all').stat().st_size >> 20} MiB")
-        for node, before in zip(nodes, idle):
+        for node, before in zip(nodes, idle, strict=True):
             peaks.append(resident_mib(node.pid, "VmHWM"))
             print(f"  {node.name}{' (called)' if node is nodes[0] else ''}: {peaks[-1]:.0f} MiB, {before:.0f} before")
         peaks.append(measure("store import", binary, ["import", "--data-dir", f"{home}/data", f"{home}/all"], jobs))

@@ -1,6 +1,7 @@
 """Exports of live clusters, and their restores."""
 
 import concurrent.futures
+import contextlib
 import gzip
 import json
 import os
@@ -9,8 +10,8 @@ import subprocess
 
 import pytest
 from harness import Cluster, error_code, members, settled
-from hero_supervisor import Client
-from live_nodes import ENVIRONMENT, KEY, PATIENCE, ROOT, job, wait_for
+from hero_supervisor import Client, Unauthorized
+from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, job, wait_for
 
 
 def lines(text, kind):
@@ -178,3 +179,19 @@ def test_an_old_export_invents_no_node_names(sandbox, store):
     jobs = lines(node.cli("store", "export").stdout.encode(), "job")
     assert {found["id"] for found in jobs} == {found["id"] for found in lines(text, "job")}
     assert {event.split("\t")[3] for found in jobs for event in found["history"].split("\n") if event} == {"unknown"}
+
+
+def test_an_api_that_a_created_key_closed_stays_closed(sandbox):
+    def is_open(node):
+        with Client(node.address, "") as client, contextlib.suppress(Unauthorized):
+            return client.list_runners() == []
+        return False
+
+    config = {"auth": {}, "cluster": {"listen": "127.0.0.1:0"}}
+    origin, target = (Node(sandbox, BINARY, name, config) for name in ("origin", "target"))
+    assert is_open(origin.start())
+    admin = (origin.data / "admin.secret").read_text().strip()
+    assert "result" in origin.respond("key.create", {"name": "k", "scopes": ["user"]}, key=admin)
+    origin.cli("store", "export", "--output", "backup")
+    target.cli("store", "import", "backup")
+    assert not is_open(target.start())

@@ -1,4 +1,5 @@
 import Cluster
+import Gossip
 
 // Routes the calls of an export. The stores are read outside of this target (docs/internals/export.md).
 
@@ -85,7 +86,7 @@ extension RunnerRegistry {
   }
 
   /// The nodes whose stores together hold all data, sorted by name.
-  /// - Throws: if one of them is down, or if this node does not know them yet.
+  /// - Throws: if one of them is down or too old, or if this node does not know them yet.
   package func exportingNodes() throws(SupervisorError) -> [NodeName] {
     if routing.storeHasAllJobs { return [node] }
     guard context.lifecycle.phase >= .open else { throw .joining }
@@ -93,6 +94,12 @@ extension RunnerRegistry {
     guard absent.isEmpty else {
       let names = absent.map(\.rawValue).joined(separator: ", ")
       throw .ownerUnreachable(absent, "the export would lack the data of \(names); start or forget each missing node")
+    }
+    let older = view.ownership.members.values.filter { $0.profile.protocols.upperBound < 6 }
+    guard older.isEmpty else {
+      let names = older.map(\.name.rawValue).sorted().joined(separator: ", ")
+      throw .nodeUnavailable(
+        nil, "a cluster export needs version 0.2.0 on \(names); upgrade, or export each node directly")
     }
     return ([node] + view.ownership.peers).sorted()
   }
