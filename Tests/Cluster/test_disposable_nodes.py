@@ -55,6 +55,9 @@ def test_a_dump_restores_everything_on_a_new_node(sandbox, new_store):
     page = new.call("events.list", after=cursor)
     assert ([event["event"] for event in page["events"]], page["gaps"]) == (["job.created", "job.queued"], [])
     assert new.call("events.list", after=page["cursor"])["events"] == []
+    other = Node(sandbox, BINARY, "other", {"store": new_store("postgres")}).start()
+    error = other.respond("events.list", {"after": page["cursor"]})["error"]
+    assert error["code"] == -32003 and other.call("events.list", after=error["data"]["oldest"])["events"] == []
 
 
 def test_a_node_waits_for_the_lease_of_its_wiped_predecessor_and_loses_no_firing(sandbox, new_store):

@@ -41,7 +41,9 @@ def test_overlap_policies_and_single_firings_survive_moves(sandbox, store):
     for overlap in ("queue", "skip", "replace", "allow"):
         hold = f"exec 9>{log}.{overlap}; flock -n 9 || echo overlap:$HERO_JOB_ID >>{log}; exec sleep 600"
         payload = f"echo $HERO_JOB_ID >>{log}; {'' if overlap == 'allow' else hold}"
-        n1.call("schedule.create", name=overlap, every_seconds=1, overlap=overlap, job=dict(runner="r", payload=payload))
+        n1.call(
+            "schedule.create", name=overlap, every_seconds=1, overlap=overlap, job=dict(runner="r", payload=payload)
+        )
     wait_for("the first runs", lambda: starts("queue") and starts("skip") and starts("replace"))
     for owner in (n2, n3, n1):
         cluster.move("r", owner)

@@ -115,7 +115,10 @@ extension RunnerRegistry {
   ) async throws(JobStoreError) -> [NodeName] {
     guard case .shared(let shared) = context.store.kind, let store = shared as? any ClusterStore else { return [] }
     var unread: [NodeName] = []
-    for (node, end) in try await store.logEnds() where !members.contains(node) {
+    var ends = try await store.logEnds()
+    // A position in a log that does not exist is from another store. Reading there expires the cursor.
+    for node in positions.nodes where ends[node] == nil { ends[node] = LogEnd(position: 0, isEmpty: true) }
+    for (node, end) in ends where !members.contains(node) {
       let isRead = positions[node] == nil ? end.isEmpty : positions.position(in: node) == end.position
       if !isRead { unread.append(node) } else if end.isEmpty { positions[node] = nil }
     }
