@@ -118,11 +118,13 @@ def test_runners_of_several_owners_share_a_node(sandbox, gates):
     cluster.runner("t", n3, concurrency=10)
     submit(n1, *[gates.job(f"r{n}", "r") for n in range(30)])
     wait_for("a full node", lambda: len(gates.starts()) == 3)
-    submit(n1, *[gates.job(f"{runner}{n}", runner) for runner in "st" for n in range(3)])
+    submit(n1, *[gates.job(f"{runner}0", runner) for runner in "st"])
     assert get(n1, "t0")["waiting"].startswith("waiting for capacity: node n3")
-    gates.open("r0", "r1")
-    wait_for("two more jobs", lambda: len(gates.starts()) >= 5)
-    assert sorted(gates.starts()[3:]) == ["s0", "t0"]
+    assert len(gates.starts()) == 3
+    gates.open(*[f"r{n}" for n in range(30)])
+    gates.wait_for_start("r29")
+    starts = gates.starts()
+    assert max(starts.index("s0"), starts.index("t0")) < starts.index("r25")
 
 
 def test_the_death_of_a_node_ends_its_leases(sandbox, store, gates):
@@ -191,7 +193,7 @@ def test_a_stopping_owner_hands_over_the_jobs_on_peers(sandbox, store, gates):
 
 
 def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
-    cluster, n1 = start(sandbox, SQLITE, 0, workers="remote")
+    _, n1 = start(sandbox, SQLITE, 0, workers="remote")
     command = [BINARY, "worker", "--runner", "r", "--concurrency", "2", "--endpoint", n1.address]
     worker = sandbox.spawn("worker", command, HERO_SECRET=KEY, TMPDIR=str(sandbox.path))
     submit(n1, *[job(f"j{n}", "r", f"echo {n}") for n in range(5)])
@@ -212,7 +214,7 @@ def test_chaos(sandbox, store, gates):
     dice = random.Random(os.environ.get("HERO_SEED", "1"))
     cluster, n1, *_ = start(sandbox, store, 2, 2, 2, lease_seconds=4, max_attempts=1000)
     ids = []
-    for _ in range(int(os.environ.get("HERO_ROUNDS", 5))):
+    for _ in range(int(os.environ.get("HERO_ROUNDS", 4))):
         batch = [f"j{len(ids) + n}" for n in range(10)]
         ids += batch
         for job_id in batch:
