@@ -73,7 +73,7 @@ struct DrainTests {
   }
 
   @Test(
-    "a job that ignores SIGTERM is killed then, and queued again as its runner says, up to its attempts",
+    "a job that ignores SIGTERM is killed then, and queued again as its runner says, without using up its attempts",
     arguments: ["requeue", "fail"])
   func handedBack(policy: String) async throws {
     let scene = Scene(drainSeconds: 0.3, policy: policy)
@@ -84,15 +84,17 @@ struct DrainTests {
       node.terminate()
       #expect(await node.outcome().status == 0)
       node = try await scene.start()
-      // Of two attempts none is left after the second.
-      if policy == "fail" || attempt == 2 {
+      if policy == "fail" {
         #expect(try await scene.run("result", "j").contains("the node was stopped"))
         break
       }
     }
+    // The runner allows two attempts.
+    let runs = policy == "fail" ? 1 : 3
+    #expect(await scene.eventually { scene.runs("j") == runs })
     node.terminate()
     #expect(await node.outcome().status == 0)
-    #expect(scene.runs("j") == (policy == "fail" ? 1 : 2))
+    #expect(scene.runs("j") == runs)
   }
 
   @Test("a second SIGTERM ends it at once, and its jobs with it")

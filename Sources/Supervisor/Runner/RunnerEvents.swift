@@ -11,10 +11,15 @@ final class RunnerEvents: Sendable {
     case recalled(LeasedWork, WorkLease, from: NodeRun)
   }
 
-  private let observer = Mutex<(@Sendable (Event) -> Void)?>(nil)
+  /// A bare closure in a `Mutex` gains two reabstraction thunks with each `withLock`, so its calls get ever slower.
+  private struct Observer {
+    var handle: (@Sendable (Event) -> Void)?
+  }
+
+  private let observer = Mutex(Observer())
 
   /// - Parameter observer: called on the loop.
-  func observe(_ observer: @escaping @Sendable (Event) -> Void) { self.observer.withLock { $0 = observer } }
+  func observe(_ observer: @escaping @Sendable (Event) -> Void) { self.observer.withLock { $0.handle = observer } }
 
-  func send(_ event: Event) { observer.withLock { $0 }?(event) }
+  func send(_ event: Event) { observer.withLock { $0 }.handle?(event) }
 }
