@@ -9,8 +9,8 @@ enum FiringStep: Sendable {
   case begin(Firing, after: Firing?)
   /// Marks an announced firing as done.
   case complete(Firing)
-  /// Removes a firing from those that are owed.
-  case settle(Firing.Owed)
+  /// Removes a firing from those that are owed, by whichever node.
+  case settle(time: Int64)
 
   /// - Parameter known: the current record and the node that wrote it.
   /// - Returns: the record that `node` writes; `nil` if the step is out of date.
@@ -23,14 +23,14 @@ enum FiringStep: Sendable {
       // Without a record, the schedule was deleted.
       guard let known else { return nil }
       guard known.firing.time == firing.time else {
-        return Self.settle(.init(node: node.rawValue, time: firing.time)).applied(to: known, at: node)
+        return Self.settle(time: firing.time).applied(to: known, at: node)
       }
       // If two nodes complete a firing and only one creates its job, the overlap policy must know of that job.
       guard !known.firing.isDone || firing.jobTime > known.firing.jobTime else { return nil }
       return firing.following(known, at: node)
-    case .settle(let owed):
-      guard var firing = known?.firing, firing.owed.contains(owed) else { return nil }
-      firing.owed.removeAll { $0 == owed }
+    case .settle(let time):
+      guard var firing = known?.firing, firing.owed.contains(where: { $0.time == time }) else { return nil }
+      firing.owed.removeAll { $0.time == time }
       return firing
     }
   }

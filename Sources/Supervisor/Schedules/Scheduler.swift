@@ -127,7 +127,7 @@ public actor Scheduler {
     firingTasks[schedule.name] = Task(executorPreference: registry.loop) {
       do {
         if try await !self.isSuperseded(schedule) { _ = try await self.submit(at: owed.time, schedule, isRepeat: true) }
-        try await self.publish(.settle(owed), schedule.name)
+        try await self.publish(.settle(time: owed.time), schedule.name)
       } catch {
         try? await self.registry.loop.sleep(for: .seconds(1))
       }
