@@ -92,8 +92,9 @@ def test_decommission_keeps_jobs_history_and_webhooks(sandbox, store, gates, rec
     interrupted = command_showing("1 running job", n2, "decommission", "n1")
     interrupted.terminate()
     interrupted.wait(PATIENCE)
+    repeated = command_showing("1 running job", n1, "decommission", "n1")
     gates.open("long")
-    assert n1.cli("cluster", "decommission", "n1").stdout == "decommissioned n1\n"
+    assert repeated.wait(PATIENCE) == 0
     for name in ("n1", "n2", "n2"):
         assert n3.cli("cluster", "decommission", name).stdout == f"decommissioned {name}\n"
     assert [node.process.wait(PATIENCE) for node in (n1, n2)] == [0, 0]

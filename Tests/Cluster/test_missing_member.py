@@ -6,9 +6,10 @@ import pytest
 from harness import Cluster, error_code, members, settled
 from live_nodes import KEY, job, wait_for
 
+# Two slots: if the response to a report is lost, that job keeps its slot until its lease expires.
 WORKER = """
 import sys, hero_supervisor
-worker = hero_supervisor.Worker("r", endpoint=sys.argv[1], key=sys.argv[2])
+worker = hero_supervisor.Worker("r", endpoint=sys.argv[1], key=sys.argv[2], concurrency=2)
 worker.executor("shell")(lambda job: "done")
 worker.run()
 """
@@ -27,6 +28,7 @@ def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
     worker = sandbox.spawn("worker", [sys.executable, "-B", "-c", WORKER, n1.address, KEY])
     assert n1.call("job.run", job=job("before", "r")) == {"success": "done"}
     wait_for("the claims on disk", lambda: b"registered-last" in (n1.data / "cluster.peers.state").read_bytes())
+    wait_for("the settings on disk", lambda: b"workers=remote" in (n1.data / "records").read_bytes())
     getattr(cluster, how)(n1, n2, n3)
     (n2.data / "cluster.peers.state").write_text("damaged")
 
@@ -37,7 +39,11 @@ def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
         assert members(node)["n3"] == "failed"
         assert node.call("cluster.status")["unreachable"] == ["n3"]
     settled(n2, "jobs.submit", jobs=[job("after", "r")])
-    assert n2.call("job.result", job_id="after") == {"success": "done"}
+
+    def after():
+        return settled(n2, "job.get", job_id="after")
+
+    assert wait_for(after, lambda: after().get("result")) == {"success": "done"}
     assert worker.poll() is None
     cluster.start(n3)
     assert settled(n1, "job.result", job_id="before") == {"success": "done"}
