@@ -6,7 +6,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct StagedJobsTests {
   @Test func `a job stays staged until a commit succeeds, and is committed once`() async throws {
     try await TestNode.run { node async throws in
-      let (staged, job, id) = (StagedJobs(node.registry.context, node.store), sampleJob(), TransferID.random())
+      let (staged, job, id) = (StagedJobs(node.store, on: node.registry.context.loop), sampleJob(), TransferID.random())
       try await staged.add([
         IncomingJob(transfer: id, record: JobRecord(job: job, createdAt: .now), giver: NodeName(trusted: "n2"))
       ])
