@@ -54,7 +54,8 @@ package struct HeroSupervisor: AsyncParsableCommand {
     version: Program.version,
     subcommands: [
       NodeCommand.self, WorkerCommand.self, RunnerCommand.self, JobCommand.self, ScheduleCommand.self,
-      EventsCommand.self, WebhookCommand.self, KeyCommand.self, ClusterCommand.self, StoreCommand.self,
+      EventsCommand.self, WebhookCommand.self, KeyCommand.self, SecretCommand.self, ClusterCommand.self,
+      StoreCommand.self,
       ProfileCommand.self, ConfigCommand.self, HealthCommand.self, RPCCommand.self, VersionCommand.self,
       ManualCommand.self,
     ])

@@ -15,6 +15,7 @@ package struct ClusterCredentials: Sendable {
     case clusterKeys = "cluster.keys"
     case adminKeys = "admin.secret"
     case postgresURL = "postgres.url"
+    case secretKeys = "secrets.keys"
 
     fileprivate static let required: [Part] = [.authority, .authorityKey, .clusterKeys, .adminKeys]
   }
@@ -40,6 +41,7 @@ package struct ClusterCredentials: Sendable {
       named: "Hero Supervisor CA \(Authenticator.makeSecret().prefix(8))", days: Self.authorityDays)
     self.init(
       name, authority, clusterKeys: [ClusterKey.random().reveal()], adminKeys: [Secret(Authenticator.makeSecret())])
+    parts[.secretKeys] = Secret(ClusterKey.random().revealHexadecimal())
   }
 
   /// Reads a node's credentials from their files, where they may have been rotated since its start. Blocking.
@@ -47,6 +49,8 @@ package struct ClusterCredentials: Sendable {
     let environment = processEnvironment()
     let keys = try ClusterKeys.load(node.cluster.keys.references, environment: environment).keys
     self.init(node.cluster.options.cluster, authority, clusterKeys: keys.reveal(), adminKeys: node.auth.adminSecrets)
+    let secretKeys = try node.loadSecretKeys().keys
+    if !secretKeys.isEmpty { parts[.secretKeys] = Secret(secretKeys.map(\.hexadecimal).joined(separator: "\n")) }
     guard case .postgres(let postgres) = node.store else { return }
     do throws(SecretReference.Failure) {
       parts[.postgresURL] = try postgres.source.resolve(relativeTo: "/", environment: environment).secrets[0]

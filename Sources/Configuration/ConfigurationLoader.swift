@@ -94,7 +94,7 @@ package struct ConfigurationLoader {
 
     let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
     var cluster = reading.cluster
-    cluster.keys = resolver.clusterKeys(reading.clusterKeys)
+    cluster.keys = resolver.encryptionKeys(reading.clusterKeys, "cluster.keys")
     cluster.tls = resolver.clusterTLS(cluster.tls, for: name)
     var api = reading.api
     api.tls = resolver.apiTLS(api.tls, renewed: cluster.tls?.caKey == nil ? nil : cluster.tls?.certificate)
@@ -102,6 +102,7 @@ package struct ConfigurationLoader {
     auth.adminSecrets = resolver.apiKeys(reading.auth.admin, "auth.admin_secrets")
     auth.userSecrets = resolver.apiKeys(reading.auth.user, "auth.user_secrets")
     auth.registerSecrets = resolver.apiKeys(reading.auth.register, "auth.register_secrets")
+    let secretKeys = resolver.encryptionKeys(reading.secretKeys, "secrets.keys")
     let store = resolver.store(reading.store, dataDirectory: directory)
     let executors = reading.executors.map { resolver.executor($0, unreadable: unreadableVariables) }
     let webhooks = reading.webhooks.map(resolver.webhook)
@@ -114,6 +115,7 @@ package struct ConfigurationLoader {
     log.auditFile = log.auditFile.map { absolutePath($0, relativeTo: directory) }
     let configuration = NodeConfiguration(
       nodeName: name, dataDirectory: directory, file: file, cluster: cluster, api: api, auth: auth,
+      secretKeys: secretKeys,
       store: store, executors: executors, runners: reading.runners.map(\.settings), preferredNodes: preferredNodes,
       jobs: reading.jobs, retention: reading.retention, log: log, webhooks: webhooks, schedules: reading.schedules,
       keyFiles: resolver.keyFiles(reading))

@@ -26,6 +26,7 @@ struct ConfigurationSchema {
     var clusterKeys: [SecretReference]
     var api: APIConfiguration
     var auth: AuthReading
+    var secretKeys: [SecretReference]
     var store: StoreReading
     var executors: [ExecutorReading]
     var runners: [RunnerReading]
@@ -35,11 +36,11 @@ struct ConfigurationSchema {
     var webhooks: [WebhookReading]
     var schedules: [Schedule]
 
-    /// The API and cluster keys, by the path of their setting.
+    /// The API and encryption keys, by the path of their setting.
     var keySettings: [(String, [SecretReference])] {
       [
         ("auth.admin_secrets", auth.admin), ("auth.user_secrets", auth.user),
-        ("auth.register_secrets", auth.register), ("cluster.keys", clusterKeys),
+        ("auth.register_secrets", auth.register), ("cluster.keys", clusterKeys), ("secrets.keys", secretKeys),
       ]
     }
   }
@@ -74,6 +75,7 @@ struct ConfigurationSchema {
       cluster: cluster, clusterKeys: clusterKeys,
       api: root.section("api", readAPI),
       auth: root.section("auth", readAuth),
+      secretKeys: root.section("secrets") { $0.value("keys", .secrets("keys"), default: []) },
       store: StoreReading(in: &root, node: node),
       executors: root.entries("executors", what: "executors by name").compactMap(ExecutorReading.init),
       runners: root.elements("runners", what: "runners").compactMap(readRunner),

@@ -28,6 +28,8 @@ package struct NodeConfiguration: Sendable {
   package var api: APIConfiguration
   /// API keys and rate limits.
   package var auth: AuthConfiguration
+  /// The keys of `secrets.keys`, which are written like the cluster's.
+  package var secretKeys: ClusterKeys
   /// The database that holds the jobs.
   package var store: StoreConfiguration
   /// Configured executors beside the built-in ones, in the order of their names in the file.

@@ -31,17 +31,17 @@ struct ReferenceResolver {
     return found + untrimmed
   }
 
-  /// Loads the cluster keys; on failure, reports the problems and returns no keys.
-  func clusterKeys(_ references: [SecretReference]) -> ClusterKeys {
-    let source = findings.source(of: "cluster.keys")
+  /// Loads encryption keys; on failure, reports the problems and returns no keys.
+  func encryptionKeys(_ references: [SecretReference], _ setting: String) -> ClusterKeys {
+    let source = findings.source(of: setting)
     do throws(ClusterKeys.Failure) {
       let (keys, warnings) = try ClusterKeys.load(
         references.map { $0.absolute(relativeTo: directory(of: source)) }, environment: environment)
-      for warning in warnings { findings.warning("cluster.keys[\(warning.index)]", warning.reason, source) }
+      for warning in warnings { findings.warning("\(setting)[\(warning.index)]", warning.reason, source) }
       return keys
     } catch {
       for problem in error.problems {
-        report("cluster.keys[\(problem.index)]", problem.reason, source, mayWorkElsewhere: problem.isMissing)
+        report("\(setting)[\(problem.index)]", problem.reason, source, mayWorkElsewhere: problem.isMissing)
       }
       return .empty
     }

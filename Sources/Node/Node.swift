@@ -34,6 +34,7 @@ package actor Node {
   private(set) var certificate: APICertificate?
   /// The cluster layer; `nil` on a standalone node.
   let cluster: NodeCluster?
+  private let secrets: NodeSecrets
   private(set) var webhooks: Webhooks?
   /// The jobs' control groups; `nil` if they are disabled or unavailable.
   private(set) var groups: ControlGroups?
@@ -84,6 +85,7 @@ package actor Node {
     self.loop = loop
     self.logger = logger
     cluster = NodeCluster(configuration.cluster, name: configuration.nodeName, on: loop, logger: logger)
+    secrets = NodeSecrets(configuration, on: loop, logger: logger)
     stopWaiters = Waiters(on: loop)
   }
 
@@ -99,9 +101,11 @@ package actor Node {
     var exports: ExportService?
     var startError: (any Error)?
     do {
-      let records = try NodeRecords(configuration, createdKeys: createdKeys, on: loop, logger: logger)
+      let records = try NodeRecords(
+        configuration, createdKeys: createdKeys, secrets: secrets.vault, on: loop, logger: logger)
       keeper = records.keeper
       try await records.use(store)
+      try secrets.start()
       try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
@@ -188,9 +192,11 @@ package actor Node {
       configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory, on: loop,
       logger: logger)
     groups = parts.groups
+    var settings = parts.settings
+    settings.secrets = secrets.vault
     let registry = RunnerRegistry(
       context: RunnerContext(
-        loop: loop, store: store.jobs, executors: executors, settings: parts.settings, processes: processes,
+        loop: loop, store: store.jobs, executors: executors, settings: settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
@@ -240,6 +246,7 @@ package actor Node {
       registry: registry, authenticator: auth, records: records, maximumResponseBytes: api.maxResponseBytes,
       audit: trail, logger: logger, confirmClock: { await store.confirmClock() }
     )
+    service.secrets = secrets.vault
     service.joinSource = NodeJoinSource(configuration, on: loop)
     let methods = service.methods
     let metrics = Metrics(registry: registry, methods: Array(methods.keys)) { [weak self] in
@@ -345,10 +352,11 @@ package actor Node {
 
   // MARK: Reload
 
-  /// Reopens the audit file and reloads certificates and cluster keys, on SIGHUP.
+  /// Reopens the audit file and reloads certificates and encryption keys, on SIGHUP.
   private func reload() async {
     await audit?.reopen()
-    if await cluster?.node == nil, certificate == nil {
+    let hasSecretKeys = await secrets.reload()
+    if await cluster?.node == nil, certificate == nil, !hasSecretKeys {
       return logger.info("SIGHUP: nothing to reload; this node has no cluster and no api.tls")
     }
     if let certificate { await server?.use(certificate.reload()) }

@@ -22,7 +22,8 @@ struct NodeRecords {
   /// Reads the file `records`. The node must have locked its data directory before.
   /// - Parameter createdKeys: receives the keys that were created at run time.
   init(
-    _ configuration: NodeConfiguration, createdKeys: KeyDirectory, on loop: EventLoop, logger: Logger
+    _ configuration: NodeConfiguration, createdKeys: KeyDirectory, secrets: SecretVault, on loop: EventLoop,
+    logger: Logger
   ) throws(CommandFailure) {
     self.logger = logger
     do throws(RecordsUnreadable) {
@@ -32,6 +33,7 @@ struct NodeRecords {
         onForget: { createdKeys.forget($0) },
         onChange: { [runnerOverrides, schedules, labels] in
           createdKeys.learn($0)
+          secrets.learn($0)
           runnerOverrides.learn($0)
           schedules.learn($0)
           labels.learn($0)

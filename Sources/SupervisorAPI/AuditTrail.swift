@@ -84,6 +84,8 @@ public struct AuditTrail: Sendable {
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
     "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
+    "secret.set": [(["runner"], "runner"), (["name"], "named")],
+    "secret.delete": [(["runner"], "runner"), (["name"], "named")],
     "token.create": [], "token.revoke": [(["id"], "token")],
     "cluster.join": [(["node"], "node"), (["token_secret"], "token"), (["dry_run"], "dry_run")],
     "key.create": [(["name"], "named")], "key.revoke": [(["name"], "named")],

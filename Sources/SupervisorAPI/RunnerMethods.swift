@@ -27,6 +27,8 @@ extension SupervisorAPI {
         let hasOverrides = RunnerOverrides.fields.contains { params.object[$0] != nil }
         // Validate first, so that invalid settings do not leave a runner registered.
         if hasOverrides { try await requireSupport(forSettingsIn: params) }
+        // A removal that was interrupted must not leave its secrets to the next runner of this name.
+        if registry.wasRemoved(name) { await removeSecrets(of: name) }
         try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
         if hasOverrides {
           try await updateOverrides(of: name) { present throws(JSONRPCError) in
@@ -37,7 +39,11 @@ extension SupervisorAPI {
         return .null
       },
       "remove_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
-        try await registry.remove(name)
+        do throws(SupervisorError) { try await registry.remove(name) } catch {
+          if registry.wasRemoved(name) { await removeSecrets(of: name) }
+          throw error
+        }
+        await removeSecrets(of: name)
         await forgetOverrides(of: name)
         return .null
       },

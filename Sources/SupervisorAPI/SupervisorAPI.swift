@@ -19,6 +19,8 @@ public struct SupervisorAPI: Sendable {
   let confirmClock: @Sendable () async -> Int64
   /// Supplies the credentials for joining nodes; `nil` if this node admits none.
   package var joinSource: (any JoinSource)?
+  /// The secrets of jobs; empty and without a key unless the node sets it.
+  package var secrets: SecretVault
 
   /// Creates the API of one node.
   /// - Parameters:
@@ -35,6 +37,7 @@ public struct SupervisorAPI: Sendable {
     self.logger = logger
     self.registry = registry
     self.records = records
+    secrets = SecretVault(node: registry.node)
     self.authenticator = authenticator
     self.maximumResponseBytes = maximumResponseBytes
   }
@@ -52,6 +55,7 @@ public struct SupervisorAPI: Sendable {
 
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
+    StoredSecret.kind: StoredSecret.rule,
     IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
     CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
     RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
@@ -69,7 +73,8 @@ public struct SupervisorAPI: Sendable {
     ]
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, maintenanceMethods, keyMethods, backupMethods, joinMethods, workMethods, discover,
+      queryMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods, joinMethods,
+      workMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

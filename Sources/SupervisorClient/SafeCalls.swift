@@ -77,6 +77,7 @@ enum SafeCalls {
     "work.output": .idempotent,
     // A retry is rejected because the key exists by then, and only the lost first response held the key's secret.
     "key.create": .notIdempotent,
+    "secret.set": .idempotent, "secret.delete": .notIdempotent, "secret.list": .reads,
     "token.create": .notIdempotent, "token.list": .reads, "token.revoke": .idempotent,
     "cluster.join": .idempotent,  // The same `claim` gets its name again.
     // Subscriptions need a WebSocket. Over plain HTTP requests, which this client sends, a node refuses them.

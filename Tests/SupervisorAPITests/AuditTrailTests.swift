@@ -70,6 +70,8 @@ struct AuditTrailTests {
       _ = try await node.call("store.resume", ["secret": .string(Key.admin)])
       _ = try await node.call("key.create", ["secret": .string(Key.admin), "name": "k", "scopes": ["read"]])
       _ = try await node.call("key.revoke", ["secret": .string(Key.admin), "name": "k"])
+      _ = try await node.error("secret.set", ["secret": .string(Key.admin), "runner": "no", "name": "s", "value": "v"])
+      _ = try await node.error("secret.delete", ["secret": .string(Key.admin), "runner": "no", "name": "s"])
       _ = try await node.error("token.create", ["secret": .string(Key.admin)])
       _ = try await node.error("token.revoke", ["secret": .string(Key.admin), "id": "00"])
       _ = try await node.error("cluster.join", ["token_secret": "abc", "node": "n9", "claim": ""])
@@ -98,7 +100,8 @@ struct AuditTrailTests {
         ("cluster.members", []), ("cluster.status", []), ("cluster.slots", []), ("node.history", []),
         ("webhook.list", []),
         ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
-        ("key.list", ["secret": .string(Key.admin)]), ("key.current", []),
+        ("secret.list", ["secret": .string(Key.admin)]), ("key.list", ["secret": .string(Key.admin)]),
+        ("key.current", []),
       ]
       for (method, params) in reading { _ = try await node.call(method, params) }
       let lines = record.take()
@@ -117,6 +120,7 @@ struct AuditTrailTests {
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
           "admin key 1 store.export: accepted", "admin key 1 store.export: -32003", "admin key 1 store.resume: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
+          "admin key 1 secret.set runner=no named=s: -32002", "admin key 1 secret.delete runner=no named=s: -32002",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
           "no key cluster.join node=n9 token=ba7816bf8f01: -32001",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",

@@ -86,6 +86,8 @@ struct KeyTests {
     ("store.export", [], [:], .nothing), ("store.resume", [], [:], .nothing),
     ("key.create", [], ["name": "x", "scopes": []], .nothing), ("key.list", [], [:], .nothing),
     ("key.revoke", [], ["name": "nobody"], .nothing),
+    ("secret.set", [], ["runner": "nobody", "name": "s", "value": "v"], .nothing), ("secret.list", [], [:], .nothing),
+    ("secret.delete", [], ["runner": "nobody", "name": "s"], .nothing),
     ("token.create", [], [:], .nothing), ("token.list", [], [:], .nothing),
     ("token.revoke", [], ["id": "00"], .nothing),
   ]

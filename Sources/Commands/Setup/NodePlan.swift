@@ -66,6 +66,7 @@ struct NodePlan {
     var settings: JSONObject = ["node_name": .string(node.nodeName.rawValue), "cluster": .object(cluster)]
     settings["api"] = ["listen": .string("\(node.api.listen)"), "tls": ["certificate": certificate, "key": key]]
     settings["auth"] = ["admin_secrets": [secret(.adminKeys)]]
+    if credentials.parts[.secretKeys] != nil { settings["secrets"] = ["keys": [secret(.secretKeys)]] }
     if credentials.parts[.postgresURL] != nil { settings["store"] = ["postgres": ["url": secret(.postgresURL)]] }
     settings["runners"] = [["name": "default", "workers": "cluster"]]
     return .object(settings)

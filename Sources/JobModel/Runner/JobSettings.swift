@@ -21,6 +21,8 @@ public struct JobSettings: Sendable {
   public var retainedEvents = 1000
   /// The grace period between SIGTERM and SIGKILL.
   public var killGrace = Duration.seconds(5)
+  /// Where jobs' secrets come from; `nil` in a remote worker, which receives them with each job.
+  package var secrets: (any SecretSource)?
   /// What children inherit of the node's environment: `PATH`, `HOME`, `LANG`, `TZ`.
   public var baseEnvironment: [VariableName: String] = ["PATH": "/usr/local/bin:/usr/bin:/bin"]
 

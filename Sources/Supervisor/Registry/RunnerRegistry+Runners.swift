@@ -10,6 +10,9 @@ extension RunnerRegistry {
   /// Whether a runner of this name is registered.
   public nonisolated func isKnown(_ name: RunnerName) -> Bool { view.claim(of: name) != nil }
 
+  /// Whether this node remembers that the runner was removed, and knows no newer one of its name.
+  package nonisolated func wasRemoved(_ name: RunnerName) -> Bool { !isKnown(name) && view.isRemoved(name) }
+
   /// Returns the queue that a runner drains, or `nil` if the runner is unknown.
   public nonisolated func queue(of name: RunnerName) -> QueueName? {
     view.claim(of: name).map(\.queueName)

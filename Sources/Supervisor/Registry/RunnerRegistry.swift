@@ -31,7 +31,7 @@ public actor RunnerRegistry {
   nonisolated let routing: any JobRouting
   /// How long calls to other nodes take.
   public nonisolated let peerCalls: Histogram
-  nonisolated var node: NodeName { context.node }
+  package nonisolated var node: NodeName { context.node }
   nonisolated var loop: EventLoop { context.loop }
   nonisolated var store: any JobStore { context.store }
   public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }

@@ -1,0 +1,127 @@
+import ArgumentParser
+import Configuration
+import Glibc
+import JSONRPC
+import SupervisorAPI
+import Terminal
+
+/// `hero-supervisor secret …`: encrypted values for the jobs of a runner.
+struct SecretCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "secret", abstract: "Set, list and delete secrets for jobs.",
+    discussion: """
+      A secret belongs to a runner, whose jobs get it with --secret-env VAR=NAME. It
+      is stored encrypted, and masked in their output. These commands require an
+      admin key.
+
+      EXAMPLES
+        hero-supervisor secret set db-password --runner backups < password.txt
+        hero-supervisor secret list
+      """,
+    subcommands: [SecretSet.self, SecretList.self, SecretDelete.self])
+}
+
+struct SecretSet: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "set", abstract: "Create or replace a secret, from standard input.",
+    discussion: """
+      The value is UTF-8 text of up to 30 KiB. One final line ending is removed. On a
+      terminal, the command prompts for one line and does not echo it.
+
+      EXAMPLES
+        hero-supervisor secret set db-password --runner backups
+        hero-supervisor secret set ssh-key --runner deploys --keep-newline < id_rsa
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The secret's name.") var name: String
+  @Option(help: "The runner whose jobs may use it.", completion: .runnerName) var runner: String
+  @Flag(help: "Keep the final line ending of a file or pipe.") var keepNewline = false
+
+  func run() async throws {
+    let bytes = try isatty(STDIN_FILENO) == 1 ? prompt() : readInput()
+    guard !bytes.isEmpty else { throw CommandFailure.usage("the value on standard input is empty") }
+    guard bytes.count <= StoredSecret.maximumValueBytes else { throw Self.tooLarge }
+    guard let value = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
+      throw CommandFailure.usage("the value is not UTF-8 text without NUL", hints: ["encode it with base64"])
+    }
+    try await client.perform(
+      "secret.set", ["runner": .string(runner), "name": .string(name), "value": .string(value)],
+      confirmation: "set \(name)")
+  }
+
+  private static var tooLarge: CommandFailure { .usage("the value exceeds \(StoredSecret.maximumValueBytes) bytes") }
+
+  /// Linux drops the rest of a longer line (termios(3)).
+  private static let terminalLineBytes = 4095
+
+  private func prompt() throws(CommandFailure) -> [UInt8] {
+    guard let line = getpass("Value (one line): ") else { throw .failed("cannot read from the terminal") }
+    let bytes = Array(UnsafeRawBufferPointer(start: line, count: strlen(line)))
+    // The prompt passes Ctrl-C on as a character.
+    if bytes.contains(0x03) { throw .failed("cancelled") }
+    guard bytes.count < Self.terminalLineBytes else {
+      throw .usage("the value is too long for a terminal", hints: ["redirect standard input from a file"])
+    }
+    return bytes
+  }
+
+  private func readInput() throws(CommandFailure) -> [UInt8] {
+    let bytes: [UInt8]
+    do throws(FileBytes.Failure) {
+      bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: StoredSecret.maximumValueBytes + 2)
+    } catch {
+      throw error.code == EFBIG ? Self.tooLarge : .usage("cannot read standard input: \(error.reason)")
+    }
+    guard !keepNewline, bytes.last == 0x0A else { return bytes }
+    return Array(bytes.dropLast(bytes.suffix(2) == [0x0D, 0x0A] ? 2 : 1))
+  }
+}
+
+struct SecretList: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "list", abstract: "List secrets, without their values.",
+    discussion: """
+      KEY is missing if the responding node cannot decrypt the secret.
+
+      EXAMPLES
+        hero-supervisor secret list --runner backups
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @OptionGroup var lists: ListOptions
+  @Option(help: "List only this runner's secrets.", completion: .runnerName) var runner: String?
+
+  func run() async throws {
+    var params: JSONObject = [:]
+    if let runner { params["runner"] = .string(runner) }
+    let result = try await client.call("secret.list", .object(params))
+    if lists.print(result, client) { return }
+    let rows = result.elements.map { secret -> [String] in
+      let key = secret["readable"] == .bool(true) ? "ok" : "missing"
+      return secret.cells("name", "runner", "updated_at") + [key]
+    }
+    let table = Table(["NAME", "RUNNER", "UPDATED", "KEY"], rows: rows)
+    StandardStreams.out(table: lists.isWide ? table.rendered : table.rendered(dropping: ["UPDATED"]))
+  }
+}
+
+struct SecretDelete: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "delete", abstract: "Delete a secret.",
+    discussion: """
+      Running jobs keep the value. Jobs that need it later fail.
+
+      EXAMPLES
+        hero-supervisor secret delete db-password --runner backups
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The secret's name.") var name: String
+  @Option(help: "The secret's runner.", completion: .runnerName) var runner: String
+
+  func run() async throws {
+    try await client.perform(
+      "secret.delete", ["runner": .string(runner), "name": .string(name)], confirmation: "deleted \(name)")
+  }
+}

@@ -1,0 +1,58 @@
+/// Replaces secrets in one output stream with `***`. The result does not depend on how the stream is split into chunks.
+package struct OutputMask: Sendable {
+  private let patterns: MaskPatterns
+  private var state = 0
+  /// The position in the stream up to which everything is passed on or replaced.
+  private var released = 0
+  /// The bytes from `released` on, which may turn out to be a secret.
+  private var held: [UInt8] = []
+  /// The positions of the matches that are not replaced yet, in order. Those that overlap are merged.
+  private var matches: [Range<Int>] = []
+
+  private static let marker = Array("***".utf8)
+
+  package init(_ patterns: MaskPatterns) { self.patterns = patterns }
+
+  /// Takes the next chunk, and returns the output that is now safe to show.
+  package mutating func pass(_ chunk: UnsafeRawBufferPointer) -> [UInt8] {
+    var position = released + held.count
+    held.append(contentsOf: chunk)
+    for byte in chunk {
+      position += 1
+      state = patterns.next(state, byte)
+      var start = position - patterns.matchLength(at: state)
+      guard start < position else { continue }
+      while let last = matches.last, last.upperBound > start { start = min(start, matches.removeLast().lowerBound) }
+      matches.append(start..<position)
+    }
+    return release(upTo: position - patterns.prefixLength(at: state))
+  }
+
+  /// Returns what was held back, at the end of the stream.
+  package mutating func finish() -> [UInt8] {
+    state = 0
+    return release(upTo: released + held.count)
+  }
+
+  /// - Parameter limit: no future match begins before this position.
+  private mutating func release(upTo limit: Int) -> [UInt8] {
+    var output: [UInt8] = []
+    let base = released
+    let settled = matches.prefix { $0.lowerBound <= limit }.count
+    for match in matches[..<settled] {
+      // Otherwise it continues a match whose marker is written.
+      if match.lowerBound >= released {
+        output += held[(released - base)..<(match.lowerBound - base)]
+        output += Self.marker
+      }
+      released = match.upperBound
+    }
+    if limit > released {
+      output += held[(released - base)..<(limit - base)]
+      released = limit
+    }
+    matches.removeFirst(settled)
+    held.removeFirst(released - base)
+    return output
+  }
+}
