@@ -120,12 +120,14 @@ let package = Package(
       ],
       swiftSettings: swift),
     // Jobs, runner settings, events and the store protocols. It uses `Cluster` for their wire encodings.
-    .target(name: "JobModel", dependencies: ["Cluster", "EventLoop", "ExactText"], swiftSettings: generic),
+    .target(name: "JobFiles", dependencies: ["EventLoop", "ExactText", "JSON", "TLS"], swiftSettings: swift),
+    .target(
+      name: "JobModel", dependencies: ["Cluster", "EventLoop", "ExactText", "JobFiles", "JSON"], swiftSettings: generic),
     // Runs an attempt. It knows no queue, store or peer.
     .target(
       name: "Execution",
       dependencies: [
-        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobModel",
+        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Decides which job starts next. It knows no process or peer.
@@ -139,12 +141,12 @@ let package = Package(
     .target(
       name: "Supervisor",
       dependencies: [
-        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing",
+        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobFiles", "JobModel", "Queueing",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // What both stores share.
     .target(
-      name: "JobStoreSupport", dependencies: ["EventLoop", "JobModel", "JSON"], swiftSettings: generic),
+      name: "JobStoreSupport", dependencies: ["EventLoop", "JobFiles", "JobModel", "JSON"], swiftSettings: generic),
     .target(
       name: "SQLiteJobStore",
       dependencies: [
@@ -163,11 +165,14 @@ let package = Package(
     .target(
       name: "SupervisorAPI",
       dependencies: [
-        "CEmbeddedFiles", "Cluster", "Dashboard", "Supervisor", "Gossip", "JSONRPC", "HTTPServer", "TLS", "COpenSSL",
+        "CEmbeddedFiles", "Cluster", "Dashboard", "Supervisor", "Gossip", "JobFiles", "JSONRPC", "HTTPServer", "TLS",
+        "COpenSSL",
         "EventLoop", "ExactText",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
-    .target(name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "JSONRPC", "TLS"], swiftSettings: swift),
+    .target(
+      name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "JobFiles", "JSONRPC", "TLS"],
+      swiftSettings: swift),
     // Terminal output and command failures.
     .target(name: "Terminal", swiftSettings: swift),
     .target(
@@ -180,7 +185,8 @@ let package = Package(
     .target(
       name: "StoreTransfer",
       dependencies: [
-        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "JobStoreSupport", "JSONRPC",
+        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "JobStoreSupport", "JobFiles",
+        "JSONRPC",
         "PostgresJobStore", "SQLiteJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
@@ -203,7 +209,8 @@ let package = Package(
     .target(
       name: "Commands",
       dependencies: [
-        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "JSONRPC", "Node", "StoreTransfer",
+        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "JobFiles", "JSONRPC", "Node",
+        "StoreTransfer",
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),

@@ -90,6 +90,6 @@ extension Job {
     self.init(
       id: JobID(trusted: id), callerID: caller, contextID: context, payload: payload,
       runner: RunnerName(trusted: runner), executor: ExecutorName(trusted: executor), timeoutSeconds: timeout,
-      environment: environment)
+      environment: environment, options: JobOptions(text: nil, attachments: JobAttachments { json[$0] }))
   }
 }

@@ -96,7 +96,7 @@ public struct ProcessExecutor: Sendable {
   /// Program and arguments for one job.
   func command(for job: Job, payloadFile: String?) -> [String] {
     if let payloadFile, configuration.honoursShebang, let shebang = Shebang(script: job.payload) {
-      return shebang.command(file: payloadFile)
+      return shebang.command(file: payloadFile) + job.attachments.arguments
     }
     return configuration.command.map { word in
       switch configuration.payload {
@@ -104,7 +104,7 @@ public struct ProcessExecutor: Sendable {
       case .file: Self.fill("{payload_file}", in: word, with: payloadFile ?? "")
       case .argument: Self.fill("{payload}", in: word, with: job.payload)
       }
-    }
+    } + job.attachments.arguments
   }
 
   private static func fill(_ placeholder: String, in word: String, with value: String) -> String {

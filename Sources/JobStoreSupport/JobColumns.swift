@@ -22,7 +22,17 @@ extension JobStatus {
 /// The columns of a job record, and codecs for the values that need encoding.
 public enum JobColumns {
   /// The number of columns in `list`, which is also the index of the first extra column of a query.
-  public static let count = 25
+  public static let count = 32
+  /// The indexes in `list` of `JobAttachments.columnNames`.
+  static let attachmentIndexes = 25..<32
+  /// `JobAttachments.columnNames` as an SQL list.
+  package static let attachments = JobAttachments.columnNames.joined(separator: ", ")
+  /// SQL for the raw value of a job's `JobFeatures`.
+  package static let features = """
+    CAST(CASE WHEN args IS NULL THEN 0 ELSE \(JobFeatures.arguments.rawValue) END
+      + CASE WHEN coalesce(stdin, inputs, artifacts, input_from) IS NULL THEN 0 ELSE \(JobFeatures.files.rawValue) END
+      + CASE WHEN secret_env IS NULL THEN 0 ELSE \(JobFeatures.secrets.rawValue) END AS BIGINT)
+    """
 
   /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384
@@ -39,6 +49,9 @@ public enum JobColumns {
     let binaryColumns: [String: JobParts] = [
       "caller_id": [], "context_id": [], "payload": .payload, "environment": .environment, "result": .result,
     ]
+    let attached = JobAttachments.columnNames.map {
+      parts.contains(.payload) ? ", \(table)\($0)" : ", CAST(NULL AS TEXT) AS \($0)"
+    }
     return [
       "id", "runner", "executor", "caller_id", "context_id", "payload", "timeout", "environment", "status", "attempt",
       "created_at", "updated_at", "started_at", "completed_at", "result", "pid", "start_ticks", "boot_id",
@@ -46,7 +59,7 @@ public enum JobColumns {
     ].map { name in
       guard let part = binaryColumns[name] else { return table + name }
       return "CAST(\(parts.isSuperset(of: part) ? table + name : "NULL") AS \(bytes)) AS \(name)"
-    }.joined(separator: ", ")
+    }.joined(separator: ", ") + attached.joined()
   }
 
   /// Returns the cursor that continues a listing after this row's job.

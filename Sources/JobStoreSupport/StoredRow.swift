@@ -23,11 +23,13 @@ extension JobRecord {
   /// - Parameter environment: column 7, decoded by `JobColumns.environment`.
   public init(_ row: some StoredRow, environment: [VariableName: String]) {
     let status = JobStatus(number: row.int(8)!)
+    let attached = JobColumns.attachmentIndexes
+    let attachments = attached.contains { row.text($0) != nil } ? JobAttachments(columns: attached.map(row.text)) : nil
     let job = Job(
       id: JobID(trusted: row.text(0)!), callerID: row.encodedText(3)!, contextID: row.encodedText(4)!,
       payload: row.encodedText(5) ?? "", runner: RunnerName(trusted: row.text(1)!),
       executor: ExecutorName(trusted: row.text(2)!), timeoutSeconds: row.double(6)!, environment: environment,
-      options: row.text(21).map(JobOptions.init(text:)))
+      options: JobOptions(text: row.text(21), attachments: attachments))
     self.init(
       job: job, status: status, attempt: Int(row.int(9)!), createdAt: Timestamp(milliseconds: row.time(10)!),
       updatedAt: Timestamp(milliseconds: row.time(11)!), startedAt: row.time(12).map(Timestamp.init(milliseconds:)),
@@ -63,15 +65,17 @@ extension ProcessIdentity {
 }
 
 extension WaitingJob {
-  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options`, the bytes of `caller_id` and `unmet`,
-  /// the first columns of a row.
+  /// Reads `id`, `runner`, `executor`, `queue_order`, `not_before`, `options`, the bytes of `caller_id`, `unmet` and
+  /// `JobColumns.features`, the first columns of a row.
   public init(_ row: some StoredRow) {
     let notBefore = row.time(4).map(Timestamp.init(milliseconds:))
     let unmet = row.text(7).map([JobID].init(text:))
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
       executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0,
-      timing: JobTiming(row.text(5).map(JobOptions.init(text:)), notBefore: notBefore, unmet: unmet),
+      timing: JobTiming(
+        row.text(5).map(JobOptions.init(text:)), notBefore: notBefore, unmet: unmet,
+        features: JobFeatures(rawValue: UInt8(row.int(8) ?? 0))),
       callerID: row.encodedText(6)!)
   }
 }

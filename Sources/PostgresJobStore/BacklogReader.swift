@@ -23,11 +23,12 @@ final class BacklogReader {
   func forget(_ runners: [RunnerName]) { floors.forget(runners) }
 
   /// What `WaitingJob.init` reads.
-  static let waitingColumns = "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id, j.unmet"
+  static let waitingColumns =
+    "j.id, j.runner, j.executor, j.queue_order, j.not_before, j.options, j.caller_id, j.unmet, \(JobColumns.features)"
 
   func backlog(of runners: [RunnerName], limit: Int) async throws(JobStoreError) -> SharedBacklog {
     // One statement sees one snapshot, so a job that changes state appears in exactly one of the two parts.
-    // Columns 8 to 12 are the status, the token of the job's last step, `isMine`, `isLost` and `isLeased`.
+    // Columns 9 to 13 are the status, the token of the job's last step, `isMine`, `isLost` and `isLeased`.
     let query = Statement(
       sql: """
         (SELECT \(Self.waitingColumns), j.status, j.step, FALSE, FALSE, FALSE
@@ -50,13 +51,13 @@ final class BacklogReader {
     var running: [RunningJob] = []
     for row in try await pool.read([query])[0].rows {
       let job = WaitingJob(row)
-      if JobStatus(number: row.int(8)!) == .queued {
+      if JobStatus(number: row.int(9)!) == .queued {
         waiting.append(job)
       } else {
         running.append(
           RunningJob(
-            id: job.id, runner: job.runner, start: row.int(9)!, isMine: row.bool(10)!, isLost: row.bool(11)!,
-            isLeased: row.bool(12)!))
+            id: job.id, runner: job.runner, start: row.int(10)!, isMine: row.bool(11)!, isLost: row.bool(12)!,
+            isLeased: row.bool(13)!))
       }
     }
     let backlog = SharedBacklog(waiting: waiting.sorted { $0.position < $1.position }, running: running)
@@ -71,7 +72,7 @@ final class BacklogReader {
       name: "waiting",
       sql: """
         SELECT \(Self.waitingColumns) FROM unnest($1::text[]) AS x(runner) CROSS JOIN LATERAL (
-          SELECT id, runner, executor, queue_order, not_before, options, caller_id, unmet FROM hero_jobs
+          SELECT * FROM hero_jobs
           WHERE \(Schema.isWaiting(for: "x.runner")) AND queue_order > $2
           ORDER BY queue_order LIMIT $3
         ) AS j ORDER BY j.queue_order LIMIT $3
@@ -112,7 +113,7 @@ final class BacklogReader {
           SELECT \(waitingColumns)
           FROM hero_runners AS r LEFT JOIN unnest($2::text[], $3::bigint[]) AS x(name, floor) ON x.name = r.name
           CROSS JOIN LATERAL (
-            SELECT id, runner, executor, queue_order, not_before, options, caller_id, unmet FROM hero_jobs
+            SELECT * FROM hero_jobs
             WHERE \(Schema.isWaiting(for: "r.name")) AND queue_order >= coalesce(x.floor, 0)
             ORDER BY queue_order LIMIT 1
           ) AS j WHERE r.session = $1

@@ -10,6 +10,15 @@ extension JobColumns {
     JobRecord(row, environment: (try? environment(row)) ?? [:])
   }
 
+  /// One array for each of `JobAttachments.columnNames`. They are empty if no job needs them; `unnest` pads with NULL.
+  static func attachments(of jobs: [Job]) -> [Parameter] {
+    if jobs.allSatisfy(\.features.isEmpty) { return noAttachments }
+    let rows = jobs.map(\.attachmentColumns)
+    return JobAttachments.columnNames.indices.map { index in .texts(rows.map { $0?[index] }) }
+  }
+
+  private static let noAttachments = JobAttachments.columnNames.map { _ in Parameter.texts([]) }
+
   /// Returns the standard output to store: NULL only if it equals the result or `output` is `nil`.
   static func stdout(_ output: JobOutput?, _ result: JobResult?) -> [UInt8]? {
     if case .success? = result { return output?.storedStdout(result: result) }

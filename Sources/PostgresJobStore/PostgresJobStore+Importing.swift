@@ -56,6 +56,7 @@ extension PostgresJobStore: WholeJobStore {
     add("timeout", .doubles(jobs.map(\.timeoutSeconds)))
     add("environment", .datas(jobs.map { JobColumns.encode($0.environment) }))
     add("options", .texts(jobs.map { $0.options?.text }))
+    for (name, values) in zip(JobAttachments.columnNames, JobColumns.attachments(of: jobs)) { add(name, values) }
     add("status", .ints(records.map { $0.status.number }))
     add("attempt", .ints(records.map { Int64($0.attempt) }))
     add("interruptions", .ints(records.map { Int64($0.interruptions) }))

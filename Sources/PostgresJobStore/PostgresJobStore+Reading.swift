@@ -119,7 +119,10 @@ extension PostgresJobStore {
       conditions.append("(j.created_at, j.seq) < ($\(parameters.count - 1), $\(parameters.count))")
     }
     // Mirrors `JobRecord.approximateBytes`.
-    let parts: [(JobParts, String)] = [(.payload, "payload"), (.environment, "environment"), (.result, "result")]
+    let parts: [(JobParts, String)] = [
+      (.payload, "payload"), (.payload, "args"), (.payload, "artifacts"), (.payload, "input_from"),
+      (.payload, "secret_env"), (.environment, "environment"), (.result, "result"),
+    ]
     let size =
       "300 + octet_length(j.caller_id) + octet_length(j.context_id)"
       + parts.filter { query.parts.contains($0.0) }.map { " + coalesce(octet_length(j.\($0.1)), 0)" }.joined()

@@ -280,6 +280,38 @@ enum Schema {
         """,
         "CREATE INDEX IF NOT EXISTS hero_rated_starts_by_expiry ON hero_rated_starts (expires_at)",
       ], allowsOlderWriters: true),
+    // Arguments, files and secrets (`JobAttachments`). No job has them until all members speak protocol 6.
+    Migration(
+      statements: ["stdin", "inputs", "args", "artifacts", "input_from", "secret_env", "input_runners"].map {
+        "ALTER TABLE hero_jobs ADD COLUMN IF NOT EXISTS \($0) TEXT"
+      }, allowsOlderWriters: true),
+    // The contents of files (`FileTables`).
+    Migration(
+      statements: [
+        "CREATE INDEX IF NOT EXISTS hero_jobs_by_stdin ON hero_jobs (stdin) WHERE stdin IS NOT NULL",
+        "CREATE INDEX IF NOT EXISTS hero_jobs_by_inputs ON hero_jobs (inputs) WHERE inputs IS NOT NULL",
+        "CREATE TABLE IF NOT EXISTS hero_file_chunks (hash TEXT PRIMARY KEY, data BYTEA NOT NULL)",
+        """
+        CREATE TABLE IF NOT EXISTS hero_file_uploads (
+          hash TEXT NOT NULL REFERENCES hero_file_chunks (hash), runner TEXT NOT NULL, touched_at BIGINT NOT NULL,
+          PRIMARY KEY (hash, runner))
+        """,
+        """
+        CREATE TABLE IF NOT EXISTS hero_file_sets (
+          id TEXT PRIMARY KEY, runner TEXT NOT NULL, touched_at BIGINT NOT NULL, files BYTEA NOT NULL)
+        """,
+        """
+        CREATE TABLE IF NOT EXISTS hero_file_uses (
+          file_set TEXT NOT NULL REFERENCES hero_file_sets (id) ON DELETE CASCADE,
+          hash TEXT NOT NULL REFERENCES hero_file_chunks (hash), runner TEXT NOT NULL, PRIMARY KEY (file_set, hash))
+        """,
+        "CREATE INDEX IF NOT EXISTS hero_file_uses_by_hash ON hero_file_uses (hash, runner)",
+        """
+        CREATE TABLE IF NOT EXISTS hero_artifacts (
+          job TEXT PRIMARY KEY REFERENCES hero_jobs (id) ON DELETE CASCADE, attempt BIGINT NOT NULL, file_set TEXT NOT NULL)
+        """,
+        "CREATE INDEX IF NOT EXISTS hero_artifacts_by_set ON hero_artifacts (file_set)",
+      ], allowsOlderWriters: true),
   ]
 
   // Indexed expressions. Changing one needs a migration.

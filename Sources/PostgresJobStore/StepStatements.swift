@@ -122,19 +122,21 @@ struct StepStatements {
       sql: """
         INSERT INTO hero_jobs (id, seq, runner, executor, caller_id, context_id, payload, timeout, environment, status,
           attempt, created_at, updated_at, started_at, completed_at, queue_order, result, step, stdout, stderr,
-          stdout_dropped, stderr_dropped, history, not_before, options, unmet, interruptions)
+          stdout_dropped, stderr_dropped, history, not_before, options, unmet, interruptions, \(JobColumns.attachments))
         SELECT x.id, \(SQL.base) + x.place, x.runner, x.executor, x.caller_id, x.context_id, x.payload, x.timeout,
           x.environment, x.status, x.attempt, \(date("created_at")), \(date("updated_at")), \(date("started_at")),
           \(date("completed_at")),
           CASE WHEN x.status = 1 THEN \(SQL.base) + x.place END, x.result, x.step, x.stdout, x.stderr, x.stdout_dropped,
-          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options, x.unmet, x.interruptions
+          x.stderr_dropped, \(SQL.dated("x.events", SQL.now)), x.not_before, x.options, x.unmet, x.interruptions,
+          \(JobColumns.attachments)
         FROM unnest($2::text[], $3::text[], $4::text[], $5::bytea[], $6::bytea[], $7::bytea[], $8::float8[], $9::bytea[],
             $10::bigint[], $11::bigint[], $12::timestamptz[], $13::timestamptz[], $14::timestamptz[],
             $15::timestamptz[], $16::bytea[], $17::bigint[], $18::bytea[], $19::bytea[], $20::bigint[], $21::bigint[],
-            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[], $28::bigint[])
+            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[], $28::bigint[],
+            $29, $30, $31, $32, $33, $34, $35)
           AS x(id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt, created_at,
             updated_at, started_at, completed_at, result, step, stdout, stderr, stdout_dropped, stderr_dropped, place,
-            events, not_before, options, unmet, interruptions)
+            events, not_before, options, unmet, interruptions, \(JobColumns.attachments))
         WHERE $23 OR \(mayQueue("x.runner"))
         ON CONFLICT (id) DO NOTHING
         RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
@@ -154,7 +156,7 @@ struct StepStatements {
         .bool(writer.skipsOwnerCheck), .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
         .texts(records.map { $0.unmetDependencies?.text }), .ints(records.map { Int64($0.interruptions) }),
-      ])
+      ] + JobColumns.attachments(of: jobs))
   }
 
   private var enqueue: Statement {

@@ -17,6 +17,7 @@ extension Backlog {
     package var caller: ExactText?
 
     var priority: Int { timing.value?.priority ?? 0 }
+    var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? []) }
     /// The jobs that must end before this one may start.
     package var dependencies: [JobID] { timing.value?.after ?? [] }
     /// Whether the store lists the job as blocked, so that no page of the backlog contains it (`JobTiming.isBlocked`).
@@ -77,6 +78,25 @@ extension Backlog {
     package let executors: Set<ExecutorName>?
     /// How many more jobs it takes.
     package var capacity: Int
+    package var features: JobFeatures = []
+
+    var abilities: Abilities { Abilities(executors: executors, features: features) }
+  }
+
+  /// What a job requires of the node or worker that executes it.
+  struct Needs: Hashable, Sendable {
+    let executor: ExecutorName
+    let features: JobFeatures
+  }
+
+  /// What a worker supports.
+  struct Abilities: Hashable, Sendable {
+    let executors: Set<ExecutorName>?
+    let features: JobFeatures
+
+    func meet(_ needs: Needs) -> Bool {
+      features.isSuperset(of: needs.features) && executors?.contains(needs.executor) ?? true
+    }
   }
 
   /// Identifies the transfer of a runner's jobs from a previous owner, the giver.
@@ -90,12 +110,12 @@ extension Backlog {
     }
   }
 
-  /// The key of a sub-queue: tickets with the same executor and priority share a lane.
+  /// The key of a sub-queue: tickets with the same needs and priority share a lane.
   struct Lane: Hashable, Sendable {
-    let executor: ExecutorName
+    let needs: Needs
     let priority: Int
 
-    init(_ ticket: Ticket) { (executor, priority) = (ticket.executor, ticket.priority) }
+    init(_ ticket: Ticket) { (needs, priority) = (ticket.needs, ticket.priority) }
   }
 
   /// What a store knows of the unfinished jobs of runners, at one instant.

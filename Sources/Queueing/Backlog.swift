@@ -125,7 +125,7 @@ package struct Backlog: Sendable {
   /// Whether a fetcher with these executors would get a job now.
   mutating func hasJob(for runner: RunnerName, executors: Set<ExecutorName>, at now: ContinuousClock.Instant) -> Bool {
     guard hasRoom(for: runner, at: now), let own = slots[runner] else { return false }
-    let isAllowed = { (executor: ExecutorName) in own.mayLease(executor) && executors.contains(executor) }
+    let isAllowed = { (needs: Needs) in own.mayLease(needs.executor) && executors.contains(needs.executor) }
     waiting.readmit(at: now) { isAllowed($0) }
     return waiting.hasFirst(upTo: transfers.limit, at: now, where: isAllowed)
   }
@@ -217,14 +217,14 @@ package struct Backlog: Sendable {
       guard available.contains(runner), let own = slots[runner], own.opening(at: now) == nil else { continue }
       for fetcher in fetchers.heads(of: runner) {
         let ticket = waiting.takeFirst(upTo: limit, at: now) {
-          own.mayLease($0) && fetcher.executors?.contains($0) ?? true
+          own.mayLease($0.executor) && fetcher.abilities.meet($0)
         }
         if let ticket { return Start(ticket: ticket, runner: runner, fetcher: fetcher.number) }
       }
     }
     for runner in slots.availableLocally where !slots.starved.contains(runner) {
       guard let own = slots[runner], own.opening(at: now) == nil,
-        let ticket = waiting.takeFirst(upTo: limit, at: now, where: own.mayUse)
+        let ticket = waiting.takeFirst(upTo: limit, at: now, where: { own.mayUse($0.executor) })
       else { continue }
       return Start(ticket: ticket, runner: runner)
     }

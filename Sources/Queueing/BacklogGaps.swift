@@ -10,10 +10,10 @@ struct BacklogGaps: Sendable {
     /// They share a limit, and wait while it is reached.
     case limit(KeyedLimits.Group)
     /// They name one executor, and wait while no free slot or waiting worker may use it.
-    case executor(ExecutorName)
+    case executor(Backlog.Needs)
 
     /// Returns the groups of a job, those of its limits first.
-    static func all(of ticket: Ticket) -> [Group] { ticket.limitGroups.map(limit) + [.executor(ticket.executor)] }
+    static func all(of ticket: Ticket) -> [Group] { ticket.limitGroups.map(limit) + [.executor(ticket.needs)] }
   }
 
   /// The jobs of one sequence that are in the same group.
@@ -57,7 +57,7 @@ struct BacklogGaps: Sendable {
 
   /// Returns the gap of a job's executor in its sequence, wherever that gap begins.
   func executorGap(of ticket: Ticket) -> Gap? {
-    let gap = Gap(ticket, in: .executor(ticket.executor))
+    let gap = Gap(ticket, in: .executor(ticket.needs))
     return spans[gap] == nil ? nil : gap
   }
 

@@ -4,7 +4,7 @@ import JobModel
 /// job constant even if few can be evicted.
 struct Eviction: Sendable {
   /// Whether a free slot or a waiting worker could start a job with an executor.
-  typealias Demand = (ExecutorName, ContinuousClock.Instant) -> Bool
+  typealias Demand = (Backlog.Needs, ContinuousClock.Instant) -> Bool
 
   /// The runners of the queue. Only their jobs can be paged in again.
   var runners: Set<RunnerName> = []

@@ -50,7 +50,7 @@ public actor JobQueue {
 
   private struct Fetch {
     let runner: RunnerName
-    let executors: Set<ExecutorName>?
+    let abilities: Backlog.Abilities
     let signal: ChangeSignal
     var tickets: [Backlog.Ticket] = []
   }
@@ -299,10 +299,13 @@ public actor JobQueue {
     let signal = ChangeSignal(on: loop)
     lastFetchNumber += 1
     let number = lastFetchNumber
-    fetches[number] = Fetch(runner: request.runner, executors: request.executors, signal: signal)
+    fetches[number] = Fetch(
+      runner: request.runner, abilities: .init(executors: request.executors, features: request.features), signal: signal
+    )
     backlog.add(
       Backlog.Fetcher(
-        number: number, runner: request.runner, executors: request.executors, capacity: request.limit))
+        number: number, runner: request.runner, executors: request.executors, capacity: request.limit,
+        features: request.features))
     pump()
     while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
       let rest = ContinuousClock.now.duration(to: deadline)
@@ -332,7 +335,9 @@ public actor JobQueue {
 
   /// Whether a remote worker that could execute this job waits for one.
   package func hasFetcher(for job: Job) -> Bool {
-    fetches.values.contains { $0.runner == job.runner && $0.executors?.contains(job.executor) ?? true }
+    fetches.values.contains {
+      $0.runner == job.runner && $0.abilities.meet(.init(executor: job.executor, features: job.features))
+    }
   }
 
   /// Gives a slot to a job that a remote worker leased before this node hosted the runner.

@@ -42,12 +42,15 @@ struct QueueSlots: Sendable {
     }
   }
 
-  /// Whether a free local slot or a waiting remote worker could start a job with this executor.
-  func hasDemand(for executor: ExecutorName, _ fetchers: WaitingFetchers, at now: ContinuousClock.Instant) -> Bool {
-    availableLocally.contains { !starved.contains($0) && all[$0]!.mayUse(executor) && all[$0]!.opening(at: now) == nil }
+  /// Whether a free local slot or a waiting remote worker could start a job with these needs.
+  func hasDemand(for needs: Backlog.Needs, _ fetchers: WaitingFetchers, at now: ContinuousClock.Instant) -> Bool {
+    availableLocally.contains {
+      !starved.contains($0) && all[$0]!.mayUse(needs.executor) && all[$0]!.opening(at: now) == nil
+    }
       || fetchers.runners.contains { runner in
-        availableRemotely.contains(runner) && all[runner]!.mayLease(executor) && all[runner]!.opening(at: now) == nil
-          && fetchers.heads(of: runner).contains { $0.executors?.contains(executor) ?? true }
+        availableRemotely.contains(runner) && all[runner]!.mayLease(needs.executor)
+          && all[runner]!.opening(at: now) == nil
+          && fetchers.heads(of: runner).contains { $0.abilities.meet(needs) }
       }
   }
 

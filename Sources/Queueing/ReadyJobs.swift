@@ -129,18 +129,18 @@ struct ReadyJobs: Sendable {
   /// - Returns: their tickets, by the gap that they leave.
   mutating func evictHeldBack(
     keeping count: Int, where isEvictable: (Ticket) -> Bool,
-    isInDemand: (ExecutorName, ContinuousClock.Instant) -> Bool
+    isInDemand: (Backlog.Needs, ContinuousClock.Instant) -> Bool
   ) -> [BacklogGaps.Gap: [Ticket]] {
     guard let lastAttempt else { return [:] }
-    let unwanted = Set(lanes.keys.map(\.executor)).filter { !isInDemand($0, lastAttempt) }
+    let unwanted = Set(lanes.keys.map(\.needs)).filter { !isInDemand($0, lastAttempt) }
     guard limits.hasAside || !unwanted.isEmpty else { return [:] }
     let all = takeAll()
     var members: [BacklogGaps.Group: [Ticket]] = [:]
     for ticket in all where isEvictable(ticket) {
       if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
         members[.limit(group), default: []].append(ticket)
-      } else if unwanted.contains(ticket.executor) {
-        members[.executor(ticket.executor), default: []].append(ticket)
+      } else if unwanted.contains(ticket.needs) {
+        members[.executor(ticket.needs), default: []].append(ticket)
       }
     }
     var evicted: [BacklogGaps.Gap: [Ticket]] = [:]
@@ -189,7 +189,7 @@ struct ReadyJobs: Sendable {
   /// Dequeues the next job that has an allowed executor and a position up to `limit`.
   mutating func takeFirst(
     upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
-    where isAllowed: (ExecutorName) -> Bool
+    where isAllowed: (Backlog.Needs) -> Bool
   ) -> Ticket? {
     let (first, oldest) = heads(upTo: limit, in: window, at: now, where: isAllowed)
     guard let first else { return nil }
@@ -207,12 +207,12 @@ struct ReadyJobs: Sendable {
   /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
   mutating func heads(
     upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
-    where isAllowed: (ExecutorName) -> Bool
+    where isAllowed: (Backlog.Needs) -> Bool
   ) -> (first: Ticket?, oldest: Ticket?) {
     lastAttempt = now
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
-    for (lane, tickets) in lanes where isAllowed(lane.executor) {
+    for (lane, tickets) in lanes where isAllowed(lane.needs) {
       guard let head = tickets.first, head.position <= limit else { continue }
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
       guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }
@@ -224,11 +224,11 @@ struct ReadyJobs: Sendable {
   }
 
   /// Removes tickets that cannot start now from the head of each lane.
-  private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool) {
+  private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool) {
     var isDone = false
     while !isDone {
       isDone = true
-      for lane in Array(lanes.keys) where isAllowed(lane.executor) {
+      for lane in Array(lanes.keys) where isAllowed(lane.needs) {
         while let head = lanes[lane]!.first {
           // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
           let isWithdrawn = waiting[head.id] != head.position

@@ -10,8 +10,8 @@ struct WaitingFetchers: Sendable {
   typealias Fetcher = Backlog.Fetcher
 
   private var fetchers: [UInt64: Fetcher] = [:]
-  /// The ascending numbers of the fetchers, by runner and supported executors. No lane is empty.
-  private var lanes: [RunnerName: [Set<ExecutorName>?: Deque<UInt64>]] = [:]
+  /// The ascending numbers of the fetchers, by runner and abilities. No lane is empty.
+  private var lanes: [RunnerName: [Backlog.Abilities: Deque<UInt64>]] = [:]
 
   /// The runners for which workers wait.
   var runners: some Collection<RunnerName> { lanes.keys }
@@ -28,7 +28,7 @@ struct WaitingFetchers: Sendable {
   mutating func add(_ fetcher: Fetcher) {
     guard fetcher.capacity > 0 else { return }
     fetchers[fetcher.number] = fetcher
-    lanes[fetcher.runner, default: [:]][fetcher.executors, default: []].append(fetcher.number)
+    lanes[fetcher.runner, default: [:]][fetcher.abilities, default: []].append(fetcher.number)
   }
 
   /// Counts a job against a waiting fetcher's capacity, and removes the fetcher once that is used up.
@@ -40,7 +40,7 @@ struct WaitingFetchers: Sendable {
   /// Removes a fetcher, if it still waits.
   mutating func remove(_ number: UInt64) {
     guard let fetcher = fetchers.removeValue(forKey: number) else { return }
-    Self.remove(number, from: &lanes[fetcher.runner]![fetcher.executors])
+    Self.remove(number, from: &lanes[fetcher.runner]![fetcher.abilities])
     if lanes[fetcher.runner]!.isEmpty { lanes[fetcher.runner] = nil }
   }
 

@@ -105,25 +105,25 @@ struct WaitingJobs: Sendable {
   }
 
   /// Brings back the jobs that were held back for a reason that no longer applies.
-  mutating func readmit(at now: ContinuousClock.Instant, hasDemand: (ExecutorName) -> Bool) {
+  mutating func readmit(at now: ContinuousClock.Instant, hasDemand: (Backlog.Needs) -> Bool) {
     ready.readmitDue(at: now)
     window.openGaps { group in
       switch group {
       case .limit(let group): !ready.holdsBack(group, at: now)
-      case .executor(let executor): hasDemand(executor)
+      case .executor(let needs): hasDemand(needs)
       }
     }
   }
 
   /// Whether `takeFirst` would return a job.
-  mutating func hasFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool)
+  mutating func hasFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool)
     -> Bool
   {
     ready.heads(upTo: limit, in: window, at: now, where: isAllowed).first != nil
   }
 
   /// Dequeues the first job up to a position whose executor is allowed and whose limits have room.
-  mutating func takeFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (ExecutorName) -> Bool)
+  mutating func takeFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool)
     -> Ticket?
   {
     guard let ticket = ready.takeFirst(upTo: limit, in: window, at: now, where: isAllowed) else { return nil }

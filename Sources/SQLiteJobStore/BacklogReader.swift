@@ -120,7 +120,8 @@ struct BacklogReader {
   }
 
   private func jobs(_ source: String, _ values: [BoundValue]) throws -> [WaitingJob] {
-    let columns = "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB), unmet"
+    let columns =
+      "id, runner, executor, queue_order, not_before, options, CAST(caller_id AS BLOB), unmet, \(JobColumns.features)"
     return try database.fetch("SELECT \(columns) \(source)", [runner] + values) { WaitingJob($0) }
   }
 }

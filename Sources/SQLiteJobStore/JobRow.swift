@@ -22,8 +22,9 @@ enum JobRow {
     """
     INSERT INTO \(table) (id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt,
       created_at, updated_at, started_at, completed_at, queue_order, result, pid, start_ticks, boot_id, not_before,
-      options, unmet, interruptions\(columns))
-    VALUES (?, ?, ?, \(text), \(text), ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?\(values))
+      options, unmet, interruptions\(columns), \(JobColumns.attachments))
+    VALUES (?, ?, ?, \(text), \(text), ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?\(values),
+      ?, ?, ?, ?, ?, ?, ?)
     """
   }
 
@@ -118,6 +119,9 @@ enum JobRow {
 
   private static func values(_ record: JobRecord, and others: [BoundValue]) -> [BoundValue] {
     let job = record.job
+    // The attachments come last, where most jobs leave them unbound.
+    var others = others
+    if let columns = job.attachmentColumns { others += columns.map(BoundValue.text) }
     return [
       .text(job.id.rawValue), .text(job.runner.rawValue), .text(job.executor.rawValue), .bytes(job.callerID),
       .bytes(job.contextID), .bytes(job.payload), .real(job.timeoutSeconds),

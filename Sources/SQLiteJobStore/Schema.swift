@@ -33,7 +33,7 @@ enum Schema {
   /// The start deadline of a job that has one. The 13 is the length of `start_before=`.
   static let deadline = "CAST(substr(options, instr(' ' || options, ' start_before=') + 13) AS INTEGER)"
 
-  static let migrations = [
+  static let migrations: [String] = [
     """
     CREATE TABLE meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
     INSERT INTO meta VALUES ('instance', lower(hex(randomblob(16))));
@@ -264,6 +264,28 @@ enum Schema {
       UNIQUE (queue, number)
     );
     CREATE INDEX IF NOT EXISTS rated_starts_by_expiry ON rated_starts (expires_at);
+    """,
+    // Arguments, files and secrets (`JobAttachments`).
+    ["stdin", "inputs", "args", "artifacts", "input_from", "secret_env", "input_runners"].map {
+      "ALTER TABLE jobs ADD COLUMN \($0) TEXT; ALTER TABLE incoming ADD COLUMN \($0) TEXT;"
+    }.joined(),
+    // The contents of files (`FileTables`).
+    """
+    CREATE INDEX IF NOT EXISTS jobs_by_stdin ON jobs (stdin) WHERE stdin IS NOT NULL;
+    CREATE INDEX IF NOT EXISTS jobs_by_inputs ON jobs (inputs) WHERE inputs IS NOT NULL;
+    CREATE TABLE IF NOT EXISTS file_chunks (hash TEXT PRIMARY KEY, data BLOB NOT NULL);
+    CREATE TABLE IF NOT EXISTS file_uploads (
+      hash TEXT NOT NULL REFERENCES file_chunks (hash), runner TEXT NOT NULL, touched_at INTEGER NOT NULL,
+      PRIMARY KEY (hash, runner)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS file_sets (
+      id TEXT PRIMARY KEY, runner TEXT NOT NULL, touched_at INTEGER NOT NULL, files BLOB NOT NULL);
+    CREATE TABLE IF NOT EXISTS file_uses (
+      file_set TEXT NOT NULL REFERENCES file_sets (id) ON DELETE CASCADE,
+      hash TEXT NOT NULL REFERENCES file_chunks (hash), runner TEXT NOT NULL, PRIMARY KEY (file_set, hash)) WITHOUT ROWID;
+    CREATE INDEX IF NOT EXISTS file_uses_by_hash ON file_uses (hash, runner);
+    CREATE TABLE IF NOT EXISTS artifacts (
+      job INTEGER PRIMARY KEY REFERENCES jobs (seq) ON DELETE CASCADE, attempt INTEGER NOT NULL, file_set TEXT NOT NULL);
+    CREATE INDEX IF NOT EXISTS artifacts_by_set ON artifacts (file_set);
     """,
   ]
 

@@ -6,7 +6,7 @@ import Terminal
 
 /// Typed access to the members of a JSON object in an export line.
 struct ExportFields {
-  private let object: JSONObject
+  let object: JSONObject
   private let label: String
 
   /// - Parameter label: what error messages call the object.

@@ -31,6 +31,7 @@ extension JSON {
       add("env_vars", .object(JSONObject(members: variables.map { ($0.key.rawValue, .string($0.value)) })))
     }
     add("options", job.options?.text.map { .string($0) })
+    if !job.features.isEmpty { members += job.attachments.storedMembers }
     add("not_before", record.notBefore.map { .string("\($0)") })
     add("unmet", record.unmetDependencies.map { .string($0.text) })
     add("status", .string(record.status.rawValue))
@@ -67,7 +68,8 @@ extension WholeJob {
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),
       payload: try fields.text("payload"), runner: try fields.name("runner"), executor: try fields.name("executor"),
       timeoutSeconds: try fields.number("timeout"), environment: try fields.variables("env_vars"),
-      options: try fields.optional("options", fields.text).map(JobOptions.init(text:)))
+      options: JobOptions(
+        text: try fields.optional("options", fields.text), attachments: JobAttachments { fields.object[$0] }))
     let status: JobStatus = try fields.word("status")
     let success = try fields.optional("success", fields.text)
     let error = try fields.optional("error", fields.text)

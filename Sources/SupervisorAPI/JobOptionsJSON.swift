@@ -16,6 +16,10 @@ extension Params {
       throw invalid("start_before", expected: "a time after run_at (\(runAt)), or the job can never start")
     }
     options.after = try ids("after", atMost: 1000)
+    if JobAttachments.fields.contains(where: { optional($0) != nil }) {
+      options.attachments = try attachments()
+      options.after += Set(options.attachments.inputFrom.values).subtracting(options.after).sorted()
+    }
     options.onFailure = try choice("on_failure") ?? options.onFailure
     if optional("limit") != nil {
       let limit = try params("limit")
@@ -102,10 +106,11 @@ extension Params {
 
 extension JobOptions {
   /// The names of the fields.
-  static let fields = [
-    "priority", "run_at", "start_before", "after", "on_failure", "limit", "unique", "traceparent", "max_attempts",
-    "retry_on", "backoff",
-  ]
+  static let fields =
+    [
+      "priority", "run_at", "start_before", "after", "on_failure", "limit", "unique", "traceparent", "max_attempts",
+      "retry_on", "backoff",
+    ] + JobAttachments.fields
 
   /// The options that were set, as `job.get` shows them.
   var members: [(key: String, value: JSON)] {
@@ -125,7 +130,7 @@ extension JobOptions {
       object["unique"] = ["key": .string(unique.key.rawValue), "while": .array(states), "for": .double(unique.seconds)]
     }
     if let trace { object["traceparent"] = .string(trace.text) }
-    return object.members + retry.members
+    return object.members + retry.members + attachments.members
   }
 }
 

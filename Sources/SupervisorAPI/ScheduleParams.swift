@@ -120,7 +120,8 @@ extension Params {
   private func scheduledJob(_ name: ScheduleName) throws(JSONRPCError) -> Job {
     let allowed = ["runner", "payload", "executor", "timeout", "env_vars", "caller_id", "context_id"]
     let options = JobOptions.fields.filter {
-      !["run_at", "start_before", "after", "on_failure", "traceparent"].containsExactly($0)
+      !["run_at", "start_before", "after", "on_failure", "traceparent", "stdin", "inputs", "input_from"]
+        .containsExactly($0)
     }
     try refuseOthers(than: allowed + options)
     var job = object

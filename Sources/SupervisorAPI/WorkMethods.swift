@@ -14,7 +14,8 @@ extension SupervisorAPI {
     [
       "work.fetch": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(
-          .working, params, call, fields: ["secret", "runner", "worker", "executors", "max", "wait_seconds"])
+          .working, params, call,
+          fields: ["secret", "runner", "worker", "executors", "features", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await mapErrors { () async throws(SupervisorError) in
@@ -55,7 +56,7 @@ extension SupervisorAPI {
         let outcome = try params.workOutcome()
         if params.optional("next") != nil {
           let next = try params.params("next")
-          try next.refuseOthers(than: ["runner", "worker", "executors", "max"])
+          try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
           let request = try next.workRequest()
           try grant.require(request.runner)
           return encode(
@@ -82,7 +83,7 @@ extension SupervisorAPI {
     .array(
       jobs.map { job in
         [
-          "job": .job(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
+          "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
           "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
         ]
       })
@@ -130,10 +131,21 @@ extension SupervisorAPI {
   }
 }
 
+extension JSON {
+  /// The contract's `Job`, with its attachments.
+  fileprivate static func leased(_ record: JobRecord) -> JSON {
+    let plain = job(record)
+    guard !record.job.features.isEmpty, let object = plain.objectValue else { return plain }
+    return .object(JSONObject(members: object.members + record.job.attachments.members))
+  }
+}
+
 extension Params {
   fileprivate func workRequest() throws(JSONRPCError) -> WorkRequest {
     var request = WorkRequest(runner: try name("runner"), worker: try name("worker"))
     request.executors = try executorNames()
+    request.features = JobFeatures(
+      names: try list("features", expected: "an array of strings") { $0.stringValue } ?? [])
     request.limit = Int(try int("max", in: 1...100, default: 1))
     request.waitMilliseconds = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
     return request

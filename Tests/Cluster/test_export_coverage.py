@@ -9,7 +9,8 @@ import sqlite3
 from harness import Cluster, sql
 
 JOB = """id runner executor caller_id context_id payload timeout environment options status attempt interruptions
-    created_at updated_at started_at completed_at not_before unmet result history"""
+    created_at updated_at started_at completed_at not_before unmet result history
+    stdin inputs args artifacts input_from secret_env input_runners"""
 # The order of the lines replaces the positions. Processes and leases end with their cluster.
 JOB_DERIVED = "seq queue_order pid start_ticks boot_id lease"
 OUTPUT = "stdout stderr stdout_dropped stderr_dropped"
@@ -20,6 +21,12 @@ EXPORTED = {
     "jobs": (JOB, f"{JOB_DERIVED} ended"),
     "incoming": (JOB, f"{JOB_DERIVED} transfer giver"),
     "outputs": (OUTPUT, "seq"),
+    "file_chunks": ("data", "hash"),
+    "file_sets": ("runner files", "id touched_at"),
+    "artifacts": ("job attempt file_set", ""),
+    "hero_file_chunks": ("data", "hash"),
+    "hero_file_sets": ("runner files", "id touched_at"),
+    "hero_artifacts": ("job attempt file_set", ""),
     "pieces": (f"job attempt number {OUTPUT}", ""),
     "incoming_pieces": (f"attempt number {OUTPUT}", "transfer"),
     "runners": ("name queue is_stopped epoch new_owner", "seq"),
@@ -35,6 +42,10 @@ EXPORTED = {
 }
 
 DERIVED = {
+    "file_uploads": "chunks that no job uses yet",
+    "file_uses": "an index of the chunks in each file set",
+    "hero_file_uploads": "chunks that no job uses yet",
+    "hero_file_uses": "an index of the chunks in each file set",
     "meta": "the file's identity and clock",
     "moved": "decides which node exports a job in transfer",
     "rated_starts": "the current windows of rate limits",

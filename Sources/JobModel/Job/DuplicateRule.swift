@@ -42,11 +42,11 @@ extension Job {
 
   /// A hash of the fields that `==` compares.
   fileprivate var fingerprint: UInt64 {
-    var untraced = options
-    untraced?.trace = nil
+    let untraced = options?.identifying
+    let attached = untraced?.rareAttachments.value?.columns.map { $0 ?? "" } ?? []
     let variables = environment.map { "\($0.key.rawValue)=\($0.value)" }
     let names = [id.rawValue, callerID, contextID, runner.rawValue, executor.rawValue]
-    let contents = [payload, "\(timeoutSeconds)", untraced?.text ?? ""]
+    let contents = [payload, "\(timeoutSeconds)", untraced?.text ?? ""] + attached
     return stableHash(names + contents + variables.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) })
   }
 }

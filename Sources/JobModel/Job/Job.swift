@@ -55,9 +55,7 @@ public final class Job: Hashable, Sendable {
 
   /// Strips the trace context for comparison: a call retried in another span or trace is still the same job.
   private static func untraced(_ options: JobOptions?) -> JobOptions {
-    var options = options ?? .plain
-    options.trace = nil
-    return options
+    (options ?? .plain).identifying
   }
 
   /// Hashes only the ID, which nearly always identifies the job.

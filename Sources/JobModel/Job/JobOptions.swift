@@ -37,6 +37,8 @@ public struct JobOptions: Hashable, Sendable {
   public var trace: TraceContext?
   /// Overrides the runner's retry policy field by field.
   public var retry = RetryPolicy()
+  /// Stored in columns of their own, and so not part of `text`.
+  var rareAttachments = Rare<JobAttachments>.none
 
   /// Creates options with every field at its default.
   public init() {}
@@ -317,11 +319,18 @@ public struct JobTiming: Hashable, Sendable {
   /// Whether the store lists dependencies of the job as unmet. Such a job is in no page of its backlog; it is read with
   /// `JobStore.blockedJobs`.
   public package(set) var isBlocked: Bool
+  /// What a worker must support to be offered the job.
+  package let features: JobFeatures
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
   public init?(_ options: JobOptions?, notBefore: Timestamp?, unmet: [JobID]? = nil) {
-    guard options != nil || notBefore != nil else { return nil }
+    self.init(options, notBefore: notBefore, unmet: unmet, features: options?.features ?? [])
+  }
+
+  package init?(_ options: JobOptions?, notBefore: Timestamp?, unmet: [JobID]?, features: JobFeatures) {
+    guard options != nil || notBefore != nil || !features.isEmpty else { return nil }
+    self.features = features
     priority = options?.priority ?? 0
     self.notBefore = notBefore
     startBefore = options?.startBefore
@@ -329,6 +338,8 @@ public struct JobTiming: Hashable, Sendable {
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
     isBlocked = !after.isEmpty
-    if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil { return nil }
+    if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil, features.isEmpty {
+      return nil
+    }
   }
 }

@@ -227,6 +227,7 @@ extension JobRecord {
     // 300 bytes stand for the id, names, timestamps and other small fields.
     var bytes = 300 + job.payload.utf8.count + job.callerID.utf8.count + job.contextID.utf8.count
     for (name, value) in job.environment { bytes += name.rawValue.utf8.count + value.utf8.count }
+    if let columns = job.attachmentColumns { for text in columns { bytes += text?.utf8.count ?? 0 } }
     switch result {
     case .success(let text), .error(let text): return bytes + text.utf8.count
     case nil: return bytes

@@ -157,6 +157,8 @@ public struct WorkRequest: Hashable, Sendable {
   public var worker: WorkerName
   /// The executors that the worker supports; `nil` for any.
   public var executors: Set<ExecutorName>?
+  /// The features that the worker supports.
+  package var features: JobFeatures = []
   /// The maximum number of jobs to lease, at least 1.
   public var limit = 1
   /// How long to wait for the first job, in milliseconds.

@@ -52,7 +52,25 @@ extension Job: WireValue {
       writer.add(name.rawValue)
       writer.add(value)
     }
+    if let columns = attachmentColumns {
+      writer.addInteger(Self.attachmentsTag)
+      writer.add(columns)
+    }
     writer.add(options?.text)
+  }
+
+  /// Announces attachments where protocol 5 has the 0 or 1 of an optional, so that it cannot misread such a job.
+  private static var attachmentsTag: UInt8 { 2 }
+
+  private static func options(from reader: inout WireReader) throws(MalformedWire) -> JobOptions? {
+    switch try reader.integer(UInt8.self) {
+    case 0: return nil
+    case 1: return JobOptions(text: try reader.value(String.self))
+    case attachmentsTag:
+      let attachments = JobAttachments(columns: try reader.value())
+      return JobOptions(text: try reader.value(String?.self), attachments: attachments)
+    default: throw MalformedWire("unknown job options")
+    }
   }
 
   public convenience init(from reader: inout WireReader) throws(MalformedWire) {
@@ -60,7 +78,7 @@ extension Job: WireValue {
       id: try reader.value(), callerID: try reader.value(), contextID: try reader.value(), payload: try reader.value(),
       runner: try reader.value(), executor: try reader.value(), timeoutSeconds: try reader.value(),
       environment: try Self.environment(from: &reader),
-      options: try reader.value(String?.self).map(JobOptions.init(text:)))
+      options: try Self.options(from: &reader))
   }
 
   private static func environment(from reader: inout WireReader) throws(MalformedWire) -> [VariableName: String] {

@@ -13,12 +13,15 @@ extension WorkRequest: WireValue {
     writer.add(executors.map { $0.sorted() })
     writer.add(limit)
     writer.add(waitMilliseconds)
+    // An optional trailing field, which older nodes ignore.
+    if !features.isEmpty { writer.addInteger(features.rawValue) }
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     self.init(runner: try reader.value(), worker: try reader.value())
     executors = try reader.value([ExecutorName]?.self).map { Set($0) }
     limit = try reader.value()
     waitMilliseconds = try reader.value()
+    if reader.remaining > 0 { features = JobFeatures(rawValue: try reader.integer()) }
     guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a fetch with an invalid limit or wait") }
   }
 }

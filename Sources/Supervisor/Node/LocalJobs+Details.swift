@@ -117,7 +117,8 @@ extension LocalJobs {
     else { return nil }
     let hasBusyWorker = await runner.running.values.contains { $0.lease != nil }
     if await runner.queue.hasFetcher(of: runner.name) {
-      return "no \(hasBusyWorker ? "idle" : "connected") worker handles executor \"\(job.executor)\""
+      let features = job.features.isEmpty ? "" : " with the features \(job.features.names.joined(separator: ", "))"
+      return "no \(hasBusyWorker ? "idle" : "connected") worker handles executor \"\(job.executor)\"\(features)"
     }
     return hasBusyWorker ? nil : "no worker is connected to runner \(runner.name)"
   }

@@ -15,7 +15,9 @@ extension Runner {
 
   /// - Parameter holder: the node that asks; `nil` for a remote worker.
   func lease(_ request: WorkRequest, to holder: NodeRun?) async throws(SupervisorError) -> [LeasedJob] {
-    guard let tickets = await queue.fetch(request) else { throw .runnerNotFound(name) }
+    var wanted = request
+    if holder != nil { wanted.features = .all }
+    guard let tickets = await queue.fetch(wanted) else { throw .runnerNotFound(name) }
     let granted =
       tickets.count == 1
       ? [await grant(tickets[0], to: request.worker, holder)]

@@ -11,6 +11,7 @@ extension RunnerRegistry {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
+    if !schedule.job.features.isEmpty { try await requireProtocol(6, for: "a job with arguments, files or secrets") }
     if schedule.body.count > Record.maximumBodyBytes {
       try await requireProtocol(6, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
     }

@@ -1,0 +1,36 @@
+/// What a node or worker must support to run a job.
+package struct JobFeatures: OptionSet, Hashable, Sendable {
+  package let rawValue: UInt8
+
+  package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+  package static let arguments = JobFeatures(rawValue: 1)
+  /// Standard input, inputs, artifacts and the results of other jobs.
+  package static let files = JobFeatures(rawValue: 2)
+  package static let secrets = JobFeatures(rawValue: 4)
+  package static let all: JobFeatures = [.arguments, .files, .secrets]
+
+  private static let named: [(name: String, feature: JobFeatures)] = [
+    ("args", .arguments), ("files", .files), ("secrets", .secrets),
+  ]
+
+  /// Ignores the names that only a newer version knows.
+  package init(names: [String]) { self.init(Self.named.filter { names.contains($0.name) }.map(\.feature)) }
+
+  /// The names in the API.
+  package var names: [String] { Self.named.filter { contains($0.feature) }.map(\.name) }
+}
+
+extension Job {
+  package var features: JobFeatures { options?.features ?? [] }
+}
+
+extension JobOptions {
+  package var features: JobFeatures {
+    guard let given = rareAttachments.value else { return [] }
+    var features: JobFeatures = given.arguments.isEmpty ? [] : .arguments
+    if given.hasInputs || !given.artifacts.isEmpty { features.insert(.files) }
+    if !given.secretEnvironment.isEmpty { features.insert(.secrets) }
+    return features
+  }
+}
