@@ -16,7 +16,7 @@ struct JobCommand: ParsableCommand {
     subcommands: [
       JobRun.self, JobSubmit.self, JobCreate.self, JobStart.self, JobStatusCommand.self, JobShow.self,
       JobResultCommand.self, JobWaitCommand.self,
-      JobLogs.self, JobRetry.self, JobStop.self, JobDelete.self, JobList.self,
+      JobLogs.self, JobRetry.self, JobStop.self, JobDelete.self, JobList.self, JobCount.self, JobOverview.self,
     ])
 }
 

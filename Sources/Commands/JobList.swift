@@ -11,12 +11,15 @@ struct JobList: AsyncParsableCommand {
         hero-supervisor job list
         hero-supervisor job list --status failed --runner nightly --limit 10
         hero-supervisor job list --status created -o name
+        hero-supervisor job list --search 'connection refused'
         hero-supervisor job list --runner nightly --watch
         hero-supervisor job list --all --json | jq -r '.[].payload'
       """)
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var filter: JobFilter
+  @Option(help: ArgumentHelp("Only jobs whose id, payload or error contains this (case-sensitive).", valueName: "text"))
+  var search: String?
   @Option(name: .shortAndLong, help: ArgumentHelp("The maximum number of jobs. (default: 50)", valueName: "jobs"))
   var limit: Int?
   @Flag(help: "List all matching jobs.") var all = false
@@ -29,6 +32,7 @@ struct JobList: AsyncParsableCommand {
   @Flag(help: "With --json: omit payload, env_vars and result.") var summary = false
 
   func validate() throws {
+    if let search, !(1...1024).contains(search.utf8.count) { throw ValidationError("--search takes 1 to 1024 bytes") }
     if full, !lists.isJSON(client) { throw ValidationError("--full requires --json") }
     if full, summary { throw ValidationError("--full cannot be combined with --summary") }
     if all, limit != nil { throw ValidationError("--all cannot be combined with --limit") }
@@ -60,6 +64,20 @@ struct JobList: AsyncParsableCommand {
 
   private func list(_ node: NodeConnection, limit: Int) async throws(CommandFailure) -> JobQueryResults {
     var query = filter.query()
+    if let search { query["search"] = .string(search) }
+    if !lists.isJSON(client), !lists.isNamesOnly {
+      var (found, columns) = (JobQueryResults(), query)
+      columns["fields"] = [
+        "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
+      ]
+      do throws(CommandFailure) {
+        try await found.fetch(columns, from: node, limit: limit)
+        return found
+      } catch {
+        // Version 0.1.0 rejects `command`.
+        guard error.code == ErrorCode.invalidParams else { throw error }
+      }
+    }
     query["view"] = lists.isJSON(client) && !summary ? "full" : "summary"
     var found = JobQueryResults()
     try await found.fetch(query, from: node, limit: limit)
@@ -76,12 +94,18 @@ struct JobList: AsyncParsableCommand {
       job.cells("id", "runner", "status")
         + [ShortTime.since(job["created_at"]), ShortTime.between(job["started_at"], job["completed_at"])]
     }
-    return Table(["JOB", "RUNNER", "STATUS", "AGE", "TOOK"], rightAligned: ["AGE", "TOOK"], rows: rows).rendered
+    let header = ["JOB", "RUNNER", "STATUS", "AGE", "TOOK"]
+    let used = Table(header, rightAligned: ["TOOK"], rows: rows).rendered.prefix { $0 != "\n" }.count + 2
+    let room = max(12, (Screen.isTerminal ? Screen.size.columns : 80) - used)
+    let lines = zip(rows, jobs).map { $0 + [$1[cell: "command"].cut(toWidth: room)] }
+    return Table(header + ["COMMAND"], rightAligned: ["AGE", "TOOK"], rows: lines).rendered
   }
 
   private static func wideTable(_ jobs: [JSON]) -> String {
-    let header = ["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED"]
-    let rows = jobs.map { $0.cells("id", "runner", "executor", "status", "attempt", "created_at", "completed_at") }
+    let header = ["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED", "COMMAND"]
+    let rows = jobs.map {
+      $0.cells("id", "runner", "executor", "status", "attempt", "created_at", "completed_at", "command")
+    }
     return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }
 }

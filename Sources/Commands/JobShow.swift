@@ -47,7 +47,8 @@ struct JobShow: AsyncParsableCommand {
     guard !attempts.isEmpty else { return table.rendered }
     let history = attempts.map { attempt in
       let outcome = [attempt["outcome"]?.cell ?? "running", attempt["reason"]?.stringValue.map(summary)]
-      return attempt.cells("attempt", "node", "started_at", "ended_at")
+      let site = attempt[cell: "node"] + (attempt["worker"].map { " (worker \($0.cell))" } ?? "")
+      return [attempt[cell: "attempt"], site, attempt[cell: "started_at"], attempt[cell: "ended_at"]]
         + [outcome.compactMap(\.self).joined(separator: ": ")]
     }
     let list = Table(["ATTEMPT", "NODE", "STARTED", "ENDED", "OUTCOME"], rightAligned: ["ATTEMPT"], rows: history)

@@ -15,6 +15,7 @@ struct RunnerCommand: ParsableCommand {
     subcommands: [
       RunnerRegister.self, RunnerList.self, RunnerStatusCommand.self, RunnerStart.self, RunnerStop.self,
       RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRemove.self,
+      RunnerWorkersCommand.self,
     ])
 }
 

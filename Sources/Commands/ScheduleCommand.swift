@@ -114,7 +114,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
 
 struct ScheduleList: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "list", abstract: "List the schedules with their next times.",
+    commandName: "list", abstract: "List schedules with next times and last outcomes.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule list
@@ -129,16 +129,20 @@ struct ScheduleList: AsyncParsableCommand {
     let rows = schedules.elements.map { schedule in
       let timing = schedule["cron"]?.cell ?? "every \(schedule[cell: "every_seconds"]) s"
       let next = schedule["paused"] == true ? "paused" : schedule["next"]?[0]?.cell ?? "-"
-      return [schedule[cell: "name"], schedule["job"]?["runner"]?.cell ?? "-", timing, next, schedule[cell: "state"]]
+      let (runner, last) = (schedule["job"]?[cell: "runner"] ?? "-", schedule["last_run"]?[cell: "outcome"] ?? "-")
+      return [schedule[cell: "name"], runner, timing, next, schedule[cell: "state"], last]
     }
-    StandardStreams.out(table: Table(["SCHEDULE", "RUNNER", "WHEN", "NEXT", "STATE"], rows: rows).rendered)
+    StandardStreams.out(table: Table(["SCHEDULE", "RUNNER", "WHEN", "NEXT", "STATE", "LAST"], rows: rows).rendered)
+    if let nodes = schedules[0]?["unreachable"]?.elements.map(\.cell).joined(separator: ", ") {
+      StandardStreams.error("warning: \(nodes) cannot be reached; LAST may be out of date\n")
+    }
     for schedule in schedules.elements { ScheduleCommand.printWarnings(of: schedule) }
   }
 }
 
 struct ScheduleShow: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "show", abstract: "Show a schedule, its last job and its next times.",
+    commandName: "show", abstract: "Show a schedule, its last 20 outcomes and next times.",
     discussion: """
       EXAMPLES
         hero-supervisor schedule show nightly
@@ -148,7 +152,14 @@ struct ScheduleShow: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    StandardStreams.out(json: try await client.call("schedule.get", ["name": .string(name)]))
+    let node = try NodeConnection.open(client)
+    do throws(CommandFailure) {
+      StandardStreams.out(json: try await node.call("schedule.get", ["name": .string(name), "runs": 20]))
+    } catch {
+      // Version 0.1.0 rejects `runs`.
+      guard error.code == ErrorCode.invalidParams else { throw error }
+      StandardStreams.out(json: try await node.call("schedule.get", ["name": .string(name)]))
+    }
   }
 }
 

@@ -23,6 +23,11 @@ enum ShortTime {
     return text(end.milliseconds - start.milliseconds)
   }
 
+  /// Formats a JSON number of seconds.
+  static func seconds(_ number: JSON?) -> String {
+    number?.doubleValue.flatMap { Int64(exactly: ($0 * 1000).rounded()) }.map(text) ?? "-"
+  }
+
   /// Formats the time elapsed since a JSON timestamp.
   static func since(_ start: JSON?) -> String {
     time(start).map { text(Timestamp.now.milliseconds - $0.milliseconds) } ?? "-"

@@ -58,8 +58,18 @@ public enum JobColumns {
       "queue_order", "seq", "not_before", "options", "lease", "unmet", "interruptions",
     ].map { name in
       guard let part = binaryColumns[name] else { return table + name }
-      return "CAST(\(parts.isSuperset(of: part) ? table + name : "NULL") AS \(bytes)) AS \(name)"
+      return
+        "CAST(\(parts.isSuperset(of: part) ? table + name : excerpt(of: name, parts, table: table) ?? "NULL") AS \(bytes)) AS \(name)"
     }.joined(separator: ", ") + attached.joined()
+  }
+
+  /// Returns SQL for the part of a large column that `parts` requests in place of the whole; `nil` if there is none.
+  package static func excerpt(of column: String, _ parts: JobParts, table: String) -> String? {
+    if parts.contains(.payloadStart), column == "payload" {
+      return "substr(\(table)payload, 1, \(JobParts.payloadStartBytes))"
+    }
+    guard parts.contains(.error), column == "result" else { return nil }
+    return "CASE WHEN \(table)status > \(JobStatus.completed.number) THEN \(table)result END"
   }
 
   /// Returns the cursor that continues a listing after this row's job.

@@ -123,9 +123,12 @@ extension PostgresJobStore {
       (.payload, "payload"), (.payload, "args"), (.payload, "artifacts"), (.payload, "input_from"),
       (.payload, "secret_env"), (.environment, "environment"), (.result, "result"),
     ]
+    let loaded = parts.compactMap { part, column in
+      query.parts.contains(part) ? "j.\(column)" : JobColumns.excerpt(of: column, query.parts, table: "j.")
+    }
     let size =
       "300 + octet_length(j.caller_id) + octet_length(j.context_id)"
-      + parts.filter { query.parts.contains($0.0) }.map { " + coalesce(octet_length(j.\($0.1)), 0)" }.joined()
+      + loaded.map { " + coalesce(octet_length(\($0)), 0)" }.joined()
     let order = "ORDER BY j.created_at DESC, j.seq DESC"
     let columns = JobColumns.list(query.parts)
     let subqueries = runners.flatMap { runner in

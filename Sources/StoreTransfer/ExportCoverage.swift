@@ -11,6 +11,7 @@ enum ExportCoverage {
     8: "the oldest protocol that can read the other records",
     18: "sources of schedules",
     19: "triggered runs",
+    33: "outcomes of schedules",
     29: "secrets, encrypted",
   ]
 

@@ -123,7 +123,7 @@ extension JSON {
 
   /// The answer of `job.get`.
   fileprivate static func details(_ details: JobDetails, dependents: [JobID]) -> JSONObject {
-    var members = JobField.allCases.compactMap { field in
+    var members = JobField.standard.compactMap { field in
       job(details.record, field).map { (key: field.rawValue, value: $0) }
     }
     members += details.record.job.options?.members ?? []
@@ -141,6 +141,7 @@ extension JSON {
       "attempt": .int(Int64(attempt.number)), "node": .string(attempt.node.rawValue),
       "started_at": time(attempt.startedAt), "ended_at": time(attempt.end?.at),
     ]
+    if let worker = attempt.worker { object["worker"] = .string(worker.rawValue) }
     if let end = attempt.end {
       object["outcome"] = .string(end.kind == .requeued ? "lost" : end.kind == .retrying ? "failed" : end.kind.rawValue)
       if !end.reason.isEmpty { object["reason"] = .string(end.reason) }

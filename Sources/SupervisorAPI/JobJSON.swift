@@ -103,6 +103,9 @@ extension JSON {
     case .completedAt: time(record.completedAt)
     case .notBefore: record.notBefore.map { time($0) }
     case .result: record.result.map(result)
+    case .command: .string(ShortCommand.text(of: job.payload))
+    case .after:
+      job.options.flatMap { $0.after.isEmpty ? Optional.none : JSON.array($0.after.map { .string($0.rawValue) }) }
     }
   }
 

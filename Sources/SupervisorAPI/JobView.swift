@@ -16,6 +16,10 @@ enum JobField: String, CaseIterable {
   case completedAt = "completed_at"
   case notBefore = "not_before"
   case result
+  case command, after
+
+  /// The fields of the views. The others are written only on request.
+  static let standard = allCases.filter { $0 != .command && $0 != .after }
 
   /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
   static let contract: [JobField] = [
@@ -28,12 +32,13 @@ enum JobField: String, CaseIterable {
     case .payload: .payload
     case .environment: .environment
     case .result: .result
+    case .command: .payloadStart
     default: []
     }
   }
 
   /// Whether the field has no size limit of its own. All other fields together stay below 2 KiB.
-  fileprivate var mayBeLarge: Bool { !part.isEmpty || self == .callerID || self == .contextID }
+  fileprivate var mayBeLarge: Bool { !part.isEmpty || self == .callerID || self == .contextID || self == .after }
 }
 
 /// The fields that a list shows for each job. Payload, variables and result may be megabytes.
@@ -43,8 +48,8 @@ struct JobView: Sendable {
   var name = "fields"
 
   /// All but payload, variables and result.
-  static let summary = JobView(fields: JobField.allCases.filter(\.part.isEmpty), name: "summary")
-  static let full = JobView(fields: JobField.allCases, name: "full")
+  static let summary = JobView(fields: JobField.standard.filter(\.part.isEmpty), name: "summary")
+  static let full = JobView(fields: JobField.standard, name: "full")
 
   /// The parts of each record that the store must load.
   var parts: JobParts { fields.reduce(into: []) { $0.formUnion($1.part) } }

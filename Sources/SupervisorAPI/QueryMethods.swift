@@ -18,23 +18,27 @@ extension SupervisorAPI {
         (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
+        let search = try JobSearch(params)
         if params.optional("view") == nil, params.optional("fields") == nil,
-          try await writeFullJobsIfAllFit(query, call, into: &bytes)
+          try await writeFullJobsIfAllFit(query, search, call, into: &bytes)
         {
           return
         }
-        try await withPage(query, call) { write($0, view, into: &bytes) }
+        try await withPage(query, search, call) { write($0, view, into: &bytes) }
       },
     ]
   }
 
   /// Reads a page, and keeps its memory reserved while `body` runs.
-  private func withPage(_ query: JobQuery, _ call: APICall, _ body: (RunnerRegistry.Page) -> Void)
+  private func withPage(_ query: JobQuery, _ search: JobSearch?, _ call: APICall, _ body: (RunnerRegistry.Page) -> Void)
     async throws(JSONRPCError)
   {
     try call.reserve(query.maximumBytes)
     defer { call.release(query.maximumBytes) }
-    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
+    let page = try await mapErrors { () async throws(SupervisorError) in
+      if let search { return try await search.page(query, from: registry) }
+      return try await registry.query(query)
+    }
     let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
     defer { call.release(excess) }
     call.add(unreachable: page.unreachable)
@@ -43,7 +47,9 @@ extension SupervisorAPI {
 
   /// Writes a whole page of full jobs, reading it in chunks.
   /// - Returns: `false`, with `bytes` unchanged, if the page exceeds the response limit or the free memory budget.
-  private func writeFullJobsIfAllFit(_ query: JobQuery, _ call: APICall, into bytes: inout [UInt8])
+  private func writeFullJobsIfAllFit(
+    _ query: JobQuery, _ search: JobSearch?, _ call: APICall, into bytes: inout [UInt8]
+  )
     async throws(JSONRPCError) -> Bool
   {
     var rest = query
@@ -60,13 +66,13 @@ extension SupervisorAPI {
       repeat {
         try call.reserve(bytes.count - start - reserved)
         reserved = bytes.count - start
-        try await withPage(rest, call) { page in
+        try await withPage(rest, search, call) { page in
           for record in page.jobs where bytes.count < maximumResponseBytes {
             if rest.limit < query.limit { bytes.append(UInt8(ascii: ",")) }
             JobView.full.write(record, into: &bytes)
             rest.limit -= 1
           }
-          if page.jobs.isEmpty { rest.limit = 0 }
+          if page.jobs.isEmpty || search != nil { rest.limit = 0 }
           rest.cursor = page.next
           unreachable += page.unreachable
         }
@@ -119,12 +125,13 @@ extension SupervisorAPI {
 extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
     // A filter with a misspelled name would match everything.
-    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields"])
+    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search"])
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
     // its reservation.
-    let reservation = max(limit * 4096, view.parts.isEmpty ? 0 : JobListing.pageBytes)
+    let least = optional("search") != nil ? JobSearch.pageBytes : view.parts.isEmpty ? 0 : JobListing.pageBytes
+    let reservation = max(limit * 4096, least)
     var query = try jobFilter(grant)
     (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, reservation), view.parts)
     query.cursor = try optionalString("cursor")

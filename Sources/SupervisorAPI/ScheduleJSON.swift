@@ -5,6 +5,26 @@ extension SupervisorAPI {
   /// Returns a schedule as the API shows it.
   /// - Parameter warning: about the current call, in addition to those about the schedule.
   func json(of entry: ScheduleDirectory.Entry, warning: String? = nil) async -> JSON {
+    await json(of: [entry], runs: 0, warning: warning)[0]
+  }
+
+  /// Returns schedules, each with its last run and, unless `count` is 0, a list of that many.
+  func json(of entries: [ScheduleDirectory.Entry], runs count: Int, warning: String? = nil) async -> [JSON] {
+    let found = await registry.runs(of: entries.map(\.schedule), limit: max(count, 1))
+    var list: [JSON] = []
+    for entry in entries {
+      var object = await members(of: entry, warning: warning)
+      let runs = (found.runs[entry.schedule.name] ?? []).map { $0.json(of: entry.schedule.name) }
+      object["last_run"] = runs.first ?? JSON.null
+      if count > 0 { object["runs"] = .array(runs) }
+      // Not in the header, about which clients warn: the schedule itself is complete.
+      if !found.unreachable.isEmpty { object["unreachable"] = .nodeNames(found.unreachable) }
+      list.append(.object(object))
+    }
+    return list
+  }
+
+  private func members(of entry: ScheduleDirectory.Entry, warning: String?) async -> JSONObject {
     let schedule = entry.schedule
     let last = entry.last?.jobTime == Firing.noJob ? nil : entry.last
     let problem = await registry.problem(of: schedule)
@@ -47,6 +67,22 @@ extension SupervisorAPI {
       "env_vars": JSON.environment(job.environment),
     ]
     object["job"] = .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
-    return .object(object)
+    object["command"] = .string(ShortCommand.text(of: job.payload))
+    return object
   }
+}
+
+extension ScheduleRun {
+  fileprivate func json(of name: ScheduleName) -> JSON {
+    [
+      "at": .time(Timestamp(milliseconds: time * 1000)), "outcome": .string(outcome),
+      "job_id": hasJob ? .string(Schedule.id(of: name, at: time).rawValue) : JSON.null,
+      "seconds": milliseconds.map { JSON.double(Double($0) / 1000) } ?? JSON.null,
+    ]
+  }
+}
+
+extension Params {
+  /// Parses how many runs of each schedule to return.
+  func runCount() throws(JSONRPCError) -> Int { try optionalInt("runs", in: 0...ScheduleRun.maximumKept) ?? 0 }
 }

@@ -43,17 +43,15 @@ extension SupervisorAPI {
         }
         return .string(job.id.rawValue)
       },
-      "schedule.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+      "schedule.get": Method(parameters: ["name"], byName: ["secret", "runs"]) {
+        (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
-        return await json(of: try schedule(try params.name("name"), grant))
+        return await json(of: [try schedule(try params.name("name"), grant)], runs: try params.runCount())[0]
       },
-      "schedule.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+      "schedule.list": Method(byName: ["secret", "runs"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
-        var list: [JSON] = []
-        for entry in registry.schedules.all where grant.allows(entry.schedule.job.runner) {
-          list.append(await json(of: entry))
-        }
-        return .array(list)
+        let entries = registry.schedules.all.filter { grant.allows($0.schedule.job.runner) }
+        return .array(await json(of: entries, runs: try params.runCount()))
       },
     ]
   }

@@ -61,7 +61,7 @@ public struct SupervisorAPI: Sendable {
     RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
     ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
-    ScheduleNotes.triggersKind: Schedule.rule, Departure.kind: Departure.rule,
+    ScheduleNotes.triggersKind: Schedule.rule, ScheduleNotes.runsKind: Schedule.rule, Departure.kind: Departure.rule,
   ])
 
   /// All methods, by name.
@@ -73,7 +73,8 @@ public struct SupervisorAPI: Sendable {
     ]
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
-      queryMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods, joinMethods,
+      queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
+      joinMethods,
       workMethods, discover,
     ]
     // This traps if two methods have the same name.

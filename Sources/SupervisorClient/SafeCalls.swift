@@ -30,7 +30,7 @@ enum SafeCalls {
     "job.get": .reads, "job.history": .reads, "events.list": .reads,
     "job.result": .reads,  // The wait can continue at any node.
     "cluster.members": .reads, "cluster.status": .reads, "cluster.slots": .reads, "node.history": .reads,
-    "node.status": .reads,
+    "node.status": .reads, "jobs.overview": .reads, "jobs.count": .reads, "worker.list": .reads,
     "webhook.list": .reads, "key.list": .reads,
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,
     "schedule.get": .reads, "schedule.list": .reads,

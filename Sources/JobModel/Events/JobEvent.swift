@@ -99,6 +99,14 @@ public struct JobEvent: Hashable, Sendable {
 // MARK: Events of store writes
 
 extension JobEvent {
+  private static let workerPrefix = "by worker "
+
+  /// The remote worker that a `started` event names.
+  fileprivate var worker: WorkerName? {
+    guard reason.utf8.starts(with: Self.workerPrefix.utf8) else { return nil }
+    return WorkerName(trusted: String(decoding: reason.utf8.dropFirst(Self.workerPrefix.utf8.count), as: UTF8.self))
+  }
+
   /// Returns the events that lead up to the state of a newly stored record.
   public static func creation(of record: JobRecord, at node: NodeName, by who: String = "") -> [JobEvent] {
     var events: [JobEvent] = []
@@ -126,7 +134,8 @@ extension JobEvent {
     switch step {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
     case .start(let at, let lease):
-      let reason = lease.map { $0.holder == nil ? "by worker \($0.worker)" : "leased from node \(node)" } ?? ""
+      let reason =
+        lease.map { $0.holder == nil ? Self.workerPrefix + $0.worker.rawValue : "leased from node \(node)" } ?? ""
       self.init(.started, at: at, node: lease?.holder?.node ?? node, attempt: attempt, reason: reason, who: who)
     case .spawned, .endDelay, .narrowDependencies: return nil
     case .retryAfterBackoff(let reason, _, let at):
@@ -212,6 +221,8 @@ public struct JobAttempt: Hashable, Sendable {
   public let startedAt: Timestamp
   /// The event that ended it; `nil` while it runs.
   public var end: JobEvent?
+  /// The remote worker that executed it; `nil` if a node did.
+  package var worker: WorkerName?
 }
 
 extension [JobEvent] {
@@ -221,7 +232,7 @@ extension [JobEvent] {
     for event in self {
       switch event.kind {
       case .started:
-        attempts.append(JobAttempt(number: event.attempt, node: event.node, startedAt: event.at))
+        attempts.append(JobAttempt(number: event.attempt, node: event.node, startedAt: event.at, worker: event.worker))
       case .unstarted: if attempts.last?.end == nil { _ = attempts.popLast() }
       case .requeued, .retrying, .completed, .failed, .timeout:
         if let last = attempts.indices.last, attempts[last].end == nil { attempts[last].end = event }

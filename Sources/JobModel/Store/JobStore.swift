@@ -234,6 +234,9 @@ public struct JobQuery: Hashable, Sendable {
     self.parts = parts
   }
 
+  /// The selected runners, sorted; `nil` for all.
+  package var selectedRunners: [RunnerName]? { runner.map { [$0] } ?? runners?.sorted() }
+
   /// The selected runners, sorted, if they are few enough for a store to scan its index for each and merge the results;
   /// `nil` if there are more or the query matches all runners.
   public var fewRunners: [RunnerName]? {
@@ -255,6 +258,11 @@ public struct JobParts: OptionSet, Hashable, Sendable {
   public static let environment = JobParts(rawValue: 2)
   /// Loads `JobRecord.result`.
   public static let result = JobParts(rawValue: 4)
+  /// Loads at least the first `payloadStartBytes` of `Job.payload`.
+  package static let payloadStart = JobParts(rawValue: 32)
+  package static let payloadStartBytes = 1024
+  /// Loads `JobRecord.result` if it is an error.
+  package static let error = JobParts(rawValue: 64)
   /// Loads the complete record.
   public static let all: JobParts = [.payload, .environment, .result]
 }

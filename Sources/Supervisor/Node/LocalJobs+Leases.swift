@@ -6,7 +6,11 @@ extension LocalJobs {
   func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     try services.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
-      return try await local.runner(request.runner).fetch(request)
+      let runner = try await local.runner(request.runner)
+      let isServed = runner.workers == .remote || runner.workers == .both
+      if isServed { workerContacts.beginFetch(request, at: .now) }
+      defer { if isServed { workerContacts.endFetch(request, hasHungUp: Task.isCancelled, at: .now) } }
+      return try await runner.fetch(request)
     } catch .runnerNotFound(let name) {
       // The node may have begun to stop while the fetch was waiting.
       try services.lifecycle.refuseIfStopping()
@@ -56,7 +60,13 @@ extension LocalJobs {
   }
 
   private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {
-    await local.held.holder(of: lease.job)?.running[lease.job]?.lease
+    guard let runner = await local.held.holder(of: lease.job), let work = await runner.running[lease.job]?.lease else {
+      return nil
+    }
+    if work.lease.holder == nil, work.lease.number == lease.number {
+      workerContacts.note(WorkerStatus.ID(runner: runner.name, name: work.lease.worker), at: .now)
+    }
+    return work
   }
 
   /// Throws a retryable error if the store shows the job as still running under this lease.

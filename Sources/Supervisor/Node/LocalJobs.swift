@@ -8,6 +8,8 @@ actor LocalJobs: NodeActor {
   nonisolated let admission: ClusterAdmission?
   /// Knows which peers could execute a waiting job.
   let offers: WorkOffers?
+  nonisolated let survey: JobSurvey
+  var workerContacts = WorkerContacts()
   nonisolated var tail: EventLogTail { local.tail }
 
   init(
@@ -15,6 +17,7 @@ actor LocalJobs: NodeActor {
     offers: WorkOffers? = nil
   ) {
     self.offers = offers
+    survey = JobSurvey(services)
     self.services = services
     self.ownership = ownership
     self.admission = admission

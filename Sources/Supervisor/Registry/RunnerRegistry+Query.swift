@@ -16,8 +16,8 @@ extension RunnerRegistry {
     fileprivate let isLast: Bool
 
     fileprivate enum Positions: Sendable {
-      /// The cursor after each job, when one store has all jobs.
-      case ofStore([String])
+      /// The cursor after each job and at the end of the page, when one store has all jobs.
+      case ofStore([String], end: String?)
       /// The cursor after each job, and the one at the end of the page.
       case ofCluster([ClusterCursor], end: ClusterCursor)
     }
@@ -26,13 +26,28 @@ extension RunnerRegistry {
     public func cursor(after count: Int) -> String? {
       guard count < jobs.count || !isLast else { return nil }
       switch positions {
-      case .ofStore(let positions): return count == 0 ? nil : positions[count - 1]
+      case .ofStore(let positions, let end): return count == jobs.count ? end : count == 0 ? nil : positions[count - 1]
       case .ofCluster(let positions, let end): return count == jobs.count ? end.text : positions[count - 1].text
       }
     }
 
     /// The cursor of the next page; `nil` on the last.
     public var next: String? { cursor(after: jobs.count) }
+
+    /// Returns a page of the first `limit` jobs that match. Its cursor also skips the rejected jobs.
+    package func keeping(_ limit: Int, where isMatch: (JobRecord) -> Bool) -> Page {
+      let matches = jobs.indices.filter { isMatch(jobs[$0]) }
+      let kept = matches.prefix(limit)
+      let cut = matches.count > limit ? matches[limit] - 1 : nil
+      let remaining: Positions =
+        switch positions {
+        case .ofStore(let all, let end): .ofStore(kept.map { all[$0] }, end: cut.map { all[$0] } ?? end)
+        case .ofCluster(let all, let end): .ofCluster(kept.map { all[$0] }, end: cut.map { all[$0] } ?? end)
+        }
+      return Page(
+        jobs: kept.map { jobs[$0] }, unreachable: unreachable, nodes: nodes, positions: remaining,
+        isLast: isLast && cut == nil)
+    }
   }
 
   /// Jobs that match, newest first.
@@ -43,7 +58,8 @@ extension RunnerRegistry {
     if routing.storeHasAllJobs {
       let page = try await router.ask(node, "jobs") { try await $0.query(query) }
       return Page(
-        jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions), isLast: page.isLast)
+        jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions, end: page.positions.last),
+        isLast: page.isLast)
     }
     let positions = try ClusterCursor(query.cursor)
     // Read the live and the absent members together, before any suspension. A node that returns during the query was
@@ -54,6 +70,11 @@ extension RunnerRegistry {
     let answers = await asked.concurrentMap { node in
       var part = query
       part.cursor = positions[node]
+      if self.view.ownership.members[node.member]?.profile.protocols.upperBound == 5 {
+        // Such a node loads only whole columns.
+        if part.parts.contains(.payloadStart) { part.parts.insert(.payload) }
+        if part.parts.contains(.error) { part.parts.insert(.result) }
+      }
       // Split the caller's byte budget among the nodes.
       part.maximumBytes /= asked.count
       return await Result.of { [part] () async throws(SupervisorError) in

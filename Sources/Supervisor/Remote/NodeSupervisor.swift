@@ -194,6 +194,25 @@ public distributed actor NodeSupervisor {
     try await maintenance.adopt(messages)
   }
 
+  // MARK: Overviews
+
+  /// Counts the matching jobs of this node's store by state.
+  distributed func countJobs(_ query: JobQuery) async throws -> JobCounts {
+    try await mappingStoreErrors(await jobs.survey.count(query))
+  }
+
+  distributed func oldestWait(of runners: [RunnerName]?) async -> QueueWait? {
+    await jobs.survey.oldestWait(of: runners)
+  }
+
+  /// Returns the latest jobs of each schedule in this node's store.
+  distributed func scheduledJobs(of names: [ScheduleName], limit: Int) async throws -> [JobSummary] {
+    try await mappingStoreErrors(await jobs.survey.jobs(of: names, limit: limit))
+  }
+
+  /// Lists the remote workers that this node has heard from.
+  distributed func workers(of runners: [RunnerName]?) async -> [WorkerStatus] { await jobs.workers(of: runners) }
+
   // MARK: Exports
 
   /// Carries out one step of an export. The result's type depends on the step.

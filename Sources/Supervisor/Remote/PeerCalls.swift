@@ -152,6 +152,12 @@ enum PeerCalls {
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },
+    query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
+    query("oldestWait(of:)", "queues.oldest") { try await $0.oldestWait(of: $1.value()) },
+    query("scheduledJobs(of:limit:)", "schedules.jobs") {
+      try await $0.scheduledJobs(of: $1.value(), limit: $1.value())
+    },
+    query("workers(of:)", "workers.list") { try await $0.workers(of: $1.value()) },
   ]
 
   /// A call that returns a value.

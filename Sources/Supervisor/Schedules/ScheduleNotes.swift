@@ -15,8 +15,9 @@ package struct ScheduleNotes: Sendable {
   package static let problemKind = RecordKind(rawValue: 17)
   package static let sourceKind = RecordKind(rawValue: 18)
   package static let triggersKind = RecordKind(rawValue: 19)
+  package static let runsKind = RecordKind(rawValue: 33)
   /// The record kinds of all notes.
-  package static let kinds = [problemKind, sourceKind, triggersKind]
+  package static let kinds = [problemKind, sourceKind, triggersKind, runsKind]
 
   /// Why the runner's owner cannot create the schedule's jobs.
   private(set) var problem: (reason: String, author: MemberName)?
@@ -25,10 +26,17 @@ package struct ScheduleNotes: Sendable {
   private(set) var sourceNode: MemberName?
   /// The times of triggered runs that may be unfinished, in seconds since 1970.
   private(set) var triggers: [Int64] = []
+  /// The latest runs that have ended, newest first (`ScheduleHistory`).
+  private(set) var runs: [ScheduleRun] = []
+
+  static func runs(in record: Record) -> [ScheduleRun] {
+    record.isRemoved ? [] : (try? [ScheduleRun](wireBytes: record.body)) ?? []
+  }
 
   mutating func learn(_ record: Record) {
     let text = record.isRemoved ? nil : String(decoding: record.body, as: UTF8.self)
     switch record.kind {
+    case Self.runsKind: runs = Self.runs(in: record)
     case Self.problemKind: problem = text.map { ($0, record.author) }
     case Self.sourceKind: (source, sourceNode) = (text.flatMap { Source(exactly: $0) } ?? .api, record.author)
     default: triggers = (text ?? "").fields(separatedBy: " ").compactMap { Int64($0) }.filter(Schedule.dates.contains)

@@ -15,6 +15,7 @@ public actor Scheduler {
   public nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
   private let directory: ScheduleDirectory
   private let records: RecordKeeper
+  private var history: ScheduleHistory { ScheduleHistory(registry: registry, records: records) }
   private let logger: Logger
   private var tasks: [Task<Void, Never>] = []
   /// The schedules with a firing in progress.
@@ -44,6 +45,7 @@ public actor Scheduler {
     let monitor = ScheduleMonitor(registry, records, logger: logger)
     tasks.append(Task(executorPreference: loop) { await self.run() })
     tasks.append(Task(executorPreference: loop) { await monitor.run() })
+    tasks.append(Task(executorPreference: loop) { await self.history.run() })
   }
 
   /// Stops scheduling, cancels the firings in progress and waits for them.
@@ -180,6 +182,9 @@ public actor Scheduler {
       // Another node may have completed and counted the firing.
       if makesJob, try await !publish(.complete(done), schedule.name) { return outcome }
       registry.measurements.firings.add(outcome)
+      if outcome != .fired {
+        await history.record([ScheduleRun(time: time, outcome: outcome.rawValue)], of: schedule.name)
+      }
       if outcome != .refused { directory.setFiringError(nil, of: schedule.name) }
       return outcome
     } catch {

@@ -1,0 +1,72 @@
+import ArgumentParser
+import JSONRPC
+import Supervisor
+import Terminal
+
+/// `hero-supervisor job overview`
+struct JobOverview: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "overview", abstract: "Show job totals, the oldest wait and recent failures.",
+    discussion: """
+      EXAMPLES
+        hero-supervisor job overview
+        hero-supervisor job overview --runner nightly --sample 1000
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Option(name: .shortAndLong, help: "Only jobs of this runner.", completion: .runnerName) var runner: String?
+  @Option(help: ArgumentHelp("How many of the newest failed jobs to group.", valueName: "jobs")) var sample = 100
+
+  func validate() throws {
+    guard (1...1000).contains(sample) else { throw ValidationError("--sample must be 1 to 1000, got \(sample)") }
+  }
+
+  func run() async throws {
+    var params: JSONObject = ["sample": .int(Int64(sample))]
+    if let runner { params["runner"] = .string(runner) }
+    let result = try await NodeConnection.open(client).answer(to: "jobs.overview", .object(params)).warnIfIncomplete()
+      .result
+    if client.json { return StandardStreams.out(json: result) }
+    var text = JobCount.table(result)
+    if let wait = result["oldest_wait"], wait != .null {
+      text += "\noldest wait: \(ShortTime.seconds(wait["seconds"])) (runner \(wait[cell: "runner"].printable()))\n"
+    }
+    let rows = (result["failures"]?.elements ?? []).map {
+      [$0[cell: "count"], ShortTime.since($0["last_at"]), $0[cell: "job_id"], $0[cell: "reason"]]
+    }
+    if !rows.isEmpty {
+      text +=
+        "\n" + Table(["FAILURES", "AGE", "LATEST", "REASON"], rightAligned: ["FAILURES", "AGE"], rows: rows).rendered
+    }
+    StandardStreams.out(table: text)
+  }
+}
+
+/// `hero-supervisor job count`
+struct JobCount: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "count", abstract: "Count jobs by state.",
+    discussion: """
+      EXAMPLES
+        hero-supervisor job count --context import-3
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @OptionGroup var filter: JobFilter
+
+  func run() async throws {
+    var query = filter.query()
+    query["limit"] = 1_000_000
+    let result = try await NodeConnection.open(client).answer(to: "jobs.count", .object(query)).warnIfIncomplete()
+      .result
+    if client.json { StandardStreams.out(json: result) } else { StandardStreams.out(table: Self.table(result)) }
+  }
+
+  /// Renders `counts`, with a plus after those that are capped.
+  fileprivate static func table(_ result: JSON) -> String {
+    let (states, capped) = (JobStatus.allCases.map(\.rawValue), result["capped"]?.elements ?? [])
+    let row = states.map { "\(result["counts"]?[cell: $0] ?? "-")\(capped.contains(.string($0)) ? "+" : "")" }
+    let header = states.map { $0.uppercased() }
+    return Table(header, rightAligned: Set(header), rows: [row]).rendered
+  }
+}

@@ -1,0 +1,86 @@
+import JSONRPC
+import Supervisor
+
+/// Failed jobs whose errors differ only in numbers, such as ids, ports and times.
+struct FailureGroup {
+  private let reason: Reason
+  private var latest: JobRecord
+  private var count = 0
+  private var runners: Set<RunnerName> = []
+
+  /// Groups jobs by reason, the largest group first.
+  static func all(of jobs: [JobRecord]) -> [FailureGroup] {
+    var groups: [FailureGroup] = []
+    var indices: [[UInt8]: Int] = [:]
+    for job in jobs.sorted(by: { $0.updatedAt > $1.updatedAt }) {
+      guard case .error(let error)? = job.result else { continue }
+      let reason = Reason(error)
+      let key = Array(job.status.rawValue.utf8) + reason.pattern
+      let index = indices[key] ?? groups.count
+      indices[key] = index
+      if index == groups.count { groups.append(FailureGroup(reason: reason, latest: job)) }
+      groups[index].count += 1
+      groups[index].runners.insert(job.job.runner)
+    }
+    return groups.sorted { $0.count > $1.count }
+  }
+
+  private init(reason: Reason, latest: JobRecord) { (self.reason, self.latest) = (reason, latest) }
+
+  var json: JSON {
+    [
+      "reason": .string(reason.text), "count": .int(Int64(count)), "status": .string(latest.status.rawValue),
+      "runners": .array(runners.sorted().map { .string($0.rawValue) }), "last_at": .time(latest.completedAt),
+      "job_id": .string(latest.job.id.rawValue), "search": .string(reason.literal),
+    ]
+  }
+}
+
+/// An error reduced to how the process ended and the last line of its message, where programs name the cause.
+private struct Reason {
+  /// Such as "exit status 2: "; empty for an error that a worker has worded.
+  private let ending: [UInt8]
+  private let message: [UInt8]
+
+  init(_ error: String) {
+    let bytes = error.utf8
+    let hasEnding = ["exit status ", "killed by ", "timed out "].contains { bytes.starts(with: $0.utf8) }
+    ending = hasEnding ? Array(bytes.prefix(bytes.prefix(80).prefix { $0 != UInt8(ascii: ":") }.count + 2)) : []
+    let lines = Array(bytes.dropFirst(ending.count).suffix(4096)).split { $0 == 0x0A || $0 == 0x0D }
+    // Indented lines are usually the frames of a stack trace.
+    let last = lines.last { Self.withoutColours($0).first ?? 0 > 0x20 } ?? lines.last ?? []
+    message = Array(Self.withoutColours(last, marker: 0).prefix(400))
+  }
+
+  var text: String { ShortCommand.line((ending + message.filter { $0 != 0 })[...], maximumBytes: 200) }
+
+  /// What the errors of a group have in common.
+  var pattern: [UInt8] { ending + fixedParts.joined(separator: [0]) }
+
+  /// The longest text that all errors of the group contain.
+  var literal: String {
+    let parts = fixedParts.compactMap { String(validating: $0, as: UTF8.self) }
+    let longest = parts.max { $0.utf8.count < $1.utf8.count } ?? ""
+    return longest.utf8.count >= 4 || ending.isEmpty ? longest : String(decoding: ending, as: UTF8.self)
+  }
+
+  /// The stretches of the message between control characters and words that contain a digit.
+  private var fixedParts: [ArraySlice<UInt8>] {
+    func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
+    var masked = message
+    let words = message.split { !isDigit($0) && !(0x61...0x7A).contains($0 | 0x20) && $0 != UInt8(ascii: "-") }
+    for word in words where word.contains(where: isDigit) { for index in word.indices { masked[index] = 0 } }
+    return masked.split { $0 < 0x20 }
+  }
+
+  /// Removes the control sequences `ESC [ … letter`, or replaces each with `marker`.
+  private static func withoutColours(_ line: ArraySlice<UInt8>, marker: UInt8? = nil) -> [UInt8] {
+    let pieces = line.split(separator: 0x1B, omittingEmptySubsequences: false)
+    var text = Array(pieces[0])
+    for piece in pieces.dropFirst() {
+      if let marker { text.append(marker) }
+      text += piece.first == UInt8(ascii: "[") ? piece.dropFirst().drop { $0 < 0x40 }.dropFirst() : piece
+    }
+    return text
+  }
+}
