@@ -8,6 +8,7 @@ struct HTTPSource: WorkSource {
   let job: Job
   let lease: WorkLease
   let length: Duration
+  private var assignment: Assignment
   private let client: SupervisorClient
   private let worker: RemoteWorker
 
@@ -21,9 +22,13 @@ struct HTTPSource: WorkSource {
     length = .seconds(seconds)
     self.client = client
     self.worker = worker
+    assignment = Assignment(job)
+    for (name, value) in item["secrets"]?.objectValue?.members ?? [] {
+      assignment.secrets[VariableName(trusted: name)] = value.stringValue
+    }
   }
 
-  func fetch() async -> Assignment? { Assignment(job) }
+  func fetch() async -> Assignment? { assignment }
 
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
     do throws(ClientError) {

@@ -24,6 +24,8 @@ package actor JobProcess {
   private let killGrace: Duration
   private var stdout: OutputCapture
   private var stderr: OutputCapture
+  /// For standard output and standard error; empty if the job has no secrets.
+  private var masks: [OutputMask]
   /// Why the job was told to end (timeout or stop request); `nil` if it was not.
   private var cause: JobEnding?
   private let timer: Timer
@@ -54,7 +56,7 @@ package actor JobProcess {
     _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
     from pool: LauncherPool? = nil, group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration,
     on loop: EventLoop,
-    onExec: (@Sendable () -> Void)? = nil
+    mask: OutputMask? = nil, onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) {
     self.loop = loop
     outputWaiters = Waiters(on: loop)
@@ -88,6 +90,7 @@ package actor JobProcess {
     pid = process.pid
     streams = process.streams
     self.killGrace = killGrace
+    masks = mask.map { [$0, $0] } ?? []
     stdout = OutputCapture(limit: maxOutputBytes)
     stderr = OutputCapture(limit: maxOutputBytes)
     timer = Timer(on: loop)
@@ -137,6 +140,7 @@ package actor JobProcess {
 
   /// Releases all resources. Must be the last call.
   package func close() {
+    for index in masks.indices { capture(masked: masks[index].finish(), isStderr: index == 1) }
     for stream in [streams.stdout, streams.stderr] { stream?.close() }
     execPipe?.close()
     timer.close()
@@ -250,15 +254,22 @@ package actor JobProcess {
     stream.startReading { [unowned self] event in
       self.assumeIsolated { me in
         guard case .bytes(let bytes) = event else { return me.ended(stream) }
-        if isStderr { me.stderr.append(bytes) } else { me.stdout.append(bytes) }
-        me.outputSignal.signal()
-        let before = me.unstoredBytes
-        me.unstoredBytes += bytes.count
-        if before == 0 || before < Self.flushThreshold && me.unstoredBytes >= Self.flushThreshold {
-          me.outputWaiters.resumeAll()
-        }
+        if me.masks.isEmpty { return me.capture(bytes, isStderr: isStderr) }
+        me.capture(masked: me.masks[isStderr ? 1 : 0].pass(bytes), isStderr: isStderr)
       }
     }
+  }
+
+  private func capture(masked bytes: [UInt8], isStderr: Bool) {
+    if !bytes.isEmpty { bytes.withUnsafeBytes { capture($0, isStderr: isStderr) } }
+  }
+
+  private func capture(_ bytes: UnsafeRawBufferPointer, isStderr: Bool) {
+    if isStderr { stderr.append(bytes) } else { stdout.append(bytes) }
+    outputSignal.signal()
+    let before = unstoredBytes
+    unstoredBytes += bytes.count
+    if before == 0 || before < Self.flushThreshold && unstoredBytes >= Self.flushThreshold { outputWaiters.resumeAll() }
   }
 
   private func ended(_ stream: PipeStream) {

@@ -10,9 +10,12 @@ extension JobSettings {
 
   /// Returns a job's full environment: its variables override the executor's, and those that the node sets override
   /// both.
-  package func environment(of job: Job, _ executor: ProcessExecutor, runner: RunnerName) -> [VariableName: String] {
+  package func environment(
+    of job: Job, _ executor: ProcessExecutor, runner: RunnerName, secrets: [VariableName: String] = [:]
+  ) -> [VariableName: String] {
     var variables = environment(of: executor)
     variables.merge(job.environment) { $1 }
+    variables.merge(secrets) { $1 }
     if let trace = job.options?.trace, variables["TRACEPARENT"] == nil { variables["TRACEPARENT"] = trace.text }
     variables["HERO_JOB_ID"] = job.id.rawValue
     variables["HERO_RUNNER"] = runner.rawValue

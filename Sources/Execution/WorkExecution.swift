@@ -38,14 +38,19 @@ public actor WorkExecution {
   /// would otherwise wait for the disk.
   func run(_ attempt: Attempt, from source: any WorkSource) async {
     guard case .process(let executor)? = executors[attempt.executor] else {
-      guard let job = await source.fetch()?.job else { return }
-      return await finish(attempt, reportWithoutProcess(attempt, job), to: source)
+      guard var assignment = await source.fetch() else { return }
+      let refusal = assignment.loadSecrets(from: settings.secrets)
+      return await finish(attempt, refusal ?? reportWithoutProcess(attempt, assignment.job), to: source)
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
       await Result.of { () async throws(UVError) in try await workspace.make() }
     }
-    guard let assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
+    guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
+    if let refusal = assignment.loadSecrets(from: settings.secrets) {
+      await finish(attempt, refusal, to: source)
+      return await workspace.remove(try? await making.value.get())
+    }
     let begun = ContinuousClock.now
     var group: ControlGroups.Group?
     var report: AttemptReport
@@ -94,7 +99,8 @@ public actor WorkExecution {
     let job = assignment.job
     var order = executor.order(
       for: job, payloadFile: payloadFile,
-      environment: settings.environment(of: job, executor, runner: attempt.runner).map { "\($0.key)=\($0.value)" },
+      environment: settings.environment(of: job, executor, runner: attempt.runner, secrets: assignment.secrets)
+        .map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
@@ -103,7 +109,7 @@ public actor WorkExecution {
     let process = try JobProcess(
       order, job: job.id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: launcher,
       from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
-      on: loop, onExec: assignment.onExec)
+      on: loop, mask: assignment.mask, onExec: assignment.onExec)
     attempt.state = .running(process)
     processes.assumeIsolated { $0.add(process.pid) }
     return process

@@ -42,6 +42,8 @@ package struct Assignment: Sendable {
   let timeoutSeconds: Double
   /// Called on the loop once the job's command runs. It costs the job a launcher of its own.
   let onExec: (@Sendable () -> Void)?
+  /// The values of the job's `secret_env`. They are kept apart from the job, which is stored and shown.
+  package var secrets: [VariableName: String] = [:]
 
   package init(_ job: Job, timeoutSeconds: Double? = nil, onExec: (@Sendable () -> Void)? = nil) {
     self.job = job

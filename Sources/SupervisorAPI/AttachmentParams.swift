@@ -31,9 +31,7 @@ extension Params {
       guard let variable = try? VariableName(key) else {
         throw invalid("secret_env", expected: VariableName.expectation)
       }
-      guard (1...128).contains(name.utf8.count),
-        name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_.-".contains($0)) })
-      else {
+      guard StoredSecret.isName(name) else {
         throw invalid("secret_env.\(key)", expected: "the name of a secret: 1 to 128 of A-Z, a-z, 0-9, _, . and -")
       }
       given.secretEnvironment[variable] = name

@@ -26,7 +26,7 @@ extension SupervisorAPI {
           for job in jobs { try? await registry.giveBack(job.lease) }
           throw error
         }
-        return encode(jobs)
+        return await deliver(jobs)
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
@@ -59,7 +59,7 @@ extension SupervisorAPI {
           try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
           let request = try next.workRequest()
           try grant.require(request.runner)
-          return encode(
+          return await deliver(
             try await mapErrors { () async throws(SupervisorError) in
               try await registry.finish(lease, outcome, fetching: request)
             })
@@ -79,14 +79,28 @@ extension SupervisorAPI {
     ]
   }
 
-  private func encode(_ jobs: [LeasedJob]) -> JSON {
-    .array(
-      jobs.map { job in
-        [
-          "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
-          "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
-        ]
-      })
+  /// Encodes leased jobs for their worker. One whose secrets are unavailable fails instead.
+  private func deliver(_ jobs: [LeasedJob]) async -> JSON {
+    var items: [JSON] = []
+    for job in jobs {
+      do throws(SecretUnavailable) { items.append(try encode(job)) } catch {
+        // If this fails too, the lease expires.
+        try? await registry.abort(job.lease, error.reason)
+      }
+    }
+    return .array(items)
+  }
+
+  private func encode(_ job: LeasedJob) throws(SecretUnavailable) -> JSON {
+    var item: JSONObject = [
+      "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
+      "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
+    ]
+    if job.record.job.features.contains(.secrets) {
+      let values = try secrets.variables(of: job.record.job)
+      item["secrets"] = .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))
+    }
+    return .object(item)
   }
 
   /// Leases jobs, but stops waiting for them when the client hangs up. TCP does not tell whether such a client still

@@ -79,7 +79,7 @@ struct ConfigurationErrorTests {
       problems(#"{"api": {"listten": "127.0.0.1:1"}, "apii": {}, "zzz": 1}"#) == [
         #"api.listten: unknown key; did you mean "listen"? (c.json)"#,
         #"apii: unknown key; did you mean "api"? (c.json)"#,
-        "zzz: unknown key; valid keys: node_name, cluster, api, auth, store, executors, runners, jobs, retention, log, webhooks, schedules (c.json)",
+        "zzz: unknown key; valid keys: node_name, cluster, api, auth, secrets, store, executors, runners, jobs, retention, log, webhooks, schedules (c.json)",
       ])
   }
 

@@ -10,3 +10,24 @@ package struct SecretUnavailable: Error {
 
   package init(_ reason: String) { self.reason = reason }
 }
+
+extension SecretSource {
+  /// Bounds the work of decrypting and masking for one job, and the response to a worker.
+  private static var maximumBytesOfJob: Int { 128 * 1024 }
+
+  /// Returns the values of a job's `secret_env`. They are those of the runner that it was submitted to, to which its
+  /// submitter had access, even if another runner of the queue executes it.
+  package func variables(of job: Job) throws(SecretUnavailable) -> [VariableName: String] {
+    var values: [VariableName: String] = [:]
+    var bytes = 0
+    for (variable, name) in job.attachments.secretEnvironment.sorted(by: { $0.key < $1.key }) {
+      let text = try value(of: name, runner: job.runner)
+      bytes += text.utf8.count
+      guard bytes <= Self.maximumBytesOfJob else {
+        throw SecretUnavailable("the job's secrets exceed \(Self.maximumBytesOfJob) bytes in total")
+      }
+      values[variable] = text
+    }
+    return values
+  }
+}

@@ -72,6 +72,12 @@ extension RunnerRegistry {
     _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
   }
 
+  /// Fails a leased job that cannot start, without retries.
+  package func abort(_ lease: WorkLease, _ reason: String) async throws(SupervisorError) {
+    let report = AttemptReport(.aborted(reason), summary: reason)
+    _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
+  }
+
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {

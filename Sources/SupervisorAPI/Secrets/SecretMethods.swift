@@ -80,9 +80,9 @@ extension SupervisorAPI {
 extension Params {
   fileprivate func secretName() throws(JSONRPCError) -> String {
     let name = try string("name")
-    guard (1...128).contains(name.utf8.count),
-      name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_.-".contains($0)) })
-    else { throw invalid("name", expected: #"1 to 128 ASCII letters, digits, "_", "." or "-""#) }
+    guard StoredSecret.isName(name) else {
+      throw invalid("name", expected: #"1 to 128 ASCII letters, digits, "_", "." or "-""#)
+    }
     return name
   }
 

@@ -38,6 +38,11 @@ package struct StoredSecret: Sendable {
   var body: [UInt8] { Self.header(runner, name) + sealed }
   var recordName: String { Self.recordName(runner, name) }
 
+  static func isName(_ text: String) -> Bool {
+    (1...128).contains(text.utf8.count)
+      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_.-".contains($0)) }
+  }
+
   static func recordName(_ runner: RunnerName, _ name: String) -> String {
     SHA256.digest(header(runner, name)).hexadecimal
   }
