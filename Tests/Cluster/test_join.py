@@ -285,6 +285,7 @@ def test_recovery_from_the_loss_of_every_disk(machines, sandbox, store, new_stor
     n2.join(old_token).start()
     echo(n2, "--id", "before")
     n2.run("key", "create", "ci", "--scope", "user")
+    n2.run("secret", "set", "password", "--runner", "default", stdin="hunter2")
     n2.run("store", "export", "--cluster", "--output", backup)
     before = n1.files()
     for machine in (n1, n2):
@@ -299,6 +300,7 @@ def test_recovery_from_the_loss_of_every_disk(machines, sandbox, store, new_stor
     assert all(n2.files()[name] == before[name] for name in ("ca.pem", "admin.secret", "cluster.keys"))
     assert n2.run("job", "logs", "before") == "hello\n"
     assert n2.run("key", "list", "--quiet") == "ci\n"
+    assert n2.run("job", "run", "--runner", "default", "--secret-env", "S=password", "echo $S ${#S}") == "*** 7\n"
     echo(n2)
 
 

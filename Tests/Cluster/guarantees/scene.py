@@ -35,7 +35,7 @@ class Scene:
             "allow_private": True,
         }
         jobs = {"drain_seconds": 0, "max_running_per_caller": CALLER_LIMIT}
-        config = {"webhooks": [webhook], "jobs": jobs}
+        config = {"webhooks": [webhook], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
         self.cluster = Cluster(sandbox, self.new_store(), config=config)
         self.owner = self.cluster.nodes[0]
 

@@ -22,6 +22,20 @@ class Keys(Feature):
         assert "error" in self.scene.node.respond("key.current", {}, self.revoked)
 
 
+class Secrets(Feature):
+    title = "Secrets"
+
+    def arrange(self):
+        for name in ("kept", "deleted"):
+            self.scene.owner.call("secret.set", runner=self.runner, name=name, value="x" * 5000)
+        self.scene.owner.call("secret.delete", runner=self.runner, name="deleted")
+
+    def check(self):
+        assert [secret["name"] for secret in self.call("secret.list", runner=self.runner)] == ["kept"]
+        self.submit("use", payload="echo $S ${#S}", secret_env={"S": "kept"})
+        assert self.call("job.result", job_id=self.id("use")) == {"success": "*** 5000\n"}
+
+
 class Settings(Feature):
     title = "Runners, settings and pauses"
     settings = {"concurrency": 7, "workers": "remote", "max_attempts": 9}
