@@ -259,7 +259,7 @@ package actor Node {
     let parsing = SerialWork(on: loop)
     let endpoint = HTTPEndpoint(
       dispatcher: dispatcher, authenticator: auth, metrics: metrics, parsing: parsing,
-      audit: trail, members: { MemberSite.all(in: registry) },
+      audit: trail, logins: DashboardLogins(service), members: { MemberSite.all(in: registry) },
       unreadiness: {
         if let reason = await registry.unreadiness { return reason }
         return await store.jobs.unavailability()

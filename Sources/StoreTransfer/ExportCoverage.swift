@@ -25,6 +25,7 @@ enum ExportCoverage {
     17: "why a schedule cannot fire",
     25: "what a member held when it stopped",
     27: "the pause of an import",
+    35: "dashboard logins",
   ]
 
   /// A kind that only a newer peer knows is exported, since it may be a user's.

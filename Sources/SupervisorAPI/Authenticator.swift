@@ -5,6 +5,7 @@ import HTTPServer
 import JSONRPC
 import Logging
 import Supervisor
+import TLS
 
 /// What a key allows.
 public enum Scope: String, Sendable, CaseIterable {
@@ -111,7 +112,9 @@ public final class Authenticator: Sendable {
   /// Checks the key of a call again after it has waited.
   /// - Throws: `unauthorized` (-32001) if the key has been revoked or has expired meanwhile.
   func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
-    guard created.hasEverHadKeys, let given = Self.presentedKey(try params.optionalString("secret"), call) else {
+    guard let given = Self.presentedKey(try params.optionalString("secret"), call),
+      created.hasEverHadKeys || Login.isToken(given)
+    else {
       return
     }
     let keyState = keyState(of: given)
@@ -250,7 +253,16 @@ public final class Authenticator: Sendable {
       label = label ?? .configured(key.scope, number: keys[...index].count { $0.scope == key.scope })
     }
     if let label { return .valid(scopes, .everything, label: label) }
-    switch created.find(secret) {
+    guard Login.isToken(secret) else { return keyState(found: created.find(secret)) }
+    guard let hash = created.keyHash(ofLogin: secret) else { return .unknown }
+    if let key = keys.first(where: { SHA256.digest($0.secret) == hash }) {
+      return keyState(of: String(decoding: key.secret, as: UTF8.self))
+    }
+    return keyState(found: created.find(hash: hash))
+  }
+
+  private func keyState(found: KeyDirectory.Finding?) -> KeyState {
+    switch found {
     case .valid(let name, let key):
       return .valid(key.scopes, Grant(runners: key.runners.map { Set($0) }, caller: key.caller), label: .created(name))
     case .expired(let name): return .expired(name)

@@ -11,6 +11,7 @@ public final class HTTPEndpoint: Sendable {
   private let offload: ParsedBody.Offload
   private let authenticator: Authenticator
   private let metrics: Metrics
+  private let logins: DashboardLogins?
   /// Built on first use.
   private static let dashboard = DashboardPages()
   /// The audit trail, in which unauthorized `GET /metrics` requests are recorded.
@@ -30,7 +31,7 @@ public final class HTTPEndpoint: Sendable {
   ///   - notice: returns a warning to append to a successful `/ready` response.
   public init(
     dispatcher: Dispatcher<APICall>, authenticator: Authenticator, metrics: Metrics, parsing: SerialWork,
-    audit: AuditTrail? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
+    audit: AuditTrail? = nil, logins: DashboardLogins? = nil, members: @escaping @Sendable () -> [MemberSite] = { [] },
     unreadiness: @escaping @Sendable () async -> String?,
     notice: @escaping @Sendable () async -> String? = { nil }
   ) {
@@ -40,6 +41,7 @@ public final class HTTPEndpoint: Sendable {
     self.authenticator = authenticator
     self.metrics = metrics
     self.audit = audit
+    self.logins = logins
     self.members = members
     self.unreadiness = unreadiness
     self.notice = notice
@@ -54,6 +56,8 @@ public final class HTTPEndpoint: Sendable {
     case (.get, "/metrics"), (.head, "/metrics"): await metricsResponse(request)
     case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(SupervisorAPI.serializedDocument)
     case (.get, "/"), (.head, "/"): Self.dashboard.answer(to: request, members: members) ?? Self.notFound
+    case (_, "/dashboard/login"), (_, "/dashboard/resume"), (_, "/dashboard/logout"):
+      request.method == .post ? await logins?.answer(request) ?? Self.notFound : Self.wrongMethod(allowed: "POST")
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
     case (_, "/rpc"): Self.wrongMethod(allowed: "POST")
     case (_, "/ws"): Self.webSocketOnly

@@ -55,7 +55,7 @@ public struct SupervisorAPI: Sendable {
 
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
-    StoredSecret.kind: StoredSecret.rule,
+    StoredSecret.kind: StoredSecret.rule, Login.kind: Login.rule,
     IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
     CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
     RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,

@@ -75,6 +75,11 @@ extension RunnerRegistry {
     }
   }
 
+  /// Whether every known member supports a protocol. Unlike `requireProtocol`, this lets older members join later.
+  package func isSpokenByAllMembers(protocol version: UInt8) async -> Bool {
+    await view.cluster?.members.allSatisfy { $0.profile.protocols.upperBound >= version } ?? true
+  }
+
   /// Call this before storing something that members below protocol `version` would misread. It throws while there are
   /// such members, and otherwise keeps them from joining again.
   package func requireProtocol(_ version: UInt8, for feature: String) async throws(SupervisorError) {

@@ -3,7 +3,7 @@ import Gossip
 import Supervisor
 import Synchronization
 
-/// A thread-safe index, by hash, of the keys created at run time. It mirrors their records (`RecordKeeper`).
+/// A thread-safe index, by hash, of run-time keys and dashboard logins. It mirrors their records (`RecordKeeper`).
 public final class KeyDirectory: Sendable {
   /// The state of a key that a client presented.
   enum Finding: Hashable, Sendable {
@@ -23,6 +23,7 @@ public final class KeyDirectory: Sendable {
     /// The current hash for each name, used to remove the old entry when the name gets a new key.
     var hashes: [ExactText: [UInt8]] = [:]
     var hasRecords = false
+    var logins: [ExactText: Login] = [:]
   }
 
   // Any task may look up a key, hence the lock. Lookups normally run on the event loop, so it is rarely contended.
@@ -31,8 +32,11 @@ public final class KeyDirectory: Sendable {
   /// Creates an empty directory, which `learn` fills.
   public init() {}
 
-  /// Adds or updates the key in a record. Ignores records of other kinds.
+  /// Adds or updates the key or login in a record. Ignores records of other kinds.
   public func learn(_ record: Record) {
+    if record.kind == Login.kind {
+      keys.withLock { $0.logins[record.name] = record.isRemoved ? nil : Login(body: record.body) }
+    }
     guard record.kind == CreatedKey.kind else { return }
     keys.withLock { keys in
       keys.hasRecords = true
@@ -45,6 +49,7 @@ public final class KeyDirectory: Sendable {
 
   /// Removes the key of a purged record. `hasEverHadKeys` stays true.
   public func forget(_ record: Record) {
+    if record.kind == Login.kind { keys.withLock { $0.logins[record.name] = nil } }
     guard record.kind == CreatedKey.kind else { return }
     keys.withLock { keys in
       if let hash = keys.hashes.removeValue(forKey: record.name) { keys.byHash[hash] = nil }
@@ -58,7 +63,16 @@ public final class KeyDirectory: Sendable {
   /// Looks up a key by its hash, so that timing reveals nothing about the stored keys.
   func find(_ secret: String, at now: Timestamp = .now) -> Finding? {
     guard hasEverHadKeys else { return nil }
-    let hash = CreatedKey.hash(of: secret)
+    return find(hash: CreatedKey.hash(of: secret), at: now)
+  }
+
+  /// Returns the hash of the key that a login token stands for; `nil` if the login is unknown or has ended.
+  func keyHash(ofLogin token: String, at now: Timestamp = .now) -> [UInt8]? {
+    let name = ExactText(Login.recordName(of: token))
+    return keys.withLock { $0.logins[name] }?.keyHash(token: token, at: now)
+  }
+
+  func find(hash: [UInt8], at now: Timestamp = .now) -> Finding? {
     guard let entry = keys.withLock({ $0.byHash[hash] }) else { return nil }
     if entry.isRevoked { return .revoked(entry.name) }
     if entry.key.hasExpired(at: now) { return .expired(entry.name) }
