@@ -43,12 +43,12 @@ extension SupervisorAPI {
         }
         return .string(job.id.rawValue)
       },
-      "schedule.get": Method(parameters: ["name"], byName: ["secret", "runs"]) {
+      "schedule.get": Method(parameters: ["name", "runs"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         return await json(of: [try schedule(try params.name("name"), grant)], runs: try params.runCount())[0]
       },
-      "schedule.list": Method(byName: ["secret", "runs"]) { (params, call) async throws(JSONRPCError) in
+      "schedule.list": Method(parameters: ["runs"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
         let entries = registry.schedules.all.filter { grant.allows($0.schedule.job.runner) }
         return .array(await json(of: entries, runs: try params.runCount()))

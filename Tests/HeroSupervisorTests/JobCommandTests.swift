@@ -158,7 +158,7 @@ struct JobCommandTests {
       let isSecond = call.params["cursor"] == "c1"
       let job: JSON = [
         "id": isSecond ? "a-longer-id" : "j1", "runner": "r", "executor": "shell", "status": "failed", "attempt": 1,
-        "created_at": "T1", "completed_at": isSecond ? nil : "T2",
+        "created_at": "T1", "completed_at": isSecond ? nil : "T2", "command": "make",
       ]
       return ["jobs": [job], "next": isSecond ? nil : "c1"]
     }
@@ -167,9 +167,9 @@ struct JobCommandTests {
     #expect(outcome.status == 0)
     #expect(
       outcome.output == """
-        JOB          RUNNER  EXECUTOR  STATUS  ATTEMPT  CREATED  COMPLETED
-        j1           r       shell     failed        1  T1       T2
-        a-longer-id  r       shell     failed        1  T1       -
+        JOB          RUNNER  EXECUTOR  STATUS  ATTEMPT  CREATED  COMPLETED  COMMAND
+        j1           r       shell     failed        1  T1       T2         make
+        a-longer-id  r       shell     failed        1  T1       -          make
 
         """)
     #expect(node.calls[0].params["status"] == "failed" && node.calls[0].params["runner"] == "r")

@@ -58,7 +58,8 @@ struct LiveCommandTests {
         await eventually { (try? await run("events", "--kind", "job.failed").output.split(separator: "\n").count) == 4 }
       )
       let list = try await run("job", "list").output.split(separator: "\n")
-      #expect(list.count == 3 && list[0].split(separator: " ") == ["JOB", "RUNNER", "STATUS", "AGE", "TOOK"])
+      #expect(
+        list.count == 3 && list[0].split(separator: " ") == ["JOB", "RUNNER", "STATUS", "AGE", "TOOK", "COMMAND"])
       #expect(list.allSatisfy { $0.count <= 80 })
       #expect(try await run("job", "delete", "a", "b").output == "deleted a\ndeleted b\n")
     }

@@ -92,7 +92,7 @@ struct AuditTrailTests {
       _ = try await node.call("schedule.get", ["s"])
       for method in ofSchedules { _ = try await node.call(method, ["secret": .string(Key.user), "name": "s"]) }
       let reading: [(String, JSON)] = [
-        ("runner.get", ["r"]), ("schedule.list", []),
+        ("runner.get", ["r"]), ("schedule.list", []), ("jobs.overview", []), ("jobs.count", []), ("worker.list", []),
         ("list_runners", []), ("jobs.list", []), ("job.status", ["e"]), ("get_all_status", []), ("jobs.query", [[:]]),
         ("get_runner_status", ["r"]), ("get_all_runner_status", []), ("job.logs", ["e"]),
         ("get_runner_logs", ["r"]),

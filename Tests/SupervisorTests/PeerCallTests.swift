@@ -240,4 +240,11 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }
+  let surveyed = RunnerName(trusted: "r")
+  try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) { try await node.countJobs(JobQuery()) }
+  let oldest: QueueWait? = QueueWait(runner: surveyed, since: Timestamp(milliseconds: 1), milliseconds: 2)
+  try await peer.returning(oldest) { try await node.oldestWait(of: [surveyed]) }
+  try await peer.returning([JobSummary]()) { try await node.scheduledJobs(of: [ScheduleName(trusted: "s")], limit: 20) }
+  let listed = WorkerStatus(id: .init(runner: surveyed, name: WorkerName(trusted: "w")), node: NodeName(trusted: "b"))
+  try await peer.returning([listed]) { try await node.workers(of: nil) }
 }

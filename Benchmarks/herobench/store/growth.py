@@ -14,7 +14,7 @@ from ..figures import row
 from ..load import job
 from ..node import call
 
-from . import filling, nodes, plans
+from . import filling, nodes, plans, views
 
 SMALL = 1000
 DAY_MS = 86_400_000
@@ -68,6 +68,7 @@ def measure_postgres(run, stack):
         sizes[size] = (filling.Postgres(run.postgres, f"growth_{size}"), nodes.postgres(url))
     measure(run, stack, sizes, "PostgreSQL", start_postgres)
     plans.postgres(sizes[run.size][0], filters(filling.now_ms()))
+    views.show_postgres_plans(sizes[run.size][0])
 
 
 def measure(run, stack, sizes, name, start_statement):
@@ -88,6 +89,7 @@ def measure(run, stack, sizes, name, start_statement):
         row(f"{name}: resident with {size} finished jobs", [node.resident_mib()], "-", " MiB")
         node.stop()
     for size, (filler, _) in sizes.items():
+        views.fill(filler, size)
         filler.queued(size // 10, now)
     running, starts = {}, {}
     for size, (_, store) in sizes.items():
@@ -111,6 +113,11 @@ def measure(run, stack, sizes, name, start_statement):
             f"jobs.query {words}",
             lambda size, n: ask(running[size], "jobs.query", {"params": {**filter, "limit": LIMIT}}),
         )
+    for node in running.values():
+        schedule = {"name": "nightly", "every_seconds": 86400, "job": {"runner": "bench", "payload": "true"}}
+        ask(node, "schedule.create", {"secret": node.secret, **schedule})
+    for words, (method, params) in views.calls(instant(now - DAY_MS)).items():
+        compare(run, name, words, lambda size, n: ask(running[size], method, params))
     for executor in ("echo", "true"):
         compare(
             run,

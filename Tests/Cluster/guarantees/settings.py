@@ -61,6 +61,24 @@ class Schedules(Feature):
         assert self.call("job.result", job_id=job_id) == {"success": "large\n"}
 
 
+class Outcomes(Feature):
+    title = "Schedule outcomes"
+
+    def runs(self):
+        return self.call("schedule.get", name=self.runner, runs=20)["runs"]
+
+    def arrange(self):
+        # The first job waits, so the next firing is skipped: an outcome that only the record holds.
+        self.call("runner.pause", name=self.runner)
+        job = {"runner": self.runner, "executor": "echo", "payload": "", "caller_id": self.runner}
+        self.call("schedule.create", name=self.runner, every_seconds=1, overlap="skip", job=job)
+        self.skipped = wait_for("a skip", lambda: [run for run in self.runs() if run["outcome"] == "skipped"])[0]
+        self.call("schedule.pause", name=self.runner)
+
+    def check(self):
+        assert self.skipped in self.runs()
+
+
 class Firings(Feature):
     title = "One job for each firing"
 

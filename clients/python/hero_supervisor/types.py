@@ -111,6 +111,8 @@ class Attempt(Record):
     #: `completed`, `failed`, `timeout`, or `lost` with its node; `None` while it runs.
     outcome: Optional[str] = None
     reason: Optional[str] = None
+    #: The remote worker that executed it.
+    worker: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -147,6 +149,8 @@ class JobDetails(Record):
     )
     #: Set only by `Client.get`: whether the last attempt's stdout exceeded `jobs.max_output_bytes`.
     truncated: Optional[bool] = None
+    #: Set only if named in `fields`: the task name, or the start of the payload on one line.
+    command: Optional[str] = None
 
 
 @dataclass(frozen=True)

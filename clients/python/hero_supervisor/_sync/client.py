@@ -205,10 +205,12 @@ class Client:
         created_from: Union[datetime, str, None] = None,
         created_before: Union[datetime, str, None] = None,
         fields: Optional[Sequence[str]] = None,
+        search: Optional[str] = None,
     ) -> Iterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
         :param fields: the fields to return. Defaults to all but payload, variables and result.
+        :param search: a case-sensitive literal in the id, the payload or the error.
         """
         cursor = None
         while True:
@@ -220,6 +222,7 @@ class Client:
                 created_from=created_from,
                 created_before=created_before,
                 fields=fields,
+                search=search,
                 view="summary" if fields is None else None,
                 cursor=cursor,
             )
@@ -242,6 +245,7 @@ class Client:
         view: Optional[str] = None,
         cursor: Optional[str] = None,
         limit: Optional[int] = None,
+        search: Optional[str] = None,
     ) -> JobPage:
         """One page of `jobs`.
 
@@ -249,6 +253,7 @@ class Client:
             the page fits its response limit and summaries otherwise; the page's `view` says which.
         :param cursor: the `next` of the page before.
         :param limit: the page size, up to 1000.
+        :param search: examines at most 1000 jobs, so the page may be empty although `next` is set.
         """
         filters = {
             "runner": runner,
@@ -259,12 +264,37 @@ class Client:
             "created_before": write_time(created_before),
             "fields": None if fields is None else _names(fields),
             "view": view,
+            "search": search,
             "cursor": cursor,
             "limit": limit,
         }
         answer = self._calls.answer("jobs.query", _given(filters))
         jobs = [JobDetails.read(job) for job in answer.value["jobs"]]
         return JobPage(jobs, answer.value["next"], answer.unreachable, answer.value.get("view"))
+
+    def overview(self, *, runner: Optional[str] = None, sample: Optional[int] = None) -> dict[str, Any]:
+        """Returns `counts` by state, the `oldest_wait`, and the newest `sample` `failures` grouped by reason."""
+        return dict(self.call("jobs.overview", _given({"runner": runner, "sample": sample})))
+
+    def count_jobs(
+        self,
+        *,
+        runner: Optional[str] = None,
+        status: Optional[str] = None,
+        caller_id: Optional[str] = None,
+        context_id: Optional[str] = None,
+        created_from: Union[datetime, str, None] = None,
+        created_before: Union[datetime, str, None] = None,
+        limit: Optional[int] = None,
+    ) -> dict[str, Any]:
+        """Returns `counts` by state, and in `capped` the states whose count stopped at `limit` (default 10,000)."""
+        filters = {"runner": runner, "status": status, "caller_id": caller_id, "context_id": context_id, "limit": limit}
+        times = {"created_from": write_time(created_from), "created_before": write_time(created_before)}
+        return dict(self.call("jobs.count", _given({**filters, **times})))
+
+    def workers(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+        """Lists remote workers with their executors, running jobs and last contact."""
+        return list((self.call("worker.list", _given({"runner": runner})))["workers"])
 
     def list_jobs(self) -> list[Job]:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
@@ -452,11 +482,12 @@ class Client:
         """Changes the given fields of a schedule and keeps the others."""
         return dict(self.call("schedule.update", {"name": name, **changes}))
 
-    def schedules(self) -> list[dict[str, Any]]:
-        return list(self.call("schedule.list"))
+    def schedules(self, *, runs: Optional[int] = None) -> list[dict[str, Any]]:
+        """:param runs: how many of each schedule's latest outcomes to include, up to 20."""
+        return list(self.call("schedule.list", _given({"runs": runs})))
 
-    def schedule(self, name: str) -> dict[str, Any]:
-        return dict(self.call("schedule.get", [name]))
+    def schedule(self, name: str, *, runs: Optional[int] = None) -> dict[str, Any]:
+        return dict(self.call("schedule.get", _given({"name": name, "runs": runs})))
 
     def pause_schedule(self, name: str) -> None:
         self.call("schedule.pause", {"name": name})
