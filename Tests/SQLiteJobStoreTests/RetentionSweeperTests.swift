@@ -174,6 +174,10 @@ struct RetentionSweeperTests {
       let store = try await fixture.open(options(days: 0))
       for number in 0..<10 { try await store.make(.sample("\(number)"), .completed) }
       try store.pool.write { database in
+        try database.execute("DROP INDEX jobs_by_stdin; DROP INDEX jobs_by_inputs")
+        for name in JobAttachments.columnNames {
+          try database.execute("ALTER TABLE jobs DROP COLUMN \(name); ALTER TABLE incoming DROP COLUMN \(name)")
+        }
         try database.execute(
           """
           DROP TABLE log; DROP TABLE pieces; DROP TABLE incoming_pieces; DROP INDEX jobs_by_unique_key;
