@@ -103,7 +103,7 @@ struct ForegroundJob {
   }
 
   /// Removes the excerpt of standard error with which a process's error ends, if it has just been printed.
-  private static func reason(in error: String, after stderr: [UInt8]) -> String {
+  static func reason(in error: String, after stderr: [UInt8]) -> String {
     var printed = String(decoding: stderr.suffix(2 * error.utf8.count + 4096), as: UTF8.self)
     while printed.last?.isWhitespace == true { printed.removeLast() }
     // A worker's traceback ends with the whole error, which is no excerpt.

@@ -1,5 +1,6 @@
 import Configuration
 import Supervisor
+import SupervisorAPI
 import Terminal
 
 /// An operation that a command applies to several jobs, and the states in which it is allowed.
@@ -13,15 +14,7 @@ struct JobAction: Sendable {
   let allowedStates: [JobStatus]
   /// The states that filters select without `--status`, in processing order.
   let defaultStates: [JobStatus]
-  var order = Order.any
-
-  enum Order {
-    case any
-    /// A job that is retried before its dependency would see the former failure and fail again.
-    case dependenciesFirst
-    /// Stopping a job must not start another selected one, whether that waits for it or for its slot.
-    case dependentsFirst
-  }
+  var order = JobOrder.any
 
   static let start = JobAction(
     method: "job.start", verb: "start", done: "queued", allowedStates: [.created], defaultStates: [.created])

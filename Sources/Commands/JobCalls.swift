@@ -9,6 +9,8 @@ struct JobCalls {
   let printsJSON: Bool
   /// Extra parameters that `apply` and `lookUp` send with each call, in addition to `job_id`.
   var fields: JSONObject = [:]
+  /// Whether `apply` prints a line for each job.
+  var listsJobs = true
 
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
   private static let maxConcurrent = 16
@@ -46,7 +48,7 @@ struct JobCalls {
         switch answer {
         case .success(let result):
           tally.done += 1
-          StandardStreams.out(printsJSON ? result.pretty() : "\(action.done) \(id)\n")
+          if listsJobs { StandardStreams.out(printsJSON ? result.pretty() : "\(action.done) \(id)\n") }
         case .failure(let failure) where failure.status != .refused: connectionFailure = connectionFailure ?? failure
         case .failure(let failure)
         where isFromFilter && [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code):
@@ -64,20 +66,20 @@ struct JobCalls {
   }
 
   /// Groups jobs into stages, each of which must be complete before the next begins.
-  private func stages(of ids: [String], _ order: JobAction.Order) async throws(CommandFailure) -> [[String]] {
+  private func stages(of ids: [String], _ order: JobOrder) async throws(CommandFailure) -> [[String]] {
     guard order != .any, ids.count > 1 else { return [ids] }
-    var (running, others): ([String], [(id: JobID, dependencies: [JobID])]) = ([], [])
+    var entries: [JobOrder.Entry] = []
     var connectionFailure: CommandFailure?
     await forEach(ids, "job.get") { id, answer in
       // A job that the node will not return stays in the list, so that the action reports why.
       if case .failure(let failure) = answer, failure.status != .refused { connectionFailure = failure }
       let job = (try? answer.get()) ?? JSON.null
-      if job["status"] == "running" { return running.append(id) }
-      others.append((JobID(trusted: id), (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) }))
+      entries.append(
+        (JobID(trusted: id), job["status"] == "running", (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
+      )
     }
     if let connectionFailure { throw connectionFailure }
-    let levels = DependencyLevels.of(others).map { $0.map(\.rawValue) }
-    return (order == .dependenciesFirst ? levels : Array(levels.reversed())) + [running]
+    return order.stages(of: entries).map { $0.map(\.rawValue) }
   }
 
   /// Calls `method` for each job, at most `maxConcurrent` at a time.

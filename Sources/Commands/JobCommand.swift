@@ -32,6 +32,8 @@ struct JobCreate: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @OptionGroup var fields: JobFields
 
+  func validate() throws { try fields.requireRunnerAndPayload() }
+
   func run() async throws {
     var job = try fields.job()
     try await job.create(on: NodeConnection.open(client))

@@ -8,8 +8,10 @@ import Terminal
 
 /// The options that make a job; `job run` and `job create` take the same.
 struct JobFields: ParsableArguments {
-  @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName)
-  var runner: String
+  @Option(
+    name: .shortAndLong, help: "The runner that executes the job; required unless a pipeline names it.",
+    completion: .runnerName)
+  var runner: String?
 
   @Option(help: "The job id. Repeating the command with the same id creates no second job. (default: a random UUID)")
   var id: String?
@@ -20,8 +22,13 @@ struct JobFields: ParsableArguments {
   @Argument(help: "The script or data for the executor; - reads it from standard input.")
   var payload: String?
 
-  func validate() throws {
+  /// Only a pipeline can do without them.
+  func requireRunnerAndPayload() throws {
+    if runner == nil { throw ValidationError("Missing expected argument '--runner <runner>'") }
     try flags.check(payload: payload, isRequired: true)
+  }
+
+  func validate() throws {
     if let id {
       do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--id \(error.reason)") }
     }
@@ -34,10 +41,11 @@ struct JobFields: ParsableArguments {
     let now = JSON.string("\(Timestamp.now)")
     let defaults: JSONObject = [
       "id": .string(id), "caller_id": .string("cli:\(Self.userName())"), "context_id": "cli", "payload": "",
-      "runner": .string(runner), "executor": "shell", "timeout": 0, "env_vars": [:], "created_at": now,
+      "executor": "shell", "timeout": 0, "env_vars": [:], "created_at": now,
       "updated_at": now,
     ]
     var job = NewJob(id: id, fields: defaults)
+    job.fields["runner"] = runner.map { .string($0) }
     try timing.add(to: &job)
     try flags.apply(to: &job.fields, payload: payload)
     return job
@@ -51,7 +59,7 @@ struct JobFields: ParsableArguments {
     return [0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { bytes[$0].hexadecimal }.joined(separator: "-")
   }
 
-  private static func userName() -> String {
+  static func userName() -> String {
     guard let entry = getpwuid(geteuid()), let name = entry.pointee.pw_name else { return "\(geteuid())" }
     return String(cString: name)
   }

@@ -22,6 +22,8 @@ struct JobRun: AsyncParsableCommand {
         hero-supervisor job run --runner default --timeout 2.5 'sleep 60'
         hero-supervisor job run --runner default --timeout 5m --file backup.sh
         echo 'uname -a' | hero-supervisor job run --runner default -
+        hero-supervisor job run --runner default --array 1-9 'echo $HERO_INDEX'
+        hero-supervisor job run --pipeline build.yaml
 
       EXIT STATUS
         0 the job completed
@@ -35,14 +37,21 @@ struct JobRun: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var fields: JobFields
+  @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
   @Flag(help: "Stop the job on Ctrl-C, SIGTERM or SIGHUP.") var stopOnInterrupt = false
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
 
   func validate() throws {
+    try several.check(fields)
     if detach, stopOnInterrupt { throw ValidationError("--detach cannot be combined with --stop-on-interrupt") }
   }
 
   func run() async throws {
+    if let group = try await several.group(fields, client) {
+      if detach { return try await group.detach(client) }
+      return try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, force: false)
+        .run()
+    }
     if detach { return try await fields.submit(client) }
     var job = try fields.job()
     let node = try NodeConnection.open(client)
@@ -65,8 +74,14 @@ struct JobSubmit: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var fields: JobFields
+  @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
 
-  func run() async throws { try await fields.submit(client) }
+  func validate() throws { try several.check(fields) }
+
+  func run() async throws {
+    if let group = try await several.group(fields, client) { return try await group.detach(client) }
+    try await fields.submit(client)
+  }
 }
 
 extension JobFields {

@@ -5,7 +5,8 @@ import Terminal
 
 /// The jobs that `job stop`, `job delete` and `job retry` act on: some by their ids, or all that match filters.
 struct JobSelection: ParsableArguments {
-  @Argument(help: "The job ids; omit them to use filters.", completion: .jobID) var ids: [String] = []
+  @Argument(help: "The job ids, or the context of an array or pipeline; omit them to use filters.", completion: .jobID)
+  var ids: [String] = []
   @OptionGroup var filter: JobFilter
   @Flag(help: "Apply to all jobs that match the filters, without confirmation.") var all = false
   @Flag(name: [.long, .customShort("n")], help: "List the selected jobs without changing them.") var dryRun = false
@@ -29,7 +30,10 @@ struct JobSelection: ParsableArguments {
         hints: ["--dry-run shows them; use --all to \(action.verb) them without confirmation"])
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
-    guard ids.isEmpty else {
+    var filter = filter
+    if ids.count == 1, try await calls.node.isGroup(ids[0]) {
+      filter.contextID = ids[0]
+    } else if !ids.isEmpty {
       guard dryRun else { return try await calls.apply(action, to: ids) }
       return show(try await calls.lookUp(ids), client)
     }

@@ -19,13 +19,22 @@ struct JobWaitCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The job ids.", completion: .jobID) var ids: [String]
+  @Argument(help: "The job ids, or the context of an array or pipeline.", completion: .jobID) var ids: [String] = []
+  @Option(
+    name: [.customLong("context"), .customLong("context-id")], help: "Wait for the present jobs of this context.")
+  var context: String?
 
   /// The maximum number of concurrent calls.
   private static let maxConcurrent = 32
 
+  func validate() throws {
+    if ids.isEmpty == (context == nil) { throw ValidationError("pass either job ids or --context") }
+  }
+
   func run() async throws {
     let node = try NodeConnection.open(client)
+    if let context { return try await wait(for: context, node) }
+    if ids.count == 1, try await node.isGroup(ids[0]) { return try await wait(for: ids[0], node) }
     var allCompleted = true
     try await withThrowingTaskGroup(of: (id: String, status: String).self) { group in
       var rest = ids[...]
@@ -40,11 +49,30 @@ struct JobWaitCommand: AsyncParsableCommand {
       while let (id, status) = try await group.next() {
         startNextWait()
         if status != "completed" { allCompleted = false }
-        let line: JSON = ["id": .string(id), "status": .string(status)]
-        StandardStreams.out(client.json ? line.text + "\n" : "\(id)  \(status)\n")
+        print(id, status)
       }
     }
     if !allCompleted { throw ExitCode(ExitStatus.failed.rawValue) }
+  }
+
+  private func print(_ id: String, _ status: String) {
+    let line: JSON = ["id": .string(id), "status": .string(status)]
+    StandardStreams.out(client.json ? line.text + "\n" : "\(id)  \(status)\n")
+  }
+
+  private func wait(for context: String, _ node: NodeConnection) async throws {
+    var found = JobQueryResults()
+    try await found.fetch(["context_id": .string(context), "fields": ["status"]], from: node)
+    found.missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
+    guard !found.jobs.isEmpty else {
+      throw CommandFailure(message: "no job has the context \(quoted(context))", status: .refused)
+    }
+    let ids = found.jobs.reversed().map { $0[cell: "id"] }
+    var watch = ContextWatch(ids, context: context, on: node)
+    while let ends = try await watch.next() {
+      for end in ends { print(ids[end.index], end.status) }
+    }
+    if watch.failedCount > 0 || !found.missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 
   /// Waits for a job to end and returns its final state.

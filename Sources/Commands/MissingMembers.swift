@@ -1,4 +1,5 @@
 import SupervisorClient
+import Synchronization
 import Terminal
 
 /// Collects the unreachable members whose data is missing from a cluster-wide response. The warning goes to standard
@@ -20,6 +21,16 @@ struct MissingMembers {
   ///   - several: completes "n3, n4 cannot be reached; …".
   func warn(one: String = "its data is missing", several: String = "their data is missing") {
     if let text = text(one: one, several: several) { StandardStreams.error("warning: \(text)") }
+  }
+
+  private static let warnedOfIDs = Mutex<Set<[String]>>([])
+
+  /// Warns about a submission, once for all the calls of a command.
+  func warnOfUncheckedIDs() {
+    guard !isEmpty, Self.warnedOfIDs.withLock({ $0.insert(names).inserted }) else { return }
+    let consequence = "job ids and unique keys were not checked there"
+    ProgressLine.wipeTerminal()
+    warn(one: consequence, several: consequence)
   }
 
   /// Returns the warning as a line, or `nil` if no member is missing.

@@ -61,7 +61,9 @@ struct NodeConnection: Sendable {
 
   /// Calls a method; several calls may be under way. Without a timeout it waits as long as it takes.
   func call(_ method: String, _ params: JSON, timeout: Duration? = nil) async throws(CommandFailure) -> JSON {
-    try await answer(to: method, params, timeout: timeout).result
+    let answer = try await answer(to: method, params, timeout: timeout)
+    if ["jobs.create", "job.run", "jobs.submit"].contains(method) { MissingMembers(answer).warnOfUncheckedIDs() }
+    return answer.result
   }
 
   /// Like `call`, but also returns the members missing from a cluster-wide response.

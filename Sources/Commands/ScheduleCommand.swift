@@ -14,7 +14,7 @@ struct ScheduleCommand: ParsableCommand {
       """,
     subcommands: [
       ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, SchedulePause.self,
-      ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self,
+      ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
     ])
 
   /// Prints a schedule's problem and warnings on stderr.

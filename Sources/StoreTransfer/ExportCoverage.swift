@@ -13,6 +13,8 @@ enum ExportCoverage {
     19: "triggered runs",
     33: "outcomes of schedules",
     29: "secrets, encrypted",
+    31: "the names under which runners were applied",
+    32: "the names under which schedules were applied",
   ]
 
   /// Nodes work these out again, or they are true only of the exporting cluster.

@@ -28,7 +28,8 @@ extension SupervisorAPI {
             guard case .object(let object) = element else {
               throw params.invalid("jobs[\(index)]", expected: "an object", got: element)
             }
-            let fields = Params(object, path: params.field("jobs[\(index)]"))
+            let fields = Params(
+              object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
             let job = try fields.asJob().traced(by: call.trace)
             try authorize(job, grant)
             reportIgnoredFields(ofJob: fields, call)
@@ -123,7 +124,7 @@ extension SupervisorAPI {
   ///   - possible: the states that a filter may name.
   ///   - enqueues: whether `act` enqueues jobs, which a key bound to a `caller_id` may do only for that caller.
   private func filterMethod(
-    defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobSelection.Order = .any,
+    defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobOrder = .any,
     enqueues: Bool = false,
     _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
@@ -170,6 +171,21 @@ extension SupervisorAPI {
       ]
       return call.marking(result, lacking: unreachable)
     }
+  }
+}
+
+extension JSONObject {
+  private static let jobDefaults: JSONObject = [
+    "context_id": "", "executor": "shell", "timeout": 0, "env_vars": [:], "created_at": "", "updated_at": "",
+  ]
+
+  /// Adds the fields that the contract's `Job` requires and `jobs.submit` does not.
+  /// - Parameter caller: the `caller_id` to which the key is bound.
+  fileprivate func withJobDefaults(caller: String?) -> JSONObject {
+    var job = self
+    if job["caller_id"] == nil { job["caller_id"] = .string(caller ?? "") }
+    for (key, value) in Self.jobDefaults.members where job[key] == nil { job[key] = value }
+    return job
   }
 }
 

@@ -27,9 +27,7 @@ extension SupervisorAPI {
         let hasOverrides = RunnerOverrides.fields.contains { params.object[$0] != nil }
         // Validate first, so that invalid settings do not leave a runner registered.
         if hasOverrides { try await requireSupport(forSettingsIn: params) }
-        // A removal that was interrupted must not leave its secrets to the next runner of this name.
-        if registry.wasRemoved(name) { await removeSecrets(of: name) }
-        try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
+        try await registerRunner(name, queue: queue)
         if hasOverrides {
           try await updateOverrides(of: name) { present throws(JSONRPCError) in
             try params.runnerOverrides(over: present)
@@ -39,12 +37,7 @@ extension SupervisorAPI {
         return .null
       },
       "remove_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
-        do throws(SupervisorError) { try await registry.remove(name) } catch {
-          if registry.wasRemoved(name) { await removeSecrets(of: name) }
-          throw error
-        }
-        await removeSecrets(of: name)
-        await forgetOverrides(of: name)
+        try await removeRunner(name)
         return .null
       },
       "start_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
@@ -87,6 +80,22 @@ extension SupervisorAPI {
         }
       },
     ]
+  }
+
+  func registerRunner(_ name: RunnerName, queue: QueueName) async throws(JSONRPCError) {
+    // A removal that was interrupted must not leave its secrets to the next runner of this name.
+    if registry.wasRemoved(name) { await removeSecrets(of: name) }
+    try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
+  }
+
+  func removeRunner(_ name: RunnerName) async throws(SupervisorError) {
+    do throws(SupervisorError) { try await registry.remove(name) } catch {
+      if registry.wasRemoved(name) { await removeSecrets(of: name) }
+      throw error
+    }
+    await removeSecrets(of: name)
+    await forgetOverrides(of: name)
+    try? await removeRecord(AppliedKind.runner.recordKind, name.rawValue)
   }
 
   /// Encodes a status, taking the paused flag from the local copy of the replicated record.

@@ -29,15 +29,7 @@ extension SupervisorAPI {
     let last = entry.last?.jobTime == Firing.noJob ? nil : entry.last
     let problem = await registry.problem(of: schedule)
     var object: JSONObject = ["name": .string(schedule.name.rawValue)]
-    switch schedule.timing {
-    case .cron(let expression, let zone):
-      object["cron"] = .string(expression.text)
-      object["time_zone"] = .string(zone)
-    case .every(let seconds): object["every_seconds"] = .int(seconds)
-    }
-    object["jitter_seconds"] = .int(Int64(schedule.jitterSeconds))
-    object["overlap"] = .string(schedule.overlap.rawValue)
-    object["catch_up"] = .string(schedule.catchUp.rawValue)
+    for (key, value) in schedule.timingMembers.members { object[key] = value }
     object["paused"] = .bool(schedule.isPaused)
     object["state"] = .string(schedule.isPaused ? "paused" : problem == nil ? "active" : "failing")
     object["problem"] = problem.map(JSON.string) ?? JSON.null
@@ -59,15 +51,8 @@ extension SupervisorAPI {
           "job_id": .string(Schedule.id(of: schedule.name, at: $0.jobTime).rawValue),
         ]
       } ?? .null
-    let job = schedule.job
-    let shown: JSONObject = [
-      "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
-      "payload": .string(job.payload), "timeout": .double(job.timeoutSeconds), "caller_id": .string(job.callerID),
-      "context_id": .string(job.contextID),
-      "env_vars": JSON.environment(job.environment),
-    ]
-    object["job"] = .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
-    object["command"] = .string(ShortCommand.text(of: job.payload))
+    object["job"] = schedule.jobJSON
+    object["command"] = .string(ShortCommand.text(of: schedule.job.payload))
     return object
   }
 }
@@ -85,4 +70,33 @@ extension ScheduleRun {
 extension Params {
   /// Parses how many runs of each schedule to return.
   func runCount() throws(JSONRPCError) -> Int { try optionalInt("runs", in: 0...ScheduleRun.maximumKept) ?? 0 }
+}
+
+extension Schedule {
+  /// The fields of `schedule.create`, except the name.
+  var definition: JSON { .object(JSONObject(members: timingMembers.members + [("job", jobJSON)])) }
+
+  fileprivate var timingMembers: JSONObject {
+    var object = JSONObject()
+    switch timing {
+    case .cron(let expression, let zone):
+      object["cron"] = .string(expression.text)
+      object["time_zone"] = .string(zone)
+    case .every(let seconds): object["every_seconds"] = .int(seconds)
+    }
+    object["jitter_seconds"] = .int(Int64(jitterSeconds))
+    object["overlap"] = .string(overlap.rawValue)
+    object["catch_up"] = .string(catchUp.rawValue)
+    return object
+  }
+
+  fileprivate var jobJSON: JSON {
+    let shown: JSONObject = [
+      "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
+      "payload": .string(job.payload), "timeout": .double(job.timeoutSeconds), "caller_id": .string(job.callerID),
+      "context_id": .string(job.contextID),
+      "env_vars": JSON.environment(job.environment),
+    ]
+    return .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
+  }
 }

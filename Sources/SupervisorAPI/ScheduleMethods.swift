@@ -7,7 +7,7 @@ import Supervisor
 // Recurring jobs: `schedule.…`. A schedule is a replicated record; the owner of its runner creates its jobs.
 
 extension SupervisorAPI {
-  private static let maximumSchedules = 2000
+  static let maximumSchedules = 2000
 
   var scheduleMethods: [String: Method<APICall>] {
     [
@@ -24,9 +24,7 @@ extension SupervisorAPI {
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call)
         _ = try schedule(name, grant)
-        for kind in [Schedule.kind, Schedule.firingKind] + ScheduleNotes.kinds {
-          try await removeRecord(kind, name.rawValue)
-        }
+        try await deleteSchedule(name)
         return .null
       },
       "schedule.trigger": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -54,6 +52,12 @@ extension SupervisorAPI {
         return .array(await json(of: entries, runs: try params.runCount()))
       },
     ]
+  }
+
+  func deleteSchedule(_ name: ScheduleName) async throws(JSONRPCError) {
+    for kind in [Schedule.kind, Schedule.firingKind, AppliedKind.schedule.recordKind] + ScheduleNotes.kinds {
+      try await removeRecord(kind, name.rawValue)
+    }
   }
 
   /// Creates a schedule. Repeating the call changes nothing.

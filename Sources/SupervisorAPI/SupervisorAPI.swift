@@ -56,6 +56,7 @@ public struct SupervisorAPI: Sendable {
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
   public static let recordRules = RecordRules([
     StoredSecret.kind: StoredSecret.rule, Login.kind: Login.rule,
+    AppliedKind.runner.recordKind: RunnerDirectory.rule, AppliedKind.schedule.recordKind: RunnerDirectory.rule,
     IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
     CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
     RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
@@ -75,7 +76,7 @@ public struct SupervisorAPI: Sendable {
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
       joinMethods,
-      workMethods, discover,
+      workMethods, applyMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

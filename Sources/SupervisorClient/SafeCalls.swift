@@ -39,6 +39,7 @@ enum SafeCalls {
     // A queued or running job is unaffected, and a finished one is rejected, never run again.
     "job.start": .idempotent,
     "jobs.submit": .idempotent, "jobs.start": .idempotent,
+    "config.apply": .idempotent,
     "register_runner": .idempotent,  // Repeating it with the same name and queue changes nothing.
 
     // After a failover, the runner's new owner may not know that the job is already running and would run it again. So

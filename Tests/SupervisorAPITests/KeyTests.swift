@@ -69,6 +69,7 @@ struct KeyTests {
     ("work.finish", [.user, .worker], ["lease": "1:1:rjr", "success": ""], .runner),
     ("work.output", [.user, .worker], ["lease": "1:1:rjr", "stdout": ""], .runner),
     ("work.release", [.user, .worker], ["lease": "1:1:rjr"], .runner),
+    ("config.apply", [.user, .register], ["name": "file"], .list),
     ("register_runner", [.register], ["name": "r", "queue": "r"], .runner),
     ("start_runner", [.register], ["r"], .runner), ("stop_runner", [.register], ["r", false], .runner),
     ("start_runner", [.register], ["r"], .runner), ("stop_all", [.register], [], .list),

@@ -136,6 +136,7 @@ import Testing
     try await callClusterWork(node, peer)
     try await peer.returning([webhook]) { try await node.webhooks() }
     try await peer.returning([ended]) { try await node.endedJobs(of: [runner]) }
+    try await peer.returning([runner]) { try await node.configuredRunners() }
     try await peer.returning(String?.some("full")) { try await node.holdReason(runner) }
 
     try await node.takeOver([RegisteredRunner(name: runner, queue: queue, isStopped: true, epoch: 3)], from: other)

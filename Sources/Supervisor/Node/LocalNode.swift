@@ -174,8 +174,8 @@ actor LocalNode {
   // MARK: Creating
 
   /// Returns an instance of a runner that takes no jobs from any queue.
-  nonisolated func unhostedRunner(_ entry: RegisteredRunner) -> Runner {
-    let settings = overrides[entry.name].applied(
+  nonisolated func unhostedRunner(_ entry: RegisteredRunner, with planned: RunnerOverrides? = nil) -> Runner {
+    let settings = (planned ?? overrides[entry.name]).applied(
       to: settings(for: entry.name, queue: entry.queue), withheld: execution.executors.withheld)
     return makeRunner(settings, queue: makeQueue(entry.queue), isStopped: entry.isStopped, epoch: entry.epoch)
   }

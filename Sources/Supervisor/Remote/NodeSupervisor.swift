@@ -77,6 +77,7 @@ public distributed actor NodeSupervisor {
   distributed func settings(of name: RunnerName) async throws -> String {
     try await local.effectiveSettings(of: name).text
   }
+  distributed func configuredRunners() async -> [RunnerName] { Array(local.configured.keys) }
   distributed func statuses() async -> [RunnerStatus] { await local.statuses() }
 
   /// Returns this node's per-minute job statistics for the last hour, omitting idle minutes.

@@ -151,6 +151,7 @@ enum PeerCalls {
     query("reportWork(_:_:next:)", "work.report") { try await $0.reportWork($1.value(), $1.value(), next: $1.value()) },
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
+    query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },
     query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
     query("oldestWait(of:)", "queues.oldest") { try await $0.oldestWait(of: $1.value()) },

@@ -1,9 +1,30 @@
 import Supervisor
 
 /// Orders jobs for the bulk operations of the API and the command line.
-package enum DependencyLevels {
+package enum JobOrder: Sendable {
+  /// No job affects another.
+  case any
+  /// No job before its dependencies: it would see their former failure and fail again.
+  case dependenciesFirst
+  /// Waiting jobs before running ones, and dependents before their dependencies, so that no end starts another job.
+  case dependentsFirst
+
+  package typealias Entry = (id: JobID, isRunning: Bool, dependencies: [JobID])
+
+  /// Groups jobs into stages, each of which must be complete before the next begins.
+  package func stages(of entries: [Entry]) -> [[JobID]] {
+    switch self {
+    case .any: return [entries.map(\.id)]
+    case .dependenciesFirst: return Self.levels(of: entries)
+    case .dependentsFirst:
+      return Array(Self.levels(of: entries.filter { !$0.isRunning }).reversed()) + [
+        entries.filter(\.isRunning).map(\.id)
+      ]
+    }
+  }
+
   /// Groups jobs by their depth in the dependency graph (Kahn's algorithm), keeping their order within each level.
-  package static func of(_ entries: [(id: JobID, dependencies: [JobID])]) -> [[JobID]] {
+  private static func levels(of entries: [Entry]) -> [[JobID]] {
     let selected = Set(entries.map(\.id))
     var dependents: [JobID: [Int]] = [:]
     var pending = [Int](repeating: 0, count: entries.count)

@@ -1,0 +1,67 @@
+import ArgumentParser
+import JSONRPC
+import SupervisorClient
+import Terminal
+
+/// `hero-supervisor apply`
+struct ApplyCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "apply", abstract: "Set runners and schedules from a YAML file.",
+    discussion: """
+      The file has a name, and lists of runners and schedules as in a node's
+      configuration. Nothing is changed unless the whole file is valid.
+
+      EXAMPLES
+        hero-supervisor apply -f hero.yaml --dry-run
+        hero-supervisor apply -f hero.yaml --prune
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Option(name: .shortAndLong, help: "The file to apply; - reads standard input.", completion: .file()) var file: String
+  @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
+  @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
+
+  func run() async throws {
+    let definitions = try DefinitionFile(file, keys: ["name", "runners", "schedules"])
+    let result = try await send(definitions)
+    for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
+    if client.json { return StandardStreams.out(json: result) }
+    let changes = result["changes"]?.elements ?? []
+    for change in changes {
+      StandardStreams.out(change.cells("action", "kind", "name").joined(separator: " ") + "\n")
+      Self.printDifference(change["before"], change["after"], path: [])
+    }
+    let count = counted(changes.count, "change")
+    StandardStreams.out(changes.isEmpty ? "no changes\n" : dryRun ? "would apply \(count)\n" : "applied \(count)\n")
+  }
+
+  private func send(_ definitions: DefinitionFile) async throws(CommandFailure) -> JSON {
+    var params = definitions.fields
+    params["dry_run"] = .bool(dryRun)
+    params["prune"] = .bool(prune)
+    let node = try NodeConnection.open(client)
+    do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
+      switch error {
+      case .rpc(ErrorCode.invalidParams, let message, _):
+        throw .usage("\(definitions.name): \(message.trimmingPrefix("Invalid params: ").trimmingPrefix("params."))")
+      case .rpc(ErrorCode.methodNotFound, _, _):
+        throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
+      default: throw node.failure(error, calling: "config.apply")
+      }
+    }
+  }
+
+  private static func printDifference(_ before: JSON?, _ after: JSON?, path: [String]) {
+    guard before?.text != after?.text else { return }
+    if before?.objectValue != nil || after?.objectValue != nil {
+      let added = (after?.objectValue?.keys ?? []).filter { before?[$0] == nil }
+      for key in (before?.objectValue?.keys ?? []) + added {
+        printDifference(before?[key], after?[key], path: path + [key])
+      }
+      return
+    }
+    for case (let sign, let value?) in [("-", before), ("+", after)] {
+      StandardStreams.out("  \(sign) \(path.joined(separator: ".")): \(value.text)\n")
+    }
+  }
+}

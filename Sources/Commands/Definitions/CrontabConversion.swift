@@ -1,0 +1,115 @@
+import JSONRPC
+import Supervisor
+import SupervisorAPI
+import Terminal
+
+/// Converts a crontab, line by line, to a file for `apply`.
+struct CrontabConversion {
+  private typealias Unconvertible = CrontabLine.Unconvertible
+
+  private let name: String
+  private let user: String
+  private let zone: String
+  private let hasUserColumn: Bool
+  private var variables: JSONObject
+  private var names: Set<String> = []
+  private(set) var output: [String]
+  /// One message for each line whose meaning is not kept.
+  private(set) var problems: [String] = []
+
+  private static let unsupportedVariables = [
+    "MAILTO": "output is stored, not mailed; use a webhook", "RANDOM_DELAY": "jobs are not delayed; set jitter_seconds",
+  ]
+
+  init(name: String, user: String, home: String?, zone: String, node: String?, hasUserColumn: Bool) {
+    (self.name, self.user, self.zone, self.hasUserColumn) = (name, user, zone, hasUserColumn)
+    variables = ["LOGNAME": .string(user), "SHELL": "/bin/sh"]
+    variables["HOME"] = home.map { .string($0) }
+    output = [
+      "name: \(Self.scalar(name))", "runners:", "  - name: \(Self.scalar(name))", "    concurrency: 1000",
+      "    default_timeout_seconds: 0", "    on_node_loss: fail",
+    ]
+    if let node { output.append("    require: [\(Self.scalar("node=\(node)"))]") }
+    output.append("schedules:")
+  }
+
+  mutating func add(_ text: String, number: Int) {
+    do throws(Unconvertible) {
+      switch CrontabLine(text) {
+      case .variable(let key, let value):
+        guard (try? VariableName(key)) != nil else { throw Unconvertible(reason: "invalid variable \(quoted(key))") }
+        if key != "LOGNAME" { variables[key] = .string(value) }
+        if !value.isEmpty, let reason = Self.unsupportedVariables[key] { throw Unconvertible(reason: reason) }
+      case .entry(let fields, let rest): try addSchedule(fields, command(in: rest))
+      }
+    } catch {
+      problems.append("line \(number): \(error.reason)")
+      output += ["  # Not converted: \(error.reason.printable())", "  #   \(Self.scalar(text))"]
+    }
+  }
+
+  private func command(in rest: Substring) throws(Unconvertible) -> Substring {
+    var command = rest
+    let owner = hasUserColumn ? CrontabLine.takeWord(from: &command) : user
+    guard !command.isEmpty, command.first != "*", command.first != "?" else {
+      throw Unconvertible(reason: "expected five time fields\(hasUserColumn ? ", a user" : "") and a command")
+    }
+    guard owner == user else {
+      throw Unconvertible(reason: "runs as \(quoted(owner)), not \(quoted(user)); import it separately with --user")
+    }
+    return command
+  }
+
+  private mutating func addSchedule(_ fields: [String], _ command: Substring) throws(Unconvertible) {
+    let ownZone = variables["CRON_TZ"]?.stringValue ?? ""
+    let script = CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
+    let schedule: JSON = [
+      "name": .string(newName(for: command)), "cron": .string(try CrontabLine.expression(fields).text),
+      "time_zone": .string(ownZone.isEmpty ? zone : ownZone), "overlap": "allow", "catch_up": "none",
+      "job": ["runner": .string(name), "payload": .string(script), "env_vars": .object(variables)],
+    ]
+    let parsed: Schedule
+    do throws(JSONRPCError) { parsed = try Schedule(configured: schedule, path: "schedule") } catch {
+      throw Unconvertible(reason: String(error.message.trimmingPrefix("Invalid params: schedule.")))
+    }
+    guard parsed.next(after: parsed.createdAt) != nil else { throw Unconvertible(reason: "no date matches it") }
+    output += Self.lines(schedule).enumerated().map { ($0 == 0 ? "  - " : "    ") + $1 }
+  }
+
+  /// Names a schedule after its program, which changes less often than its line number.
+  private mutating func newName(for command: Substring) -> String {
+    let program = command.prefix { !$0.isWhitespace && $0 != "%" }.split(separator: "/").last ?? ""
+    let word = program.filter(Self.isWordCharacter).prefix(40)
+    let stem = "\(name)-\(word.isEmpty ? "job" : word)"
+    var (candidate, count) = (stem, 1)
+    while !names.insert(candidate).inserted {
+      count += 1
+      candidate = "\(stem)-\(count)"
+    }
+    return candidate
+  }
+
+  private static func lines(_ object: JSON) -> [String] {
+    (object.objectValue?.members ?? []).flatMap { key, value -> [String] in
+      if let text = value.stringValue { return ["\(scalar(key)): \(scalar(text))"] }
+      return ["\(key):"] + lines(value).map { "  " + $0 }
+    }
+  }
+
+  private static func isWordCharacter(_ character: Character) -> Bool {
+    character.isASCII && (character.isLetter || character.isNumber || "_-./".contains(character))
+  }
+
+  private static func scalar(_ text: String) -> String {
+    if text.first?.isLetter == true || text.first == "/", text != "null", text.allSatisfy(isWordCharacter) {
+      return text
+    }
+    let escaped = text.unicodeScalars.map { scalar -> String in
+      if scalar == "\t" { return "\\t" }
+      if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
+      if scalar.properties.isGraphemeBase { return String(scalar) }
+      return "\\U" + ("0000000" + String(scalar.value, radix: 16)).suffix(8)
+    }
+    return "\"\(escaped.joined())\""
+  }
+}

@@ -1,0 +1,80 @@
+import Configuration
+import Supervisor
+import Terminal
+
+/// A line of a crontab that is neither blank nor a comment (crontab(5)).
+enum CrontabLine {
+  case variable(name: String, value: String)
+  /// `rest` is the command, preceded by a user in a system crontab.
+  case entry(fields: [String], rest: Substring)
+
+  /// Why a line cannot become a schedule.
+  struct Unconvertible: Error { let reason: String }
+
+  init(_ text: String) {
+    if let equals = text.firstIndex(of: "=") {
+      let name = trimmed(text[..<equals])
+      if !name.isEmpty, !name.contains(where: \.isWhitespace) {
+        self = .variable(name: Self.unquoted(name), value: Self.unquoted(trimmed(text[equals...].dropFirst())))
+        return
+      }
+    }
+    var rest = text.drop(while: \.isWhitespace)
+    let count = rest.first == "@" ? 1 : 5
+    let fields = (0..<count).map { _ in Self.takeWord(from: &rest) }
+    self = .entry(fields: fields, rest: rest)
+  }
+
+  static func takeWord(from text: inout Substring) -> String {
+    let word = text.prefix { !$0.isWhitespace }
+    text = text[word.endIndex...].drop(while: \.isWhitespace)
+    return String(word)
+  }
+
+  private static func unquoted(_ text: String) -> String {
+    guard text.count >= 2, text.first == text.last, text.first == "\"" || text.first == "'" else { return text }
+    return String(text.dropFirst().dropLast())
+  }
+
+  /// Returns the expression that fires when cron would.
+  static func expression(_ fields: [String]) throws(Unconvertible) -> CronExpression {
+    if fields == ["@reboot"] { throw Unconvertible(reason: "schedules have no @reboot; use a systemd unit") }
+    let fields = fields.map { $0 == "*/1" ? "*" : $0 }
+    let expression: CronExpression
+    do throws(CronExpression.Invalid) { expression = try CronExpression(fields.joined(separator: " ")) } catch {
+      throw Unconvertible(reason: error.message)
+    }
+    if fields.count == 5, fields[2] != "*", fields[4] != "*", fields[2].first == "*" || fields[4].first == "*" {
+      throw Unconvertible(
+        reason:
+          "cron requires both \(fields[2]) and \(fields[4]) to match the day, but a schedule fires if either does;"
+          + " test one of them in the command")
+    }
+    return expression
+  }
+
+  /// Returns a script that runs a command in the home directory. An unescaped `%` begins a line of standard input.
+  static func script(_ command: Substring, shell: String) -> String {
+    var parts = [""]
+    var isEscaped = false
+    for character in command {
+      if character == "%", !isEscaped {
+        parts.append("")
+      } else {
+        if character == "%" { parts[parts.count - 1].removeLast() }
+        parts[parts.count - 1].append(character)
+      }
+      isEscaped = character == "\\" && !isEscaped
+    }
+    let start = "cd || exit; "
+    let line = parts.removeFirst()
+    if parts.last == "" { parts.removeLast() }
+    if parts.isEmpty, shell == "/bin/sh" { return start + line }
+    let input = parts.isEmpty ? "exec" : "printf '%s\\n' \(parts.map(shellWord).joined(separator: " ")) |"
+    return "\(start)\(input) \(shellWord(shell)) -c \(shellWord(line))"
+  }
+
+  private static func shellWord(_ text: String) -> String {
+    "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+  }
+}

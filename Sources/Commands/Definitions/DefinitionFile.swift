@@ -1,0 +1,64 @@
+import Configuration
+import JSONRPC
+import Terminal
+
+/// A YAML file of runners, schedules or steps. The field decides a scalar's type, so `no` and `010` remain text.
+struct DefinitionFile {
+  let name: String
+  let fields: JSONObject
+
+  /// The numeric fields, besides those that end in `seconds`.
+  private static let numbers: Set = [
+    "concurrency", "max_attempts", "retry_on", "timeout", "priority", "starts", "factor", "jitter", "for",
+  ]
+  /// The fields in which everything is the user's text, even `null`.
+  private static let texts: Set = [
+    "name", "payload", "env_vars", "secret_env", "args", "artifacts", "inputs", "input_from", "after",
+  ]
+
+  /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
+  init(_ path: String, keys: [String]) throws(CommandFailure) {
+    let input = try InputText(path)
+    guard case .mapping(let members) = try YAMLParser.parse(input.text, name: input.name) else {
+      throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
+    }
+    name = input.name
+    fields = Self.object(members.filter { !$0.key.hasPrefix("x-") })
+    try refuseKeys(of: fields, otherThan: keys, at: "")
+  }
+
+  func problem(_ path: String, _ message: String) -> CommandFailure { .usage("\(name): \(path): \(message)") }
+
+  func refuseKeys(of object: JSONObject, otherThan keys: [String], at prefix: String) throws(CommandFailure) {
+    guard let key = object.keys.first(where: { !keys.contains($0) }) else { return }
+    throw problem(prefix + key, "unknown key; \(didYouMean(key, among: keys) ?? "use " + keys.joined(separator: ", "))")
+  }
+
+  /// A field without a value counts as omitted.
+  private static func object(_ members: [(key: String, value: YAMLValue)]) -> JSONObject {
+    JSONObject(
+      members: members.compactMap { key, value in
+        if case .scalar(let text, true) = value {
+          if text.isEmpty || (["null", "~"].contains(text) && !texts.contains(key)) { return nil }
+        }
+        return (key, json(value, field: key))
+      })
+  }
+
+  private static func json(_ value: YAMLValue, field: String) -> JSON {
+    switch value {
+    case .scalar(let text, _):
+      guard numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
+      if let whole = Int64(text) { return .int(whole) }
+      if let number = Double(text), number.isFinite { return .double(number) }
+      // The API takes a job's timeout only as a number.
+      if field == "timeout", let seconds = try? FlagValue.seconds(field, text) { return .double(seconds) }
+      return .string(text)
+    case .list(let elements): return .array(elements.map { json($0, field: field) })
+    case .mapping(let members):
+      guard texts.contains(field) || field == "steps" else { return .object(object(members)) }
+      // These keys are names, not fields.
+      return .object(JSONObject(members: members.map { ($0.key, json($0.value, field: "")) }))
+    }
+  }
+}

@@ -1,0 +1,153 @@
+import CYAML
+import ExactText
+import Terminal
+
+/// A YAML value whose scalars have no type yet.
+enum YAMLValue {
+  case scalar(String, isPlain: Bool)
+  case list([YAMLValue])
+  case mapping([(key: String, value: YAMLValue)])
+}
+
+/// Builds one document from libyaml's events, resolving aliases and merge keys (`<<`).
+struct YAMLParser {
+  /// The limit on a document with its aliases expanded. Each value counts as its text plus `valueBytes`.
+  private static let maximumBytes = 16 << 20
+  private static let valueBytes = 32
+  private static let maximumDepth = 32
+
+  private let parser: UnsafeMutablePointer<yaml_parser_t>
+  private let name: String
+  private var anchors: [String: (value: YAMLValue, bytes: Int)] = [:]
+  private var bytes = 0
+  private var line = 1
+
+  /// - Parameter name: the file, for error messages.
+  static func parse(_ text: String, name: String) throws(CommandFailure) -> YAMLValue {
+    let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
+    let input = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
+    defer {
+      parser.deallocate()
+      input.deallocate()
+    }
+    guard yaml_parser_initialize(parser) == 1 else { throw .failed("out of memory") }
+    defer { yaml_parser_delete(parser) }
+    yaml_parser_set_input_string(parser, input.baseAddress, input.initialize(fromContentsOf: text.utf8))
+    var reader = YAMLParser(parser, name: name)
+    var document: YAMLValue?
+    while let value = try reader.next(depth: 0) {
+      if case .scalar("", _) = value { continue }
+      guard document == nil else { throw .usage("\(name): expected one YAML document, found several") }
+      document = value
+    }
+    guard let document else { throw .usage("\(name) is empty") }
+    return document
+  }
+
+  private init(_ parser: UnsafeMutablePointer<yaml_parser_t>, name: String) {
+    self.parser = parser
+    self.name = name
+  }
+
+  private func problem(_ message: String) -> CommandFailure { .usage("\(name): line \(line): \(message)") }
+
+  private mutating func nextEvent() throws(CommandFailure) -> yaml_event_t {
+    var event = yaml_event_t()
+    while yaml_parser_parse(parser, &event) == 1 {
+      line = event.start_mark.line + 1
+      guard [YAML_STREAM_START_EVENT, YAML_DOCUMENT_START_EVENT, YAML_DOCUMENT_END_EVENT].contains(event.type) else {
+        return event
+      }
+      yaml_event_delete(&event)
+    }
+    let reason = parser.pointee.problem.map { String(cString: $0) } ?? "invalid YAML"
+    if parser.pointee.error == YAML_READER_ERROR {
+      throw .usage("\(name): byte \(parser.pointee.problem_offset + 1): \(reason)")
+    }
+    line = parser.pointee.problem_mark.line + 1
+    var failure = problem(reason)
+    failure.hints = [
+      "indent with spaces, and quote text that begins with punctuation such as * or @, or contains \": \""
+    ]
+    throw failure
+  }
+
+  /// Returns `nil` at the end of a list, a mapping or the file.
+  private mutating func next(depth: Int) throws(CommandFailure) -> YAMLValue? {
+    var event = try nextEvent()
+    defer { yaml_event_delete(&event) }
+    let start = bytes
+    let value: YAMLValue
+    let anchor: UnsafeMutablePointer<UInt8>?
+    try count(Self.valueBytes, depth: depth)
+    switch event.type {
+    case YAML_ALIAS_EVENT:
+      let alias = String(cString: event.data.alias.anchor)
+      guard let known = anchors[alias] else { throw problem("unknown alias *\(alias)") }
+      try count(known.bytes, depth: depth + Self.height(of: known.value))
+      return known.value
+    case YAML_SCALAR_EVENT:
+      let scalar = event.data.scalar
+      try check(tag: scalar.tag, is: "str")
+      try count(scalar.length, depth: depth)
+      let text = String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
+      value = .scalar(text, isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE && scalar.tag == nil)
+      anchor = scalar.anchor
+    case YAML_SEQUENCE_START_EVENT:
+      try check(tag: event.data.sequence_start.tag, is: "seq")
+      var elements: [YAMLValue] = []
+      while let element = try next(depth: depth + 1) { elements.append(element) }
+      value = .list(elements)
+      anchor = event.data.sequence_start.anchor
+    case YAML_MAPPING_START_EVENT:
+      try check(tag: event.data.mapping_start.tag, is: "map")
+      value = try mapping(depth: depth + 1)
+      anchor = event.data.mapping_start.anchor
+    default: return nil
+    }
+    if let anchor { anchors[String(cString: anchor)] = (value, bytes - start) }
+    return value
+  }
+
+  private mutating func mapping(depth: Int) throws(CommandFailure) -> YAMLValue {
+    var members: [(key: String, value: YAMLValue)] = []
+    var inherited = members
+    var keys: Set<ExactText> = []
+    while let first = try next(depth: depth) {
+      guard case .scalar(let key, let isPlain) = first else { throw problem("a key must be text") }
+      guard keys.insert(ExactText(key)).inserted else { throw problem("duplicate key \(quoted(key))") }
+      guard let value = try next(depth: depth) else { throw problem("\(quoted(key)) has no value") }
+      guard isPlain, key == "<<" else {
+        members.append((key, value))
+        continue
+      }
+      var sources = [value]
+      if case .list(let elements) = value { sources = elements }
+      for source in sources {
+        guard case .mapping(let others) = source else { throw problem("<< needs a mapping, or a list of mappings") }
+        inherited += others
+      }
+    }
+    return .mapping(members + inherited.filter { keys.insert(ExactText($0.key)).inserted })
+  }
+
+  /// Ignoring tags would turn the command `! grep …` into `grep …`.
+  private func check(tag: UnsafeMutablePointer<UInt8>?, is kind: String) throws(CommandFailure) {
+    guard let tag, String(cString: tag) != "tag:yaml.org,2002:\(kind)" else { return }
+    throw problem("unsupported tag \(quoted(String(cString: tag))); quote text that begins with !")
+  }
+
+  private mutating func count(_ more: Int, depth: Int) throws(CommandFailure) {
+    bytes += more
+    if bytes > Self.maximumBytes { throw problem("the file expands to more than \(Self.maximumBytes >> 20) MiB") }
+    if depth > Self.maximumDepth { throw problem("values are nested more than \(Self.maximumDepth) levels deep") }
+  }
+
+  private static func height(of value: YAMLValue) -> Int {
+    switch value {
+    case .scalar: 0
+    case .list(let elements): 1 + elements.reduce(0) { max($0, height(of: $1)) }
+    case .mapping(let members): 1 + members.reduce(0) { max($0, height(of: $1.value)) }
+    }
+  }
+}

@@ -1,0 +1,120 @@
+import EventLoop
+import Glibc
+import JSONRPC
+import Supervisor
+import Synchronization
+import Terminal
+
+/// Runs an array or a pipeline: shows its progress, prints the outputs in order and downloads the artifacts.
+final class ForegroundGroup: Sendable {
+  private let group: JobGroup
+  private let printsJSON: Bool
+  private let stopsOnInterrupt: Bool
+  private let force: Bool
+  private let console = JobConsole()
+  private let isInterrupted = Atomic(false)
+
+  /// How many members' outputs are fetched and held at a time.
+  private static let maximumConcurrent = 16
+
+  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, force: Bool) {
+    (self.group, self.printsJSON, self.stopsOnInterrupt, self.force) = (group, printsJSON, stopsOnInterrupt, force)
+  }
+
+  func run() async throws {
+    let submission = Task<Void, any Error> { try await group.submit() }
+    for signal in stopsOnInterrupt ? [SIGINT, SIGTERM, SIGHUP] : [SIGINT] {
+      await group.node.onSignal(signal) { Task { await self.interrupt(signal, submission) } }
+    }
+    try await submission.value
+    do throws(CommandFailure) { try await follow() } catch {
+      var failure = error
+      if failure.status == .unreachable { failure.hints.append("resume waiting with \(command("wait"))") }
+      throw failure
+    }
+  }
+
+  private func command(_ verb: String) -> String {
+    "`hero-supervisor job \(verb) \(group.context == group.prefix ? "" : "--context ")\(group.context)`"
+  }
+
+  private func follow() async throws(CommandFailure) {
+    defer { console.clearProgress() }
+    let start = ContinuousClock.now
+    var watch = ContextWatch(group.members.map(\.id), context: group.context, on: group.node)
+    var incomplete = 0
+    while let ends = try await watch.next() {
+      // `interrupt` ends the program.
+      while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
+      let results = await results(of: ends)
+      for first in stride(from: 0, to: ends.count, by: Self.maximumConcurrent) {
+        let part = Array(ends[first...].prefix(Self.maximumConcurrent))
+        let outputs = await part.concurrentMap { [group, printsJSON] end in
+          let id = group.members[end.index].id
+          var output = MemberOutput(id: id, status: end.status)
+          await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
+          return output
+        }
+        for (end, output) in zip(part, outputs) where await !report(group.members[end.index], output) {
+          incomplete += 1
+        }
+      }
+      console.showProgress("\(watch.progress), \(ProgressLine.elapsed(start.duration(to: .now)))")
+    }
+    let total = counted(group.members.count, "job")
+    if watch.failedCount > 0 {
+      throw .failed("\(watch.failedCount) of \(total) failed", hints: ["retry them with \(command("retry"))"])
+    }
+    if incomplete > 0 { throw .failed("the output or artifacts of \(incomplete) of \(total) are incomplete") }
+  }
+
+  /// Returns the results that one page holds, by id. The others are fetched one by one.
+  private func results(of ends: [ContextWatch.End]) async -> [String: JSON] {
+    guard ends.count > Self.maximumConcurrent else { return [:] }
+    let times = Set(ends.compactMap(\.createdAt)).compactMap { Timestamp(rfc3339: $0) }
+    guard let first = times.min(), let last = times.max() else { return [:] }
+    let query: JSON = [
+      "context_id": .string(group.context), "status": "completed", "fields": ["result"], "limit": 1000,
+      "created_from": .string("\(first)"),
+      "created_before": .string("\(Timestamp(milliseconds: last.milliseconds + 1))"),
+    ]
+    var results: [String: JSON] = [:]
+    for job in (try? await group.node.call("jobs.query", query))?["jobs"]?.elements ?? [] {
+      // Such a result is only a notice; the output is in the log.
+      if job["result"]?["success"]?.cell.hasPrefix("[output too large for a result: ") == true { continue }
+      results[job[cell: "id"]] = job["result"]
+    }
+    return results
+  }
+
+  /// - Returns: whether all of the member's output and artifacts were delivered.
+  private func report(_ member: JobGroup.Member, _ output: MemberOutput) async -> Bool {
+    if printsJSON {
+      console.clearProgress()
+      StandardStreams.out(output.json.text + "\n")
+    } else {
+      if group.pipelineFile != nil { console.notice("step \(member.name): \(output.status)\n") }
+      output.print(to: console)
+    }
+    let problems = output.problem.map { [$0] } ?? []
+    for problem in problems { console.notice(problem.rendered) }
+    return problems.isEmpty
+  }
+
+  /// A second signal exits immediately.
+  private func interrupt(_ signal: Int32, _ submission: Task<Void, any Error>) async {
+    if isInterrupted.exchange(true, ordering: .relaxed) || !stopsOnInterrupt {
+      let hints = ["wait for them with \(command("wait"))", "stop them with \(command("stop"))"]
+      console.notice(CommandFailure.failed("stopped waiting; the submitted jobs continue", hints: hints).rendered)
+      exit(128 + signal)
+    }
+    console.notice("hero-supervisor: stopping the jobs; Ctrl-C again to stop waiting\n")
+    submission.cancel()
+    _ = await submission.result
+    let calls = JobCalls(node: group.node, printsJSON: false, listsJobs: false)
+    do throws(CommandFailure) { try await calls.apply(.stop, to: group.members.map(\.id), isFromFilter: true) } catch {
+      console.notice(error.rendered)
+    }
+    exit(128 + signal)
+  }
+}

@@ -1,0 +1,91 @@
+import ArgumentParser
+import Configuration
+import ExactText
+import JSONRPC
+import Terminal
+
+/// The options with which `job run` and `job submit` make several jobs.
+struct GroupOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp("Make a job for each HERO_INDEX, such as 1-200, 0-90:10 or 3,7-9.", valueName: "ranges"))
+  var array: String?
+
+  @Option(
+    help: ArgumentHelp("Make a job for each line, in HERO_ITEM; - reads standard input.", valueName: "file"),
+    completion: .file())
+  var eachLine: String?
+
+  @Option(
+    help: ArgumentHelp("Make a job for each step of a YAML file. Job options are the defaults.", valueName: "file"),
+    completion: .file())
+  var pipeline: String?
+
+  private static let maximumMembers = 100_000
+  /// Linux limits a variable, with its name, to 128 KiB.
+  private static let maximumItemBytes = 131_000
+
+  func check(_ fields: JobFields) throws {
+    let count = [array, eachLine, pipeline].count { $0 != nil }
+    if count > 1 { throw ValidationError("pass only one of --array, --each-line and --pipeline") }
+    if count == 1, fields.flags.unique != nil {
+      throw ValidationError("--unique would admit only one of the jobs; use --id to prevent a repeat")
+    }
+    if eachLine == "-", fields.payload == "-" {
+      throw ValidationError("--each-line and the payload cannot both read standard input")
+    }
+    guard pipeline != nil else { return try fields.requireRunnerAndPayload() }
+    if fields.payload != nil || fields.flags.file != nil { throw ValidationError("--pipeline takes no payload") }
+  }
+
+  /// Builds the jobs and uploads their files. Returns `nil` if the command is about a single job.
+  func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
+    let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
+    let items = try items()
+    guard steps != nil || items != nil else { return nil }
+    let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
+    var group = JobGroup(
+      node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix)
+    let template = try fields.job()
+    if let steps {
+      try await steps.add(to: &group, template, fields)
+    } else {
+      for (index, item) in items ?? [] {
+        group.add(
+          "\(index)", template.fields, variables: ["HERO_INDEX": .string("\(index)"), "HERO_ITEM": .string(item)])
+      }
+    }
+    return group
+  }
+
+  private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {
+    if let array { return try Self.indices(array).map { ($0, "\($0)") } }
+    guard let eachLine else { return nil }
+    let input = try InputText(eachLine)
+    let lines = input.lines
+    guard (1...Self.maximumMembers).contains(lines.count) else {
+      throw .usage("--each-line: expected 1 to \(Self.maximumMembers) lines, but \(input.name) has \(lines.count)")
+    }
+    if let line = lines.first(where: { $0.text.utf8.count > Self.maximumItemBytes }) {
+      throw .usage("\(input.name): line \(line.number) is longer than \(Self.maximumItemBytes) bytes")
+    }
+    return lines
+  }
+
+  private static func indices(_ text: String) throws(CommandFailure) -> [Int] {
+    func number(_ text: Substring?) -> Int? { text.flatMap { UInt32(trimmed($0)) }.map { Int($0) } }
+    var indices: [Int] = []
+    for range in text.split(separator: ",", omittingEmptySubsequences: false) {
+      let parts = range.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+      let ends = parts[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+      guard let first = number(ends.first), let last = number(ends.last), first <= last, parts.count <= ends.count,
+        let step = parts.count == 2 ? number(parts[1]) : 1, step > 0
+      else { throw .usage("--array: expected ascending ranges such as 1-200, 0-90:10 or 3,7-9, got \(quoted(text))") }
+      guard indices.count + (last - first) / step < maximumMembers else {
+        throw .usage("--array: an array may have at most \(maximumMembers) jobs")
+      }
+      indices += stride(from: first, through: last, by: step)
+    }
+    guard Set(indices).count == indices.count else { throw .usage("--array: the ranges \(quoted(text)) overlap") }
+    return indices
+  }
+}

@@ -1,0 +1,134 @@
+import JSONRPC
+import SupervisorClient
+import Terminal
+
+/// The jobs of an array or a pipeline. To a node they are ordinary jobs that share a `context_id`.
+struct JobGroup: Sendable {
+  struct Member {
+    /// The index or the step's name.
+    let name: String
+    let id: String
+    /// The members of an array share this storage.
+    let template: JSONObject
+    let variables: JSONObject
+  }
+
+  let node: NodeConnection
+  /// What the ids begin with.
+  let prefix: String
+  let context: String
+  /// The file that defines the steps; `nil` for an array.
+  var pipelineFile: String?
+  private(set) var members: [Member] = []
+
+  /// About a thousand small jobs. It also keeps a call below a node's limit of 50,000 JSON values.
+  private static let batchBytes = 256 << 10
+  /// How often a batch is sent during a failover or an overload, a second apart.
+  private static let maximumTries = 30
+
+  func id(of name: String) -> String { "\(prefix).\(name)" }
+
+  mutating func add(_ name: String, _ template: JSONObject, variables: JSONObject) {
+    members.append(Member(name: name, id: id(of: name), template: template, variables: variables))
+  }
+
+  /// Submits the jobs in order, and those of a pipeline atomically. Returns early if the task is cancelled.
+  func submit() async throws(CommandFailure) {
+    StandardStreams.error("context: \(context)\n")
+    var rest = members[...]
+    var accepted = 0
+    do throws(CommandFailure) {
+      while !rest.isEmpty, !Task.isCancelled {
+        var (jobs, bytes): ([JSON], Int) = ([], 0)
+        while bytes < Self.batchBytes || pipelineFile != nil, let member = rest.popFirst() {
+          jobs.append(job(member))
+          bytes += jobs[jobs.count - 1].text.utf8.count
+        }
+        // A cancelled call could still create its jobs after the caller has stopped the others.
+        let call = Task { [jobs] in await Result.of { () async throws(CommandFailure) in try await send(jobs) } }
+        let refusals = try await call.value.get()
+        accepted += jobs.count - refusals.count
+        if let refusal = Self.cause(among: refusals) { throw failure(refusal) }
+      }
+    } catch {
+      var failure = error
+      if accepted > 0 {
+        failure.hints += [
+          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(context)` stops them",
+          "to submit the rest, repeat the command with --id \(prefix)",
+        ]
+      }
+      throw failure
+    }
+  }
+
+  /// Submits the jobs and prints their ids.
+  func detach(_ client: ClientOptions) async throws(CommandFailure) {
+    try await submit()
+    guard client.json else { return StandardStreams.out(name: members.map(\.id).joined(separator: "\n")) }
+    StandardStreams.out(json: ["context_id": .string(context), "ids": .array(members.map { .string($0.id) })])
+  }
+
+  private func job(_ member: Member) -> JSON {
+    var job = member.template
+    job["id"] = .string(member.id)
+    job["context_id"] = .string(context)
+    job.merge(member.variables, into: "env_vars")
+    return .object(job)
+  }
+
+  /// - Returns: the outcomes of the jobs that were refused.
+  private func send(_ jobs: [JSON]) async throws(CommandFailure) -> [JSON] {
+    var tries = 0
+    while true {
+      tries += 1
+      let result = try await node.call("jobs.submit", ["jobs": .array(jobs), "atomic": .bool(pipelineFile != nil)])
+      guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
+      let refusals = result.elements.filter { $0["error"] != nil }
+      guard tries < Self.maximumTries, let cause = Self.cause(among: refusals).map(failure), cause.isTransient else {
+        return refusals
+      }
+      if tries == 1 { StandardStreams.error("warning: \(cause.message); trying again\n") }
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+
+  /// An atomic call also refuses the jobs that are not at fault, with an error about their id.
+  private static func cause(among refusals: [JSON]) -> JSON? {
+    refusals.first { $0["error"]?["data"]?["field"]?.cell.hasSuffix(".id") != true } ?? refusals.first
+  }
+
+  private func failure(_ outcome: JSON) -> CommandFailure {
+    let error = outcome["error"] ?? JSON.null
+    var (message, data) = (error[cell: "message"], error["data"])
+    let step = pipelineFile.map { "\($0): steps\(outcome[cell: "id"].dropFirst(prefix.count))" }
+    if let field = data?["field"]?.stringValue, let end = message.firstRange(of: field)?.upperBound {
+      // The field is `params.jobs[N].NAME` or `params.job.NAME`.
+      let name = field.trimmingPrefix("params.").drop { $0 != "." }
+      if let step { return .usage("\(step)\(name)\(message[end...])") }
+      (message, data) = ("job\(name)\(message[end...])", ["field": .string("job\(name)")])
+    }
+    let code = Int(error["code"]?.intValue ?? 0)
+    var failure = node.failure(.rpc(code: code, message: message, data: data), calling: "jobs.submit")
+    if let step { failure.message = "\(step): \(failure.message)" }
+    return failure
+  }
+}
+
+extension CommandFailure {
+  /// Whether a node responded that a failover or an overload is in the way.
+  var isTransient: Bool { code == ErrorCode.unreachable || code == ErrorCode.unavailable }
+}
+
+extension NodeConnection {
+  /// Whether an argument is the context of an array or a pipeline, and not a job's id. Other contexts, such as `cli`,
+  /// may hold unrelated jobs, so they need `--context`.
+  func isGroup(_ name: String) async throws(CommandFailure) -> Bool {
+    do throws(CommandFailure) { _ = try await status(ofJob: name) } catch {
+      guard error.status == .refused else { throw error }
+      let page = try? await call("jobs.query", ["context_id": .string(name), "fields": ["status"]])
+      return page?["jobs"]?.elements.contains { $0[cell: "id"].hasPrefix("\(name).") } == true
+    }
+    return false
+  }
+}

@@ -1,0 +1,81 @@
+import JSONRPC
+import TLS
+import Terminal
+
+/// What an ended job of an array or a pipeline has produced.
+struct MemberOutput: Sendable {
+  let id: String
+  let status: String
+  /// Why the output is incomplete.
+  private(set) var problem: CommandFailure?
+  private var stdout: [UInt8] = []
+  private var stderr: [UInt8] = []
+  private var error: String?
+  private var isTruncated = false
+
+  init(id: String, status: String) { (self.id, self.status) = (id, status) }
+
+  /// - Parameter result: the job's result, if it is already known.
+  mutating func fetch(result: JSON?, withLogs: Bool, from node: NodeConnection) async {
+    guard status != "deleted" else {
+      error = "it was deleted"
+      return
+    }
+    // The second try begins with `job.result`, which waits for a node that is restarting.
+    for known in [result, JSON?.none] {
+      do throws(CommandFailure) {
+        problem = nil
+        return try await read(known, withLogs: withLogs, node)
+      } catch {
+        problem = .failed("cannot read the output of job \(id): \(error.message)")
+      }
+    }
+  }
+
+  private mutating func read(_ known: JSON?, withLogs: Bool, _ node: NodeConnection) async throws(CommandFailure) {
+    var result = known
+    do throws(CommandFailure) {
+      if result == nil { result = try await node.call("job.result", ["job_id": .string(id)]) }
+    } catch {
+      guard error.code == ErrorCode.responseTooBig, status == "completed" else { throw error }
+    }
+    error = result?["error"]?.stringValue
+    let console = JobConsole()
+    var (output, errors) = (LiveCopy("stdout", of: id, to: console), LiveCopy("stderr", of: id, to: console))
+    var missing: Int64 = 0
+    if error == nil {
+      let exact = try await ExactResult.restore(result?["success"]?.stringValue, &output, from: node)
+      (stdout, missing) = (exact.bytes, exact.missing)
+    } else if withLogs {
+      try await output.readToEnd(from: node)
+      (stdout, missing) = (output.bytes, output.missing)
+    }
+    isTruncated = missing > 0
+    if isTruncated { problem = .truncated(id, missing: missing) }
+    guard withLogs else { return }
+    try await errors.readToEnd(from: node)
+    stderr = errors.bytes
+    if errors.missing > 0 { stderr += "\nwarning: stderr is truncated: \(errors.missing) bytes were dropped\n".utf8 }
+  }
+
+  func print(to console: JobConsole) {
+    console.write(stdout, of: JobLogStream(job: id, name: "stdout"))
+    console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
+    guard let error else { return }
+    console.notice(
+      CommandFailure.failed("job \(id) failed: \(ForegroundJob.reason(in: error, after: stderr))").rendered)
+  }
+
+  /// The fields that `job run --json` prints for a single job.
+  var json: JSON {
+    var object: JSONObject = ["job_id": .string(id), "status": .string(status)]
+    if let error {
+      object["error"] = .string(error)
+    } else if problem == nil || isTruncated {
+      object["success"] = .string(String(decoding: stdout, as: UTF8.self))
+      if String(validating: stdout, as: UTF8.self) == nil { object["base64"] = .string(Base64.encode(stdout)) }
+      if isTruncated { object["truncated"] = true }
+    }
+    return .object(object)
+  }
+}

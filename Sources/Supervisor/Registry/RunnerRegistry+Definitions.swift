@@ -1,0 +1,31 @@
+import Distributed
+import Gossip
+
+// What `config.apply` checks before it changes anything.
+
+extension RunnerRegistry {
+  /// Whether the cluster has another member.
+  package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
+
+  /// Returns the runners in the configuration of any member that is up.
+  package func configuredRunners() async throws(SupervisorError) -> Set<RunnerName> {
+    var names = Set(local.configured.keys)
+    for (member, state) in view.ownership.members where member != node.member && view.isPresent(member) {
+      // This throws, and names the older members.
+      if state.profile.protocols.upperBound < 6 { try await requireProtocol(6, for: "apply") }
+      let theirs = try await router.ask(NodeName(trusted: member.rawValue), "its configured runners") {
+        try await $0.configuredRunners()
+      }
+      names.formUnion(theirs)
+    }
+    return names
+  }
+
+  /// Why this node would reject a job if its runner had these overrides; `nil` if it would not.
+  package func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String? {
+    let runner = local.unhostedRunner(
+      RegisteredRunner(name: job.runner, queue: queue, isStopped: true), with: overrides)
+    do throws(SupervisorError) { _ = try await runner.check(job) } catch { return "\(error)" }
+    return nil
+  }
+}
