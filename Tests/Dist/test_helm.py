@@ -36,7 +36,7 @@ def test_lint_and_schemas(helm, values, tmp_path):
         run(*ONLINE, validator.with_name("pip"), "install", "kubernetes-validate==1.*")
     run(helm, "lint", "--strict", CHART, *values)
     (tmp_path / "all.yaml").write_text(run(helm, "template", "hero", CHART, *values))
-    assert run(validator, "--strict", tmp_path / "all.yaml").count("Validated") == 5
+    assert run(validator, "--strict", tmp_path / "all.yaml").count("passed for resource") == 5
 
 
 @pytest.mark.parametrize(
