@@ -60,9 +60,9 @@ def settled_roles(host):
 
 
 def start_hosts(engine, files):
-    # The hosts have no network, so the image holds the packages that `install` asks for in apt's cache.
+    # The hosts have no network, so the image already has the packages that `install` asks for.
     packages = re.search(r"--no-install-recommends (.*)", (ROOT / "deploy/patroni/install").read_text())[1]
-    image = derive(debian("bookworm"), install("systemd-sysv python3"), install(f"--download-only {packages}"))
+    image = derive(debian("bookworm"), install(f"systemd-sysv {packages}"), "RUN pg_dropcluster 15 main")
     network, hosts = engine.network("198.18.2.0/24"), {}
     for name, address in ADDRESSES.items():
         options = [f"--hostname={name}", f"--ip={address}", f"-v={files / name}:/root/{name}:ro"]
@@ -110,7 +110,8 @@ def losing_nothing(sandbox, nodes, failure):
     for node in nodes:
         wait_for(f"{node.name} to be ready", node.is_ready)
     gate.touch()
-    wait_for("all jobs to end", lambda: not nodes[0].jobs(status=["queued", "running"]))
+    for status in ("queued", "running"):
+        wait_for(f"no job to be {status}", lambda status=status: not nodes[0].jobs(status=status))
     outcomes = {item["id"]: (item["status"], item["attempt"]) for item in nodes[0].jobs()}
     assert not {
         name: outcomes.get(name) for name in [*long, *load.acknowledged] if outcomes.get(name) != ("completed", 1)
