@@ -10,7 +10,7 @@ import re
 import sys
 
 PACKAGE = pathlib.Path(__file__).resolve().parent / "hero_supervisor"
-FILES = ["calls.py", "client.py", "transport.py"]
+FILES = ["calls.py", "client.py", "files.py", "transport.py"]
 WORDS = [
     (r"\basync (def|for|with) ", r"\1 "),
     (r"\bawait ", ""),

@@ -2,6 +2,7 @@
 
 Client, AsyncClient     call a node or a cluster, blocking or by asyncio
 Job                     what to run
+App                     turns functions into tasks
 Worker                  runs jobs by functions of yours
 HeroError               all errors; those of nodes are `RPCError`, with a class for each code
 """
@@ -14,6 +15,7 @@ from .errors import (
     CannotConnect,
     Conflict,
     ConnectionLost,
+    FileError,
     HeroError,
     HTTPError,
     InternalError,
@@ -32,13 +34,17 @@ from .errors import (
     TimedOut,
     Unauthorized,
     Unavailable,
+    Unsupported,
     WrongState,
 )
+from .task_results import TaskGroup, TaskResult
+from .tasks import App, Task
 from .types import (
     Attempt,
     ClusterStatus,
     Event,
     EventPage,
+    FileSet,
     Job,
     JobDetails,
     JobPage,
@@ -53,6 +59,7 @@ from .types import (
 from .worker import Worker
 
 __all__ = [
+    "App",
     "AsyncClient",
     "Attempt",
     "BatchTooBig",
@@ -63,6 +70,8 @@ __all__ = [
     "ConnectionLost",
     "Event",
     "EventPage",
+    "FileError",
+    "FileSet",
     "HTTPError",
     "HeroError",
     "InternalError",
@@ -88,9 +97,13 @@ __all__ = [
     "RequestTooBig",
     "ResponseTooBig",
     "RunnerStatus",
+    "Task",
+    "TaskGroup",
+    "TaskResult",
     "TimedOut",
     "Unauthorized",
     "Unavailable",
+    "Unsupported",
     "Worker",
     "WrongState",
 ]

@@ -38,23 +38,25 @@ class _Cancellation(threading.Event):
 class Execution:
     """One call of an executor."""
 
-    def __init__(self, job: LeasedJob, executor: Callable[[LeasedJob], object], threads: Threads) -> None:
+    wants_next = False
+
+    def __init__(self, executor: Callable[[LeasedJob], object], threads: Threads) -> None:
         self._cancellation = _Cancellation()
-        self._job = dataclasses.replace(job, cancelled=self._cancellation)
         self._executor = executor
         self._threads = threads
-        self._is_cancelled = False
+        self.is_cancelled = False
         self.has_started = False
         #: The outcome of a stop or a timeout, which replaces the function's own.
         self._verdict: Optional[Outcome] = None
         #: The task that is awaiting the executor, while it does.
         self._awaiting: Optional[asyncio.Task[Any]] = None
 
-    async def run(self) -> Optional[Outcome]:
+    async def run(self, job: LeasedJob) -> Optional[Outcome]:
         """Returns the outcome once the function has ended, or `None` if the job should go back to its queue."""
-        if self._is_cancelled:
+        if self.is_cancelled:
             return self._verdict
         self.has_started = True
+        self._job = dataclasses.replace(job, cancelled=self._cancellation)
         timeout = self._job.timeout
         timer = asyncio.get_running_loop().call_later(timeout, self._time_out) if timeout else None
         try:
@@ -67,16 +69,19 @@ class Execution:
             timer.cancel()
             if not self._verdict and asyncio.get_running_loop().time() >= timer.when():
                 self._time_out()  # The function has blocked the loop.
-        was_interrupted = self._is_cancelled and self._cancellation.was_observed
+        was_interrupted = self.is_cancelled and self._cancellation.was_observed
         return self._verdict or (None if was_interrupted else outcome)
 
     def cancel(self, verdict: Optional[Outcome] = None) -> None:
         """Tells the function to end. The first verdict counts."""
         self._verdict = self._verdict or verdict
-        if not self._is_cancelled:
-            self._is_cancelled = True
+        if not self.is_cancelled:
+            self.is_cancelled = True
             self._cancellation.set()
             self._cancel_task()
+
+    async def close(self) -> None:
+        """A thread needs no cleanup."""
 
     def _cancel_task(self) -> None:
         if self._awaiting:
@@ -102,7 +107,7 @@ class Execution:
 
     async def _await(self, value: Awaitable[object]) -> Outcome:
         self._awaiting = asyncio.current_task()
-        if self._is_cancelled:
+        if self.is_cancelled:
             asyncio.get_running_loop().call_soon(self._cancel_task)
         try:
             return _outcome.returned(self._job, await value)

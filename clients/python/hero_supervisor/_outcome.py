@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import signal
 import traceback
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 from .errors import HeroError, JobFailed
 from .types import LeasedJob
@@ -23,28 +23,47 @@ _SHORT_ERROR = 100
 def returned(job: LeasedJob, result: object) -> Outcome:
     if result is not None and not isinstance(result, str):
         return raised(job, TypeError(f"an executor returns a text or None, not {type(result).__name__}"))
-    return {"success": _utf8(result or "")}
+    return {"success": job._written.mask.text(_utf8(result or ""))}
 
 
 def raised(job: LeasedJob, error: BaseException) -> Outcome:
     """Returns the outcome for an exception, and writes the traceback to the job's stderr."""
     if isinstance(error, SystemExit) and exit_status(error) == 0:
         return {"success": ""}
-    job.write("".join(traceback.format_exception(type(error), error, error.__traceback__)), stream="stderr")
-    outcome: Outcome = {"error": _shortened(_utf8(_reason(error)), _MAX_ERROR)}
+    trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
+    job.write(trace, stream="stderr")
+    if isinstance(error, Exception) and not isinstance(error, JobFailed):
+        if job.secret_env:
+            log.error("job %s failed\n%s", job.id, job._written.mask.text(trace))
+        else:
+            log.error("job %s failed", job.id, exc_info=error)
+    outcome = failure(error, lambda text: job.write(text, stream="stderr"))
+    return {**outcome, "error": error_text(job, outcome["error"])}
+
+
+def error_text(job: LeasedJob, reason: str) -> str:
+    """Masks secrets before shortening, which could cut one in half."""
+    return _shortened(job._written.mask.text(_utf8(reason)), _MAX_ERROR)
+
+
+def usage(outcome: Outcome) -> Outcome:
+    return {name: outcome[name] for name in ("cpu_seconds", "peak_memory_bytes") if name in outcome}
+
+
+def failure(error: BaseException, warn: Callable[[str], object]) -> Outcome:
+    """Returns the outcome for an exception, with a reason that still needs `error_text`."""
+    outcome: Outcome = {"error": _reason(error)}
     status: object = None
     if isinstance(error, JobFailed):
         status = getattr(error, "exit_status", None)
     elif isinstance(error, SystemExit):
         status = exit_status(error)
-    elif isinstance(error, Exception):
-        log.error("job %s failed", job.id, exc_info=error)
     if isinstance(status, int) and 0 <= status <= 255:
         outcome["exit_status"] = int(status)
     elif isinstance(status, int) and -signal.NSIG < status < 0:
         outcome["cause"] = "signal"  # The convention of `subprocess`.
     elif status is not None:
-        job.write(f"exit status {status!r} was ignored: it must be 0-255, or -N for signal N\n", stream="stderr")
+        warn(f"exit status {status!r} was ignored: it must be 0-255, or -N for signal N\n")
     return outcome
 
 

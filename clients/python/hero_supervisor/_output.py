@@ -7,6 +7,8 @@ import os
 import threading
 from typing import Any, Optional
 
+from ._masking import Mask, MaskedStream
+
 #: The default of `jobs.max_output_bytes`, for nodes that do not send their value.
 DEFAULT_LIMIT = 1 << 20
 #: The most bytes of one stream in a chunk. It keeps a request below the 1 MiB that proxies commonly allow.
@@ -46,7 +48,9 @@ class _Stream:
 class Output:
     """The output of one attempt. Any thread may write; one task uploads."""
 
-    def __init__(self, limit: int = DEFAULT_LIMIT) -> None:
+    def __init__(self, limit: int = DEFAULT_LIMIT, mask: Optional[Mask] = None) -> None:
+        self.mask = mask or Mask()
+        self._filters = {"stdout": MaskedStream(self.mask), "stderr": MaskedStream(self.mask)}
         self._streams = {"stdout": _Stream(limit), "stderr": _Stream(limit)}
         self._lock = threading.Lock()
         self._pid = os.getpid()
@@ -54,6 +58,7 @@ class Output:
         self._has_new_tail = False
         self._is_discarding = False
         self._is_closed = False
+        self.is_empty = True
         #: The unacknowledged chunk, and how many bytes of each head it holds.
         self._pending: Optional[dict[str, Any]] = None
         self._pending_sizes: dict[str, int] = {}
@@ -64,15 +69,22 @@ class Output:
         if os.getpid() != self._pid:
             raise RuntimeError("job.write does not work in a child process; return the text to the parent")
         with self._lock:
-            if self._is_closed:
-                return
-            stream = self._streams[name]
-            stream.append(data)
-            self._has_new_tail |= bool(stream.tail or stream.dropped)
+            if not self._is_closed:
+                self._append(name, self._filters[name].feed(data))
+
+    def _append(self, name: str, data: bytes) -> None:
+        stream = self._streams[name]
+        stream.append(data)
+        self._has_new_tail |= bool(stream.tail or stream.dropped)
+        self.is_empty = False
 
     def close(self) -> None:
         """Ends the output, so that a thread that outlives its job cannot keep the upload from finishing."""
-        self._is_closed = True
+        with self._lock:
+            self._is_closed = True
+            for name, masked in self._filters.items():
+                if held := masked.feed(b"", is_last=True):
+                    self._append(name, held)
 
     def next_chunk(self) -> Optional[dict[str, Any]]:
         """Returns the parameters of the next upload. They stay the same until `accepted` or `rejected` is called."""
@@ -99,6 +111,11 @@ class Output:
     def has_backlog(self) -> bool:
         """Whether a full chunk is waiting."""
         return any(len(stream.head) >= _CHUNK_BYTES for stream in self._streams.values())
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether so much is waiting that a writer that can pause should do so."""
+        return any(len(stream.head) >= 32 * _CHUNK_BYTES for stream in self._streams.values())
 
     def accepted(self) -> None:
         """Notes that the node has stored the chunk, or counted it as dropped."""

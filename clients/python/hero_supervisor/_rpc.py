@@ -27,6 +27,7 @@ REPEATABLE = frozenset(
     "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
     "token.list token.revoke cluster.join "
+    "node.features files.commit files.put files.get job.artifacts work.inputs secret.set secret.list config.apply "
     "node.status node.decommission "
     # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
     # queue when their leases expire.
@@ -37,6 +38,7 @@ REPEATABLE = frozenset(
 #: job's ID instead (`JobWait`).
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
+    "secret.delete "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
     "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()
 )
@@ -56,6 +58,20 @@ def request(method: str, params: Any) -> tuple[int, bytes]:
     if params is not None:
         call["params"] = params
     return number, json.dumps(call, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+
+
+def batch_request(method: str, calls: list[Any]) -> bytes:
+    batch = [{"jsonrpc": "2.0", "id": index, "method": method, "params": params} for index, params in enumerate(calls)]
+    return json.dumps(batch).encode()
+
+
+def batch_results(answer: _http.Answer, count: int, endpoint: str) -> list[Any]:
+    """Returns the results in the order of the calls, with `None` for each that failed."""
+    try:
+        results = {response["id"]: response.get("result") for response in json.loads(answer.body)}
+    except (ValueError, TypeError, KeyError):
+        raise InvalidAnswer(f"{endpoint} did not accept a batch") from None
+    return [results.get(index) for index in range(count)]
 
 
 def waiting_time(method: str, params: Any) -> Optional[float]:

@@ -43,6 +43,14 @@ class InvalidAnswer(HeroError):
     """The response is not valid JSON-RPC 2.0."""
 
 
+class Unsupported(HeroError):
+    """A node of the cluster is too old for a field of the job, so nothing was submitted."""
+
+
+class FileError(HeroError):
+    """An input or artifact is missing, exceeds a limit, leaves its directory, or would overwrite a file."""
+
+
 class JobFailed(HeroError):
     """The job has ended without success.
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import os
 import threading
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any, Optional, TypeVar, Union
 
 from ._output import Output
 
 Self = TypeVar("Self", bound="Record")
+
+LocalPath = Union[str, os.PathLike[str]]
 
 #: The states of jobs that have ended.
 ENDED = ("completed", "failed", "timeout")
@@ -39,16 +43,18 @@ class Record:
         known = {}
         for column in fields(cls):  # type: ignore[arg-type]  # All records are dataclasses.
             if column.name in data:
-                known[column.name] = column.metadata.get("read", lambda value: value)(data[column.name])
+                value = data[column.name]
+                known[column.name] = column.metadata["read"](value) if "read" in column.metadata else value
         return cls(**known)
 
 
-@dataclass(frozen=True)
-class Job(Record):
-    """What is to be run, and where.
+class FileSet(str):
+    """The ID of files that were uploaded for one runner."""
 
-    The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
-    """
+
+@dataclass(frozen=True)
+class _JobBase(Record):
+    """The leading fields of `Job` and `LeasedJob`."""
 
     runner: str
     #: What to run, or what the executor of a worker gets.
@@ -87,10 +93,34 @@ class Job(Record):
     #: `max_seconds` defaults to 300 or to `seconds`, whichever is greater.
     backoff: Optional[Mapping[str, Any]] = None
 
+
+@dataclass(frozen=True)
+class Job(_JobBase):
+    """What is to be run, and where.
+
+    The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
+    """
+
+    #: The program's arguments. No shell interprets them.
+    args: Optional[Sequence[str]] = None
+    #: Standard input: bytes, or the path of a file. In a `LeasedJob`, the path of its local copy.
+    stdin: Union[bytes, LocalPath, None] = field(default=None, metadata={"read": FileSet})
+    #: Local files and directories to place in the workspace, or the result of `Client.upload`.
+    inputs: Union[Sequence[LocalPath], FileSet, None] = field(default=None, metadata={"read": FileSet})
+    #: Paths in the workspace to collect at the end, for `Client.download_artifacts`.
+    artifacts: Optional[Sequence[str]] = None
+    #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout` and `NAME/artifacts/`.
+    input_from: Optional[Mapping[str, str]] = None
+    #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
+    secret_env: Optional[Mapping[str, str]] = None
+
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
         data = {column.name: getattr(self, column.name) for column in fields(Job)}
         given = {name: _plain(value) for name, value in data.items() if value is not None}
+        for name in "args", "inputs", "artifacts", "input_from", "secret_env":
+            if not given.get(name):
+                given.pop(name, None)  # An empty field needs no support from the node.
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
 
 
@@ -113,6 +143,9 @@ class Attempt(Record):
     reason: Optional[str] = None
     #: The remote worker that executed it.
     worker: Optional[str] = None
+    #: User and system time, and the largest resident size; `None` if unknown.
+    cpu_seconds: Optional[float] = None
+    peak_memory_bytes: Optional[int] = None
 
 
 @dataclass(frozen=True)
@@ -151,6 +184,11 @@ class JobDetails(Record):
     truncated: Optional[bool] = None
     #: Set only if named in `fields`: the task name, or the start of the payload on one line.
     command: Optional[str] = None
+    #: As in `Job`.
+    args: Optional[Sequence[str]] = None
+    artifacts: Optional[Sequence[str]] = None
+    input_from: Optional[Mapping[str, str]] = None
+    secret_env: Optional[Mapping[str, str]] = None
 
 
 @dataclass(frozen=True)
@@ -332,14 +370,22 @@ class Key(Record):
 
 
 @dataclass(frozen=True)
-class LeasedJob(Job):
-    """What an executor of a `Worker` gets."""
+class _LeaseFields(_JobBase):
+    """A separate base keeps these arguments of `LeasedJob` in their positions when `Job` gains fields."""
 
     #: Which execution of the job this is, from 1.
     attempt: int = 1
     #: Set when the job is stopped, times out or loses its lease, or at a forced shutdown. The executor should return.
     cancelled: threading.Event = field(default_factory=threading.Event, compare=False)
     _written: Output = field(default_factory=Output, compare=False, repr=False)
+
+
+@dataclass(frozen=True)
+class LeasedJob(Job, _LeaseFields):
+    """What an executor of a `Worker` gets. Its `env_vars` include its secrets."""
+
+    #: The temporary directory with the inputs, from which artifacts are collected. `None` if the job has no files.
+    workspace: Optional[Path] = None
 
     def write(self, text: Union[str, bytes], *, stream: str = "stdout") -> None:
         """Appends to the job's `stdout` or `stderr`, which clients can read while the job runs. Thread-safe.

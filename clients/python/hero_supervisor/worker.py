@@ -11,13 +11,15 @@ import socket
 import threading
 import time
 from collections.abc import Awaitable, Mapping, Sequence
-from typing import Any, Callable, Optional, TypeVar, Union
+from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 
 from . import _outcome
 from ._async.client import AsyncClient
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
+from ._masking import Mask, SecretVariables
 from ._output import DEFAULT_LIMIT, Output
+from ._workspace import Workspace
 from .errors import HeroError, HTTPError, InvalidParams, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
 from .types import LeasedJob
 
@@ -33,6 +35,26 @@ _FETCH_SECONDS = 5
 _MAX_FETCH = 100
 #: The delay between retries, in seconds.
 _PAUSE = 1.0
+#: The optional job fields that this worker handles. Nodes offer it no job that needs others.
+_FEATURES = ["args", "files", "secrets"]
+
+
+class _Execution(Protocol):
+    """Runs the code of one attempt, in a thread or in a child process."""
+
+    has_started: bool
+    is_cancelled: bool
+    #: Whether the report should also lease the slot's next job.
+    wants_next: bool
+
+    async def run(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
+        """Returns the outcome, or `None` if the job should go back to its queue."""
+
+    def cancel(self, verdict: Optional[_outcome.Outcome] = None) -> None:
+        """Ends the code. The first verdict replaces its outcome."""
+
+    async def close(self) -> None:
+        """Prepares the slot for another job, after the report."""
 
 
 class Worker:
@@ -80,6 +102,7 @@ class Worker:
         self._executors: dict[str, Executor] = {}
         self._jobs: dict[asyncio.Task[None], _Work] = {}
         self._is_stopping = False
+        self._is_cancelling = False
 
     def executor(self, name: str) -> Callable[[F], F]:
         """Returns a decorator that registers a function as the executor with this name."""
@@ -131,8 +154,9 @@ class Worker:
 
         :raise RPCError: if nodes reject the worker, for example for its key. Running jobs finish first.
         """
-        if not self._executors:
+        if not self._executor_names():
             raise ValueError('the worker has no executor; register one with @worker.executor("NAME")')
+        self._is_cancelling = False
         with detached_forks(), contextlib.closing(Threads()) as threads:
             # Network calls run in tasks of their own: before Python 3.12, asyncio.wait_for may lose a cancellation.
             fetcher = asyncio.ensure_future(self._fetch_and_start(threads))
@@ -144,6 +168,7 @@ class Worker:
                     log.info("waiting for %d running jobs", len(self._jobs))
                     await asyncio.wait(self._jobs)
             finally:
+                self._is_cancelling = True
                 await _cancel(fetcher)
                 for work in self._jobs.values():
                     work.interrupt()
@@ -161,25 +186,45 @@ class Worker:
                 continue
             since = time.monotonic()
             for item in await self._fetch(min(free, _MAX_FETCH)):
-                work = _Work(self._client, item, since, self._executors[item["job"]["executor"]], threads)
-                if self._is_stopping:
-                    work.interrupt()
-                task = asyncio.ensure_future(work.run())
+                work = self._work(item, since, threads)
+                task = asyncio.ensure_future(self._run_slot(work, threads))
                 self._jobs[task] = work
                 task.add_done_callback(self._jobs.pop)
 
+    async def _run_slot(self, work: _Work, threads: Threads) -> None:
+        """Runs a job, and then each job that is leased with the previous one's report."""
+        this = asyncio.current_task()
+        assert this
+        while following := await work.run():
+            work = self._jobs[this] = self._work(*following, threads)
+
+    def _work(self, item: Mapping[str, Any], since: float, threads: Threads) -> _Work:
+        work = _Work(self._client, item, since, self._execution(item["job"]["executor"], threads), self._next_request)
+        if self._is_stopping or self._is_cancelling:
+            work.interrupt()
+        return work
+
+    def _execution(self, executor: str, threads: Threads) -> _Execution:
+        return Execution(self._executors[executor], threads)
+
+    def _executor_names(self) -> list[str]:
+        return list(self._executors)
+
+    def _request(self) -> dict[str, Any]:
+        return {"runner": self._runner, "worker": self._name, "executors": self._executor_names()}
+
+    def _next_request(self) -> dict[str, Any]:
+        return {} if self._is_stopping else {"next": {**self._request(), "features": _FEATURES}}
+
     async def _fetch(self, count: int) -> list[Mapping[str, Any]]:
-        params = {
-            "runner": self._runner,
-            "worker": self._name,
-            "executors": list(self._executors),
-            "max": count,
-            "wait_seconds": _FETCH_SECONDS,
-        }
+        params = {**self._request(), "max": count, "wait_seconds": _FETCH_SECONDS}
         has_warned = False
         while not self._is_stopping:
             try:
-                return list(await self._client.call("work.fetch", params))
+                try:
+                    return list(await self._client.call("work.fetch", {**params, "features": _FEATURES}))
+                except InvalidParams:  # Release 0.1.0 does not know the field.
+                    return list(await self._client.call("work.fetch", params))
             except HeroError as error:
                 # After an outage, the node that knows the runner may be the last to return.
                 if _is_permanent(error) and not (has_warned and isinstance(error, NotFound)):
@@ -219,24 +264,42 @@ class _Work:
     """One job of a worker, from its lease to its report."""
 
     def __init__(
-        self, client: AsyncClient, item: Mapping[str, Any], since: float, executor: Executor, threads: Threads
+        self,
+        client: AsyncClient,
+        item: Mapping[str, Any],
+        since: float,
+        execution: _Execution,
+        next_request: Callable[[], Mapping[str, Any]],
     ) -> None:
-        self._output = Output(item.get("max_output_bytes", DEFAULT_LIMIT))
+        secrets = item.get("secrets", {})
+        self._output = Output(item.get("max_output_bytes", DEFAULT_LIMIT), Mask(secrets.values()))
         #: Nodes that send their cap also count the bytes of a chunk that they do not store.
         self._node_counts_drops = "max_output_bytes" in item
         job = {**item["job"], "attempt": item["attempt"], "_written": self._output}
+        if secrets:
+            job["env_vars"] = SecretVariables(job["env_vars"])
+            job["env_vars"].add_secrets(secrets)
         self.job = LeasedJob.read({"traceparent": job["env_vars"].get("TRACEPARENT"), **job})
-        self._execution = Execution(self.job, executor, threads)
+        self._execution = execution
+        self._next_request = next_request
+        self._following: Optional[tuple[Mapping[str, Any], float]] = None
         self._client = client
         self._lease = _Lease(item["lease"], item["lease_seconds"], since)
         self._is_lost = False
         self._is_reporting = False
 
-    async def run(self) -> None:
+    async def run(self) -> Optional[tuple[Mapping[str, Any], float]]:
+        """Returns the job that was leased with the report, if any, and when it was requested."""
         if self._lease.remaining <= 0:
             await self._renew()  # The fetch took so long that the lease may have expired.
-        function = asyncio.ensure_future(self._execution.run())
-        renewer = asyncio.ensure_future(self._keep_renewing())
+        job = self.job
+        has_files = job.stdin or job.inputs or job.artifacts or job.input_from
+        function = asyncio.ensure_future(self._run_in_workspace() if has_files else self._execution.run(job))
+        # Most jobs end before their first renewal, and a timer costs less than a task.
+        renewers: list[asyncio.Task[None]] = []
+        timer = asyncio.get_running_loop().call_later(
+            self._lease.time_to_renewal, lambda: renewers.append(asyncio.ensure_future(self._keep_renewing()))
+        )
         try:
             try:
                 await self._stream_output(function)
@@ -253,7 +316,40 @@ class _Work:
                 pass
             await self._report(outcome)
         finally:
-            await _cancel(renewer)
+            timer.cancel()
+            for renewer in renewers:
+                await _cancel(renewer)
+            await self._execution.close()
+        return self._following
+
+    async def _run_in_workspace(self) -> Optional[_outcome.Outcome]:
+        workspace, outcome = None, None
+        try:
+            workspace = Workspace(self.job)
+            outcome = await self._execution.run(await workspace.fill(self._transfer))
+            if outcome and self.job.artifacts and (limits := await self._retry("node.features", {})):
+                await workspace.collect(self._transfer, limits)
+        except Exception as error:  # Without a report, the job would run again.
+            if self._execution.is_cancelled and not self._execution.has_started:
+                return await self._execution.run(self.job)  # Only returns the verdict.
+            reason = _outcome.error_text(self.job, error.message if isinstance(error, RPCError) else str(error))
+            if outcome and "error" in outcome:
+                self.job.write(f"{reason}\n", stream="stderr")
+            else:
+                outcome = {**_outcome.usage(outcome or {}), "error": reason}
+        finally:
+            try:
+                if workspace:
+                    await workspace.remove()
+            except OSError as error:
+                log.warning("cannot remove the workspace of job %s: %s", self.job.id, error)
+        return outcome
+
+    async def _transfer(self, method: str, params: Mapping[str, Any]) -> Any:
+        result = await self._call(method, params)
+        if self._is_lost or self._execution.is_cancelled and not self._execution.has_started:
+            raise HeroError("the transfer was cancelled")
+        return result
 
     def interrupt(self) -> None:
         """Cancels the function because the worker is shutting down."""
@@ -274,7 +370,7 @@ class _Work:
 
     async def _send_output(self) -> bool:
         """Uploads the next chunk of output. Returns whether there was one to upload."""
-        chunk = self._output.next_chunk()
+        chunk = None if self._output.is_empty else self._output.next_chunk()
         if not chunk or self._is_lost:
             return False
         try:
@@ -314,7 +410,7 @@ class _Work:
         """Reports the job's outcome, or releases the job if there is none."""
         self._is_reporting = True
         try:
-            await (self._call("work.finish", outcome) if outcome else self._release())
+            await (self._finish(outcome) if outcome else self._release())
         except WrongState:
             # The lease expired, or an earlier report succeeded but its response was lost.
             log.warning("the lease of job %s had already ended when its outcome was reported", self.job.id)
@@ -322,6 +418,19 @@ class _Work:
             log.warning("the node rejected the outcome of job %s: %s", self.job.id, error)
             if outcome and (smaller := _outcome.fallback(outcome, error)):
                 await self._report(smaller)
+
+    async def _finish(self, outcome: _outcome.Outcome) -> None:
+        extras = {**_outcome.usage(outcome), **(self._next_request() if self._execution.wants_next else {})}
+        since = time.monotonic()
+        try:
+            leased = await self._call("work.finish", {**outcome, **extras})
+            if "next" in extras and leased:
+                self._following = leased[0], since
+        except InvalidParams:
+            if not extras:
+                raise
+            # Release 0.1.0 does not know these fields.
+            await self._call("work.finish", {name: value for name, value in outcome.items() if name not in extras})
 
     async def _release(self) -> None:
         """Gives the job back. If it has partly run and must not start twice, the node fails it."""
@@ -332,9 +441,12 @@ class _Work:
 
     async def _call(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes a call for this lease, retrying temporary failures. Returns `None` once the lease is lost."""
+        return await self._retry(method, {"lease": self._lease.text, **params})
+
+    async def _retry(self, method: str, params: Mapping[str, Any]) -> Any:
         while not self._is_lost:
             try:
-                return await self._client.call(method, {"lease": self._lease.text, **params})
+                return await self._client.call(method, params)
             except HeroError as error:
                 if _is_permanent(error):
                     raise

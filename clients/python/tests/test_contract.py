@@ -9,7 +9,8 @@ import unittest
 
 from cluster import ROOT
 
-from hero_supervisor import AsyncClient, __version__, _rpc, errors, worker
+from hero_supervisor import AsyncClient, __version__, _rpc, _workspace, errors, worker
+from hero_supervisor._async import files
 
 CONTRACT = json.loads((ROOT / "openrpc.json").read_text(encoding="utf-8"))
 #: Over HTTP these are refused.
@@ -18,7 +19,7 @@ METHODS = {method["name"] for method in CONTRACT["methods"] if not method["name"
 
 class ContractTests(unittest.TestCase):
     def test_there_is_a_python_method_for_each_of_the_contract(self) -> None:
-        source = inspect.getsource(inspect.getmodule(AsyncClient)) + inspect.getsource(worker)  # type: ignore[arg-type]
+        source = "".join(map(inspect.getsource, [AsyncClient, files, worker, _workspace]))
         self.assertEqual(METHODS - set(re.findall(r'"([a-z_]+(?:\.[a-z_]+)?)"', source)), set())
 
     def test_it_is_decided_of_each_method_whether_it_may_be_repeated(self) -> None:

@@ -5,21 +5,24 @@ from __future__ import annotations
 import base64
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from datetime import datetime
+from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import _profiles, endpoints
+from .. import _files, _profiles, endpoints
 from ..errors import WrongState
 from ..types import (
     ENDED,
     ClusterStatus,
     Event,
     EventPage,
+    FileSet,
     Job,
     JobDetails,
     JobPage,
     JobStatus,
     Key,
+    LocalPath,
     LogLine,
     LogPart,
     Member,
@@ -27,6 +30,7 @@ from ..types import (
     write_time,
 )
 from .calls import LONGEST_WAIT, AsyncCalls
+from .files import Submissions, download
 from .transport import AsyncTransport, log
 
 
@@ -72,6 +76,7 @@ class AsyncClient:
         ca = saved.ca if saved else None
         tls = endpoints.tls_context(ca_file, tls_certificate, tls_key, environment, ca) if is_secure else None
         self._calls = AsyncCalls(AsyncTransport(found, key, tls, patience))
+        self._submissions = Submissions()
 
     async def __aenter__(self) -> "AsyncClient":
         return self
@@ -108,7 +113,8 @@ class AsyncClient:
         :param wait_seconds: how long to wait before raising `NotFinished`. The job keeps running.
         :raise JobFailed: when the job ends without success.
         """
-        return await self._calls.wait_for_job("job.run", {"job": job.to_json()}, job.id, wait_seconds)
+        (encoded,) = await self._submissions.encode(self.call, [job])
+        return await self._calls.wait_for_job("job.run", {"job": encoded}, job.id, wait_seconds)
 
     async def result(self, job_id: str, *, wait_seconds: Optional[float] = None) -> str:
         """Waits for a job as `run` does, and returns its result."""
@@ -134,7 +140,7 @@ class AsyncClient:
 
         :param atomic: whether none is created if one is refused.
         """
-        params: dict[str, Any] = {"jobs": [job.to_json() for job in jobs], "start": start}
+        params: dict[str, Any] = {"jobs": await self._submissions.encode(self.call, jobs), "start": start}
         if atomic:
             params["atomic"] = True
         return list(await self.call("jobs.submit", params))
@@ -165,7 +171,8 @@ class AsyncClient:
 
     async def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
-        return str(await self.call("jobs.create", {"job": job.to_json()}))
+        (encoded,) = await self._submissions.encode(self.call, [job])
+        return str(await self.call("jobs.create", {"job": encoded}))
 
     async def start(self, job_id: str) -> None:
         """Enqueues a created job. Does nothing if it is already queued or running."""
@@ -298,6 +305,36 @@ class AsyncClient:
     async def list_jobs(self) -> list[Job]:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
         return [Job.read(job) for job in await self.call("jobs.list")]
+
+    # Files and secrets
+
+    async def upload(self, runner: str, paths: Iterable[LocalPath]) -> FileSet:
+        """Uploads files and directories once, as the `inputs` of any number of the runner's jobs."""
+        return await self._submissions.upload_inputs(self.call, runner, paths)
+
+    async def artifacts(self, job_id: str) -> list[dict[str, Any]]:
+        """Lists the `path` and `size` of each artifact of a job that has ended."""
+        return list((await self.call("job.artifacts", {"job_id": job_id}))["files"])
+
+    async def download_artifacts(self, job_id: str, directory: LocalPath = ".", *, force: bool = False) -> list[Path]:
+        """Downloads the artifacts of a job that has ended, and returns their paths.
+
+        :raise FileError: before anything is written, if a path leaves the directory, or exists and `force` is not set.
+        """
+        listing = await self.call("job.artifacts", {"job_id": job_id})
+        _files.require_declared(listing["files"], listing["declared"])
+        return await download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force)
+
+    async def set_secret(self, runner: str, name: str, value: str) -> None:
+        """Creates or replaces a secret, which the runner's jobs can name in `secret_env`."""
+        await self.call("secret.set", {"runner": runner, "name": name, "value": value})
+
+    async def list_secrets(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+        """Lists secrets without their values."""
+        return list(await self.call("secret.list", _given({"runner": runner})))
+
+    async def delete_secret(self, runner: str, name: str) -> None:
+        await self.call("secret.delete", {"runner": runner, "name": name})
 
     # Output and events
 
@@ -475,10 +512,12 @@ class AsyncClient:
         :param job: `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`.
         """
+        await self._submissions.confirm(self.call, job)
         return dict(await self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
 
     async def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
         """Changes the given fields of a schedule and keeps the others."""
+        await self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(await self.call("schedule.update", {"name": name, **changes}))
 
     async def schedules(self, *, runs: Optional[int] = None) -> list[dict[str, Any]]:
@@ -501,6 +540,19 @@ class AsyncClient:
     async def trigger_schedule(self, name: str) -> str:
         """Runs a schedule's job now, and returns its id."""
         return str(await self.call("schedule.trigger", {"name": name}))
+
+    async def apply_config(
+        self,
+        name: str,
+        *,
+        runners: Iterable[Mapping[str, Any]] = (),
+        schedules: Iterable[Mapping[str, Any]] = (),
+        dry_run: bool = False,
+        prune: bool = False,
+    ) -> dict[str, Any]:
+        """Sets runners and schedules as `hero-supervisor apply` does. Returns the `changes` and `warnings`."""
+        lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
+        return dict(await self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
 
     # The cluster
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
+import sys
 from typing import Optional
 
 from .._sockets import is_quiet, prepare, reachable
 from ..endpoints import Endpoint
 
 sleep = asyncio.sleep
+offload = asyncio.to_thread
 
 
 class Stream:
@@ -44,6 +46,8 @@ class Stream:
         """Sends a prefix of the data and returns its length."""
         part = data[:65536]
         self._writer.write(part)
+        if not self._writer.transport.get_write_buffer_size() and not self._writer.is_closing():
+            return len(part)
         try:
             await asyncio.wait_for(self._writer.drain(), timeout)
         except asyncio.TimeoutError:
@@ -53,6 +57,9 @@ class Stream:
     async def receive(self, timeout: Optional[float]) -> bytes:
         """Returns the next bytes, or an empty result at end of stream."""
         try:
+            if sys.version_info >= (3, 11, 3):  # It needs no task. Earlier versions fail in a cancelled task.
+                async with asyncio.timeout(timeout):
+                    return await self._reader.read(65536)
             return await asyncio.wait_for(self._reader.read(65536), timeout)
         except asyncio.TimeoutError:
             raise TimeoutError from None

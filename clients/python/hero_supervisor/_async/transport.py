@@ -35,6 +35,8 @@ class Call:
     deadline: Optional[float] = None
     #: Whether a lost connection is raised to the caller instead of causing a failover.
     raises_on_loss: bool = False
+    #: Whether `params` lists the parameters of several calls.
+    is_batch: bool = False
 
 
 @dataclass(frozen=True)
@@ -95,13 +97,17 @@ class AsyncTransport:
         raise AssertionError("a client has an endpoint")
 
     async def _ask(self, endpoint: Endpoint, call: Call, is_last: bool) -> Result:
-        number, body = _rpc.request(call.method, call.params)
         # The last endpoint gets longer, because nodes wait up to ten seconds for each other. A call that cannot be
         # repeated gets longer still, because a timeout leaves its outcome unknown.
         timeout = self.timeout * (6 if not call.repeatable else 3 if is_last else 1)
         if call.raises_on_loss:
             timeout = self.timeout
         idle_timeout = None if call.wait is None else call.wait + timeout
+        if call.is_batch:
+            body = _rpc.batch_request(call.method, call.params)
+            answer = await self._exchange(endpoint, body, idle_timeout, call.deadline)
+            return Result(_rpc.batch_results(answer, len(call.params), str(endpoint)), answer.unreachable)
+        number, body = _rpc.request(call.method, call.params)
         answer = await self._exchange(endpoint, body, idle_timeout, call.deadline)
         return Result(_rpc.result(answer, number, str(endpoint)), answer.unreachable)
 

@@ -6,21 +6,24 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator, Iterable, Mapping, Sequence
 from datetime import datetime
+from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import _profiles, endpoints
+from .. import _files, _profiles, endpoints
 from ..errors import WrongState
 from ..types import (
     ENDED,
     ClusterStatus,
     Event,
     EventPage,
+    FileSet,
     Job,
     JobDetails,
     JobPage,
     JobStatus,
     Key,
+    LocalPath,
     LogLine,
     LogPart,
     Member,
@@ -28,6 +31,7 @@ from ..types import (
     write_time,
 )
 from .calls import LONGEST_WAIT, Calls
+from .files import Submissions, download
 from .transport import Transport, log
 
 
@@ -73,6 +77,7 @@ class Client:
         ca = saved.ca if saved else None
         tls = endpoints.tls_context(ca_file, tls_certificate, tls_key, environment, ca) if is_secure else None
         self._calls = Calls(Transport(found, key, tls, patience))
+        self._submissions = Submissions()
 
     def __enter__(self) -> "Client":
         return self
@@ -109,7 +114,8 @@ class Client:
         :param wait_seconds: how long to wait before raising `NotFinished`. The job keeps running.
         :raise JobFailed: when the job ends without success.
         """
-        return self._calls.wait_for_job("job.run", {"job": job.to_json()}, job.id, wait_seconds)
+        (encoded,) = self._submissions.encode(self.call, [job])
+        return self._calls.wait_for_job("job.run", {"job": encoded}, job.id, wait_seconds)
 
     def result(self, job_id: str, *, wait_seconds: Optional[float] = None) -> str:
         """Waits for a job as `run` does, and returns its result."""
@@ -135,7 +141,7 @@ class Client:
 
         :param atomic: whether none is created if one is refused.
         """
-        params: dict[str, Any] = {"jobs": [job.to_json() for job in jobs], "start": start}
+        params: dict[str, Any] = {"jobs": self._submissions.encode(self.call, jobs), "start": start}
         if atomic:
             params["atomic"] = True
         return list(self.call("jobs.submit", params))
@@ -166,7 +172,8 @@ class Client:
 
     def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
-        return str(self.call("jobs.create", {"job": job.to_json()}))
+        (encoded,) = self._submissions.encode(self.call, [job])
+        return str(self.call("jobs.create", {"job": encoded}))
 
     def start(self, job_id: str) -> None:
         """Enqueues a created job. Does nothing if it is already queued or running."""
@@ -299,6 +306,36 @@ class Client:
     def list_jobs(self) -> list[Job]:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
         return [Job.read(job) for job in self.call("jobs.list")]
+
+    # Files and secrets
+
+    def upload(self, runner: str, paths: Iterable[LocalPath]) -> FileSet:
+        """Uploads files and directories once, as the `inputs` of any number of the runner's jobs."""
+        return self._submissions.upload_inputs(self.call, runner, paths)
+
+    def artifacts(self, job_id: str) -> list[dict[str, Any]]:
+        """Lists the `path` and `size` of each artifact of a job that has ended."""
+        return list((self.call("job.artifacts", {"job_id": job_id}))["files"])
+
+    def download_artifacts(self, job_id: str, directory: LocalPath = ".", *, force: bool = False) -> list[Path]:
+        """Downloads the artifacts of a job that has ended, and returns their paths.
+
+        :raise FileError: before anything is written, if a path leaves the directory, or exists and `force` is not set.
+        """
+        listing = self.call("job.artifacts", {"job_id": job_id})
+        _files.require_declared(listing["files"], listing["declared"])
+        return download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force)
+
+    def set_secret(self, runner: str, name: str, value: str) -> None:
+        """Creates or replaces a secret, which the runner's jobs can name in `secret_env`."""
+        self.call("secret.set", {"runner": runner, "name": name, "value": value})
+
+    def list_secrets(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+        """Lists secrets without their values."""
+        return list(self.call("secret.list", _given({"runner": runner})))
+
+    def delete_secret(self, runner: str, name: str) -> None:
+        self.call("secret.delete", {"runner": runner, "name": name})
 
     # Output and events
 
@@ -476,10 +513,12 @@ class Client:
         :param job: `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`.
         """
+        self._submissions.confirm(self.call, job)
         return dict(self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
 
     def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
         """Changes the given fields of a schedule and keeps the others."""
+        self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(self.call("schedule.update", {"name": name, **changes}))
 
     def schedules(self, *, runs: Optional[int] = None) -> list[dict[str, Any]]:
@@ -502,6 +541,19 @@ class Client:
     def trigger_schedule(self, name: str) -> str:
         """Runs a schedule's job now, and returns its id."""
         return str(self.call("schedule.trigger", {"name": name}))
+
+    def apply_config(
+        self,
+        name: str,
+        *,
+        runners: Iterable[Mapping[str, Any]] = (),
+        schedules: Iterable[Mapping[str, Any]] = (),
+        dry_run: bool = False,
+        prune: bool = False,
+    ) -> dict[str, Any]:
+        """Sets runners and schedules as `hero-supervisor apply` does. Returns the `changes` and `warnings`."""
+        lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
+        return dict(self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
 
     # The cluster
 

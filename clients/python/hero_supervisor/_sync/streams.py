@@ -6,10 +6,17 @@ import os
 import socket
 import ssl
 from time import sleep as sleep
-from typing import Optional
+from typing import Any, Callable, Optional, TypeVar
 
 from .._sockets import is_quiet, prepare, reachable
 from ..endpoints import Endpoint
+
+T = TypeVar("T")
+
+
+def offload(function: Callable[..., T], *arguments: Any) -> T:
+    """Calls a function that the asyncio client runs in a thread."""
+    return function(*arguments)
 
 
 class Stream:

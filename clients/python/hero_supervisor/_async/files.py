@@ -1,0 +1,108 @@
+"""Transfers files in chunks, and prepares jobs that use optional features."""
+
+from __future__ import annotations
+
+import base64
+import os
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Protocol, Union
+
+from .. import _files
+from ..errors import FileError, MethodNotFound, Unsupported
+from ..types import FileSet, Job, LocalPath
+from .streams import offload
+
+#: The feature that each job field needs. A node without it would ignore the field.
+_FEATURES = {
+    "args": "args",
+    "secret_env": "secrets",
+    **dict.fromkeys(["stdin", "inputs", "artifacts", "input_from"], "files"),
+}
+#: Chunks can be missing again if the runner moves during an upload.
+_UPLOAD_ROUNDS = 5
+
+
+class Caller(Protocol):
+    async def __call__(self, method: str, params: Mapping[str, Any], /) -> Any: ...
+
+
+async def upload(call: Caller, owner: Mapping[str, str], manifest: _files.Manifest) -> FileSet:
+    """Sends the chunks that the node lacks. `owner` is a `runner`, or empty if `call` adds a lease."""
+    for _ in range(_UPLOAD_ROUNDS):
+        state = await call("files.commit", {**owner, "files": list(manifest.entries.values())})
+        if state["id"]:
+            return FileSet(state["id"])
+        for names in _files.in_calls((name, manifest.size(name)) for name in state["missing"]):
+            chunks = [base64.b64encode(manifest.read(name)).decode() for name in names]
+            await call("files.put", {**owner, "chunks": chunks})
+    raise FileError(f"the node still lacks chunks after {_UPLOAD_ROUNDS} uploads")
+
+
+async def download(
+    call: Caller, source: Mapping[str, str], entries: Sequence[_files.Entry], directory: Path, force: bool = False
+) -> list[Path]:
+    paths = await offload(_files.destinations, entries, directory, force)
+    calls = _files.in_calls(_files.chunks_of(entries))
+    received: deque[str] = deque()
+    for entry, path in zip(entries, paths):
+        if entry.get("directory"):
+            path.mkdir(parents=True, exist_ok=True)
+            continue
+        with _files.writing(path, entry.get("executable", False)) as file:
+            for _ in entry["chunks"]:
+                if not received:
+                    received.extend(await call("files.get", {**source, "chunks": next(calls)}))
+                file.write(base64.b64decode(received.popleft()))
+            if file.tell() != entry["size"]:
+                raise FileError(f"received {file.tell()} of the {entry['size']} bytes of {entry['path']!r}")
+    return paths
+
+
+class Submissions:
+    """Turns jobs into JSON, after confirming that the cluster supports their fields and uploading their files."""
+
+    def __init__(self) -> None:
+        self._support: Mapping[str, Any] = {"features": ()}
+
+    async def confirm(self, call: Caller, job: Mapping[str, Any]) -> None:
+        for field, feature in _FEATURES.items():
+            if field not in job or feature in self._support["features"]:
+                continue
+            try:
+                self._support = await call("node.features", {})
+            except MethodNotFound:
+                pass
+            if feature not in self._support["features"]:
+                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to 0.2.0 or later")
+
+    async def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
+        encoded = [job.to_json() for job in jobs]
+        uploaded: dict[object, FileSet] = {}
+        for job in encoded:
+            await self.confirm(call, job)
+            for field in "stdin", "inputs":
+                value = job.get(field)
+                if value is None or isinstance(value, FileSet):
+                    continue
+                key = job["runner"], field, tuple(value) if isinstance(value, list) else value
+                if key not in uploaded:
+                    send = self._upload_stdin if field == "stdin" else self.upload_inputs
+                    uploaded[key] = await send(call, job["runner"], value)
+                job[field] = uploaded[key]
+        return encoded
+
+    async def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
+        await self.confirm(call, {"inputs": paths})
+        manifest = _files.Manifest(self._support)
+        for path in [Path(paths)] if isinstance(paths, (str, os.PathLike)) else map(Path, paths):
+            await offload(manifest.add, path, _files.input_name(path), Path(os.path.realpath(path)))
+        return await upload(call, {"runner": runner}, manifest)
+
+    async def _upload_stdin(self, call: Caller, runner: str, source: Union[LocalPath, bytes]) -> FileSet:
+        if not isinstance(source, bytes) and not os.path.isfile(source):
+            raise FileError(f"stdin must be bytes or the path of a regular file, got {str(source)[:200]!r}")
+        manifest = _files.Manifest(self._support)
+        await offload(manifest.add_content, "stdin", source if isinstance(source, bytes) else Path(source))
+        return await upload(call, {"runner": runner}, manifest)

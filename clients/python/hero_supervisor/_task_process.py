@@ -1,0 +1,158 @@
+"""The worker's side of a process that runs tasks."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Mapping
+from typing import Any, Optional
+
+from ._outcome import Outcome
+from ._output import Output
+
+#: The time between SIGTERM and SIGKILL.
+_GRACE_SECONDS = 5
+_READ_BYTES = 64 << 10
+#: The most that an unprivileged process can make a pipe hold.
+_PIPE_BYTES = 1 << 20
+
+
+class TaskProcess(asyncio.Protocol):
+    """A child in a session of its own. Its process group ends with it."""
+
+    def __init__(self, settings: Mapping[str, Any]) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._socket, channel = socket.socketpair()
+        lifeline, self._lifeline = os.pipe()
+        path = [os.path.abspath(entry) for entry in sys.path]
+        program = f"import sys; sys.path[:] = {path!a}; from hero_supervisor._task_child import main; main()"
+        argument = json.dumps({**settings, "channel": channel.fileno(), "lifeline": lifeline})
+        with channel, open(lifeline, "rb"):
+            self._process = subprocess.Popen(
+                [sys.executable, "-u", "-c", program, argument],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                pass_fds=[channel.fileno(), lifeline],
+                start_new_session=True,
+            )
+        assert self._process.stdout and self._process.stderr
+        self._pipes = {"stdout": self._process.stdout, "stderr": self._process.stderr}
+        self._output: Optional[Output] = None
+        self._received = bytearray()
+        self._response: asyncio.Future[Outcome] = self._loop.create_future()
+        self._ended = asyncio.Event()
+        #: The CPU time that was used before the current task.
+        self._cpu_seconds = 0.0
+        self.is_usable = True
+        self.tasks_run = 0
+        for name, pipe in self._pipes.items():
+            os.set_blocking(pipe.fileno(), False)
+            self._watch(name)
+        threading.Thread(target=self._wait_for_exit, daemon=True).start()
+
+    async def start(self) -> None:
+        """Waits until the child has imported the app."""
+        self._transport, _ = await self._loop.create_unix_connection(lambda: self, sock=self._socket)
+        if error := (await self._response).get("error"):
+            raise ChildProcessError(f"cannot import the app: {error}")
+
+    def run(self, request: Mapping[str, Any], output: Output) -> asyncio.Future[Outcome]:
+        self.tasks_run += 1
+        self._output, self._response = output, self._loop.create_future()
+        self._transport.write(json.dumps(request).encode() + b"\n")
+        return self._response
+
+    def terminate(self) -> None:
+        """Ends the running task. Its response arrives when the process is gone."""
+        if self.is_usable and not self._response.done():
+            self._signal(signal.SIGTERM)
+            self._retire()
+
+    async def close(self) -> None:
+        if self.is_usable:
+            self._retire()
+        await self._ended.wait()
+
+    def data_received(self, data: bytes) -> None:
+        self._received += data
+        if data.endswith(b"\n") and self.is_usable:
+            outcome = json.loads(self._received)
+            self._received.clear()
+            self._cpu_seconds = outcome.pop("total_cpu_seconds")
+            self._respond(outcome)
+
+    def _retire(self) -> None:
+        self.is_usable = False
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)  # An idle child exits, and runs its `atexit` handlers.
+        self._loop.call_later(_GRACE_SECONDS, self._signal, signal.SIGKILL)
+
+    def _respond(self, outcome: Outcome) -> None:
+        for name in self._pipes:
+            for _ in range(_PIPE_BYTES // _READ_BYTES):
+                if self._read(name) < _READ_BYTES:
+                    break
+        self._output = None
+        if not self._response.done():
+            self._response.set_result(outcome)
+
+    def _watch(self, name: str) -> None:
+        if not self._ended.is_set():
+            self._loop.add_reader(self._pipes[name], self._on_readable, name)
+
+    def _on_readable(self, name: str) -> None:
+        if self._output and self._output.is_congested:
+            # The full pipe blocks the task until the upload has caught up.
+            self._loop.remove_reader(self._pipes[name])
+            self._loop.call_later(0.01, self._watch, name)
+        else:
+            self._read(name)
+
+    def _read(self, name: str) -> int:
+        try:
+            data = os.read(self._pipes[name].fileno(), _READ_BYTES)
+        except BlockingIOError:
+            return 0
+        if not data:
+            self._loop.remove_reader(self._pipes[name])
+        elif self._output:
+            self._output.write(name, data)
+        else:
+            print(data.decode(errors="replace"), end="", file=sys.stderr, flush=True)
+        return len(data)
+
+    def _signal(self, number: int) -> None:
+        if not self._ended.is_set():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._process.pid, number)
+
+    def _wait_for_exit(self) -> None:
+        # The child stays a zombie, so that its group's ID cannot be reused before the last signal.
+        os.waitid(os.P_PID, self._process.pid, os.WEXITED | os.WNOWAIT)
+        with contextlib.suppress(RuntimeError):  # The loop has closed.
+            self._loop.call_soon_threadsafe(self._reap)
+
+    def _reap(self) -> None:
+        self.is_usable = False
+        self._signal(signal.SIGKILL)
+        _, status, usage = os.wait4(self._process.pid, 0)
+        code = self._process.returncode = os.waitstatus_to_exitcode(status)
+        self._ended.set()
+        outcome: Outcome = {"cpu_seconds": max(usage.ru_utime + usage.ru_stime - self._cpu_seconds, 0)}
+        outcome["peak_memory_bytes"] = usage.ru_maxrss * 1024
+        if code < 0:
+            self._respond({**outcome, "error": f"the task's process was killed by signal {-code}", "cause": "signal"})
+        else:
+            self._respond({**outcome, "error": f"the task's process exited with status {code}", "exit_status": code})
+        os.close(self._lifeline)
+        for pipe in self._pipes.values():
+            self._loop.remove_reader(pipe)
+            pipe.close()

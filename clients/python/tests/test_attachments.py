@@ -1,0 +1,67 @@
+"""Masking, local file checks, and the confirmation that nodes support a job's fields."""
+
+import pathlib
+import random
+import tempfile
+import unittest
+
+from hero_supervisor import FileError, Job, MethodNotFound, Unsupported, _files
+from hero_supervisor._masking import Mask, MaskedStream
+from hero_supervisor._sync.files import Submissions
+
+
+class MaskingTests(unittest.TestCase):
+    def test_forms_of_a_secret(self):
+        self.assertEqual(Mask(["abc", "bcd"]).text("abcd abcabc ab"), "*** ****** ab")
+        self.assertEqual(Mask(["{\n long line\n}\n"]).text("{ long line }"), "{ *** }")
+        self.assertEqual(Mask(["é\\"]).text(r"é\\ \u00e9\\ \xc3\xa9\\"), "*** *** ***")
+
+    def test_chunking_does_not_matter(self):
+        for seed in range(500):
+            rng = random.Random(seed)
+            words = ["".join(rng.choices("ab", k=rng.randint(1, 5))) for _ in range(12)]
+            mask = Mask(words[:2])
+            stream = MaskedStream(mask)
+            output = b"".join(stream.feed(word.encode()) for word in words) + stream.feed(b"", is_last=True)
+            self.assertEqual(output.decode(), mask.text("".join(words)), seed)
+
+
+class FileTests(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.root = pathlib.Path(directory.name).resolve() / "root"
+        (self.root / "d").mkdir(parents=True)
+        (self.root / "d/a").write_text("abc")
+        (self.root / "d/b").symlink_to("a")
+        (self.root / "up").symlink_to("..")
+
+    def test_downloads_stay_inside_and_overwrite_only_when_forced(self):
+        for path in "../x", str(self.root.parent / "x"), "up/x":
+            self.assertRaisesRegex(FileError, "leaves", _files.destinations, [{"path": path}], self.root, True)
+        self.assertRaisesRegex(FileError, "force", _files.destinations, [{"path": "d/a"}], self.root, False)
+        self.assertEqual(_files.destinations([{"path": "d/a"}], self.root, True), [self.root / "d/a"])
+        self.assertRaises(FileError, _files.require_declared, [{"path": "out2"}], ["out"])
+
+    def test_uploads_check_limits_and_links(self):
+        cases = ("d", 5, 2, "max_file_bytes"), ("d", 6, 1, "max_files"), (".", 6, 2, "leaves"), ("x", 6, 2, "not exist")
+        for name, size, count, error in cases:
+            manifest = _files.Manifest({"max_file_bytes": size, "max_files": count})
+            self.assertRaisesRegex(FileError, error, manifest.add, self.root / name, name, self.root)
+
+
+class SupportTests(unittest.TestCase):
+    def test_only_a_yes_is_remembered(self):
+        responses = [None, {"features": []}, {"features": ["args"]}]
+
+        def call(method, params):
+            if response := responses.pop(0):
+                return response
+            raise MethodNotFound(-32601, method)
+
+        submissions = Submissions()
+        self.assertNotIn("args", submissions.encode(call, [Job("r", args=[])])[0])
+        for _ in range(2):
+            self.assertRaises(Unsupported, submissions.encode, call, [Job("r", args=["a"])])
+        for _ in range(2):
+            self.assertEqual(submissions.encode(call, [Job("r", args=["a"])])[0]["args"], ["a"])
