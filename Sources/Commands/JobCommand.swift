@@ -16,7 +16,8 @@ struct JobCommand: ParsableCommand {
     subcommands: [
       JobRun.self, JobSubmit.self, JobCreate.self, JobStart.self, JobStatusCommand.self, JobShow.self,
       JobResultCommand.self, JobWaitCommand.self,
-      JobLogs.self, JobRetry.self, JobStop.self, JobDelete.self, JobList.self, JobCount.self, JobOverview.self,
+      JobLogs.self, JobArtifacts.self, JobRetry.self, JobStop.self, JobDelete.self, JobList.self, JobCount.self,
+      JobOverview.self,
     ])
 }
 
@@ -36,7 +37,9 @@ struct JobCreate: AsyncParsableCommand {
 
   func run() async throws {
     var job = try fields.job()
-    try await job.create(on: NodeConnection.open(client))
+    let node = try NodeConnection.open(client)
+    try await fields.upload(into: &job, on: node)
+    try await job.create(on: node)
     client.print(id: .string(job.id))
   }
 }

@@ -18,6 +18,7 @@ struct JobFields: ParsableArguments {
 
   @OptionGroup(title: "Job options") var flags: JobFlags
   @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
+  @OptionGroup(title: "Input files") var files: InputFlags
 
   @Argument(help: "The script or data for the executor; - reads it from standard input.")
   var payload: String?
@@ -29,6 +30,7 @@ struct JobFields: ParsableArguments {
   }
 
   func validate() throws {
+    if payload == "-", files.stdin == "-" { throw ValidationError("the payload and --stdin cannot both be -") }
     if let id {
       do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--id \(error.reason)") }
     }
@@ -47,7 +49,8 @@ struct JobFields: ParsableArguments {
     var job = NewJob(id: id, fields: defaults)
     job.fields["runner"] = runner.map { .string($0) }
     try timing.add(to: &job)
-    try flags.apply(to: &job.fields, payload: payload)
+    try files.add(to: &job.fields)
+    try flags.apply(to: &job.fields, payload: payload, sendsInput: files.stdin != nil)
     return job
   }
 

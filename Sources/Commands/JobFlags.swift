@@ -46,11 +46,12 @@ struct JobFlags: ParsableArguments {
   var uniqueFor: String?
 
   @OptionGroup var retry: RetryFlags
+  @OptionGroup var attachments: AttachmentFlags
 
   /// Whether no option was given.
   var isEmpty: Bool {
     let texts = [executor, timeout, callerID, contextID, file, limit, unique]
-    return env.isEmpty && priority == nil && retry.isEmpty && texts.allSatisfy { $0 == nil }
+    return env.isEmpty && priority == nil && retry.isEmpty && attachments.isEmpty && texts.allSatisfy { $0 == nil }
   }
 
   func validate() throws {
@@ -67,7 +68,7 @@ struct JobFlags: ParsableArguments {
 
   /// Sets a field for each option that was given. Variables are added to those that `job` has.
   /// - Parameter payload: the command's argument; `-` reads standard input.
-  func apply(to job: inout JSONObject, payload: String?) throws(CommandFailure) {
+  func apply(to job: inout JSONObject, payload: String?, sendsInput: Bool = false) throws(CommandFailure) {
     if let executor { job["executor"] = .string(executor) }
     if let callerID { job["caller_id"] = .string(callerID) }
     if let contextID { job["context_id"] = .string(contextID) }
@@ -85,7 +86,8 @@ struct JobFlags: ParsableArguments {
       job["unique"] = .object(key)
     }
     try retry.add(to: &job)
-    if payload != "-" { PayloadFile.warnIfInputIsIgnored(payloadFile: file) }
+    try attachments.add(to: &job)
+    if payload != "-", !sendsInput { PayloadFile.warnIfInputIsIgnored(payloadFile: file) }
     if file != nil || payload == "-" {
       job["payload"] = .string(try PayloadFile.read(file, executor: job["executor"]?.stringValue ?? "shell"))
     } else if let payload {

@@ -8,8 +8,8 @@ struct JobRun: AsyncParsableCommand {
     commandName: "run", abstract: "Run a job, wait for it, and print its output.",
     discussion: """
       Streams the job's standard output and standard error. The job starts in an
-      empty directory on the node or worker, and does not receive this command's
-      standard input. Use absolute paths, or send a local script with --file.
+      empty directory on the node or worker. Send files with --input and --stdin.
+      Each --artifact is downloaded to the current directory.
 
       Ctrl-C stops waiting, but the job continues unless --stop-on-interrupt is
       given. If the job is retried, the new output follows the old, with a notice on
@@ -40,6 +40,7 @@ struct JobRun: AsyncParsableCommand {
   @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
   @Flag(help: "Stop the job on Ctrl-C, SIGTERM or SIGHUP.") var stopOnInterrupt = false
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
+  @Flag(help: "Let artifacts overwrite existing files.") var force = false
 
   func validate() throws {
     try several.check(fields)
@@ -55,10 +56,19 @@ struct JobRun: AsyncParsableCommand {
     if detach { return try await fields.submit(client) }
     var job = try fields.job()
     let node = try NodeConnection.open(client)
+    try await fields.upload(into: &job, on: node)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
     let foreground = ForegroundJob(node: node, id: job.id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
-    try await foreground.run("job.run", job.params)
+    func download() async throws(CommandFailure) {
+      try await node.downloadArtifacts(of: job.id, declared: fields.flags.attachments.artifact, to: ".", force: force)
+    }
+    do { try await foreground.run("job.run", job.params) } catch let status as ExitCode {
+      // A job that failed may have left a report.
+      do throws(CommandFailure) { try await download() } catch { StandardStreams.error(error.rendered) }
+      throw status
+    }
+    try await download()
   }
 }
 
@@ -89,6 +99,7 @@ extension JobFields {
   fileprivate func submit(_ client: ClientOptions) async throws {
     let node = try NodeConnection.open(client)
     var job = try self.job()
+    try await upload(into: &job, on: node)
     let id = job.id
     try await job.create(on: node)
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {

@@ -33,6 +33,9 @@ struct JobShow: AsyncParsableCommand {
       rows.append((name.replacing("_", with: " "), job[cell: name]))
     }
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
+    for name in ["args", "artifacts", "input_from", "secret_env"] {
+      if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
+    }
     if let error = job["result"]?["error"]?.stringValue { rows.append(("error", summary(error))) }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []

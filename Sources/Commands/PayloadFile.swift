@@ -44,6 +44,6 @@ enum PayloadFile {
     {
       return
     }
-    StandardStreams.error("warning: standard input is not passed to the job; put the data in the payload or in --env\n")
+    StandardStreams.error("warning: standard input is not passed to the job; pass it with --stdin -\n")
   }
 }

@@ -30,6 +30,7 @@ actor RemoteWorker {
   /// The long-poll timeout of `work.fetch`, in seconds. It is short because a stopping worker still waits for the
   /// response, which may contain jobs whose leases it must release.
   private static let pollSeconds = 5
+  private static let features = JSON.array(JobFeatures.all.names.map { .string($0) })
   /// The delay before retrying a failed fetch.
   private static var retryDelay: Duration { .seconds(1) }
 
@@ -83,7 +84,7 @@ actor RemoteWorker {
         // `work.fetch` allows 100 jobs.
         var params = request(for: min(concurrency - jobs, 100))
         params["wait_seconds"] = .int(Int64(Self.pollSeconds))
-        begin(try await node.client.call("work.fetch", .object(params)), requestedAt: requestedAt)
+        begin(try await call("work.fetch", params, adding: "features", Self.features), requestedAt: requestedAt)
         hasWarned = false
       } catch {
         // An unknown runner is a mistake at first. Later it may return, as its cluster restarts.
@@ -165,7 +166,9 @@ actor RemoteWorker {
     params["lease"] = .string(lease.text)
     if fetchesWithFinish, stopRequests == 0, !lacksResources {
       let requestedAt = ContinuousClock.now
-      let response = try await call("work.finish", params, adding: "next", .object(request(for: 1)))
+      var next = request(for: 1)
+      next["features"] = Self.features
+      let response = try await call("work.finish", params, adding: "next", .object(next))
       if response == .null { fetchesWithFinish = false }
       begin(response, requestedAt: requestedAt)
     } else {

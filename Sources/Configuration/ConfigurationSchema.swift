@@ -226,6 +226,9 @@ struct ConfigurationSchema {
     // `instance` marks the jobs' processes so that orphans can be found. The node or worker sets it when it starts.
     var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
     section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
+    section.fill(&jobs.options.fileLimits.bytes, "max_file_bytes", .int(0...(1 << 34)))
+    section.fill(&jobs.options.fileLimits.count, "max_files", .int(0...100_000))
+    section.fill(&jobs.options.uploadTime, "upload_seconds", seconds: 1...604_800)
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
     section.fill(&jobs.shutdownGrace, "drain_seconds", seconds: 0...86_400)
     section.fill(&jobs.controlGroups, "control_groups", .controlGroups)

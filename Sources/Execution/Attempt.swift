@@ -19,6 +19,8 @@ package final class Attempt: @unchecked Sendable {
   /// `nil` if this process owns the job.
   let lease: WorkLease?
   var state = State.preparing
+  /// Set once it was told to stop, which also ends the transfer of its files.
+  private(set) var stopReason: String?
 
   package init(of runner: RunnerName, executor: ExecutorName, lease: WorkLease? = nil) {
     self.runner = runner
@@ -46,6 +48,7 @@ package final class Attempt: @unchecked Sendable {
   /// Ends the job with SIGTERM and, after the grace period, SIGKILL. The first reason wins.
   /// - Parameter kills: skips the grace period.
   package func stop(_ reason: String, kills: Bool = false) {
+    stopReason = stopReason ?? reason
     switch state {
     case .preparing: state = .cancelled(reason)
     case .running(let process): process.assumeIsolated { if kills { $0.kill(reason) } else { $0.stop(reason) } }

@@ -1,5 +1,6 @@
 import EventLoop
 import Glibc
+import JobFiles
 import JobModel
 
 /// Supervises a job's processes: captures their output, enforces the timeout and reports how they ended.
@@ -102,14 +103,16 @@ package actor JobProcess {
 
   /// Feeds `input`, collects the output, and returns when the launcher has finished with the job.
   /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
-  package func run(input: [UInt8]?, timeout: Duration?) async -> JobEnding {
+  package func run(input: [UInt8]?, inputFile: OpenFile? = nil, timeout: Duration?) async -> JobEnding {
     collect(streams.stdout, isStderr: false)
     collect(streams.stderr, isStderr: true)
     if let timeout, cause == nil {
       timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
     }
     if let input, !input.isEmpty { streams.stdin?.write(input) }
-    if streams.stdin?.queuedBytes ?? 0 > 0 {
+    if let inputFile {
+      Task(executorPreference: loop) { await self.feed(inputFile) }
+    } else if streams.stdin?.queuedBytes ?? 0 > 0 {
       Task(executorPreference: loop) { await self.endInput() }
     } else {
       streams.stdin?.close()
@@ -243,6 +246,21 @@ package actor JobProcess {
   package var errorEnd: String { stderr.end() }
 
   /// Closes standard input. Errors are ignored, since the child need not read its input.
+  /// Copies a file to standard input as fast as the job reads it.
+  private func feed(_ file: OpenFile) async {
+    var offset = 0
+    while let stdin = streams.stdin, (try? await stdin.drained()) != nil {
+      guard let bytes = try? await loop.blocking({ [offset] in try file.read(Chunk.bytes, at: offset) }) else {
+        if !stdin.isClosed { kill("cannot read its standard input") }
+        return
+      }
+      if stdin.isClosed { return }
+      if bytes.isEmpty { return await endInput() }
+      stdin.write(bytes)
+      offset += bytes.count
+    }
+  }
+
   private func endInput() async {
     try? await streams.stdin?.shutdownWrite()
     streams.stdin?.close()

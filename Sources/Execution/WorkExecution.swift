@@ -1,4 +1,5 @@
 import EventLoop
+import JobFiles
 import JobModel
 
 /// Runs attempts on this machine, for a node or a remote worker: workspace, launch, output, report and cleanup.
@@ -14,6 +15,7 @@ public actor WorkExecution {
   /// The attempts of other owners.
   private var leased: [WorkLease: Attempt] = [:]
   private var deadlines = LeaseDeadlines()
+  private var fileProvider: FileProvider = { _, _ in nil }
 
   /// How long a job must live before its process and output are stored, which saves short jobs the writes.
   private static var timeUntilRecorded: Duration { .milliseconds(50) }
@@ -31,6 +33,11 @@ public actor WorkExecution {
     self.groups = groups
     self.workspaces = workspaces
   }
+
+  package typealias FileProvider = @Sendable (JobID, WorkLease?) -> (any AttemptFiles)?
+
+  /// Sets where attempts get their inputs and leave their artifacts.
+  package func provideFiles(by provider: @escaping FileProvider) { fileProvider = provider }
 
   /// Runs an attempt, and returns when its source has the report and its workspace is gone.
   ///
@@ -57,16 +64,24 @@ public actor WorkExecution {
     do throws(UVError) {
       group = try await making.value.get()
       let payloadFile = try await workspace.write(payload: assignment.job.payload)
+      var files: Result<WorkspaceFiles, FileError>?
+      if assignment.job.features.contains(.files) {
+        files = await stage(assignment.job, attempt, in: workspace, executor)
+      }
       // Do not suspend between these checks and the launch: a cancelled attempt counts as quiescent.
       if case .cancelled(let reason) = attempt.state {
         report = AttemptReport(.released, summary: reason)
       } else if isFenced {
         report = AttemptReport(.released, obstacle: .fenced)
+      } else if case .failure(let error)? = files {
+        report = AttemptReport(.aborted("cannot provide the inputs: \(error)"), summary: "cannot provide the inputs")
       } else {
         let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group)
         source.noteLaunch(after: begun.duration(to: .now))
-        report = try await supervise(process, attempt, assignment, by: executor, for: source)
+        let staged = try? files?.get()
+        report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
         if mayBeKilledByGuard(attempt, report.end, since: begun) { (report.end, report.summary) = (.expired, nil) }
+        await staged?.collect(after: &report, mask: assignment.mask)
       }
     } catch {
       report = Self.report(error, of: executor)
@@ -74,6 +89,18 @@ public actor WorkExecution {
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal
+  }
+
+  private func stage(_ job: Job, _ attempt: Attempt, in workspace: Workspace, _ executor: ProcessExecutor) async
+    -> Result<WorkspaceFiles, FileError>
+  {
+    let service = fileProvider(job.id, attempt.lease)
+    do {
+      return .success(
+        try await WorkspaceFiles(for: job, attempt, in: workspace.path, by: executor, from: service, on: loop))
+    } catch {
+      return .failure(FileError("\(error)"))
+    }
   }
 
   private func finish(_ attempt: Attempt, _ report: AttemptReport, to source: any WorkSource) async {
@@ -86,6 +113,10 @@ public actor WorkExecution {
     if case .cancelled(let reason) = attempt.state { return AttemptReport(.released, summary: reason) }
     guard executors[job.executor] != nil else {
       let reason = "this \(attempt.lease == nil ? "node" : "worker") has no executor \"\(job.executor)\""
+      return AttemptReport(.aborted(reason), summary: reason)
+    }
+    guard job.features.isSubset(of: .secrets) else {
+      let reason = "executor \"\(job.executor)\" takes no arguments or files"
       return AttemptReport(.aborted(reason), summary: reason)
     }
     return AttemptReport(
@@ -107,7 +138,8 @@ public actor WorkExecution {
     let leaseEnd = attempt.lease.flatMap { deadlines[$0] }
     order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }
     let process = try JobProcess(
-      order, job: job.id, in: workspace.path, readsInput: executor.configuration.payload == .stdin, by: launcher,
+      order, job: job.id, in: workspace.path,
+      readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
       from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
       on: loop, mask: assignment.mask, onExec: assignment.onExec)
     attempt.state = .running(process)
@@ -116,7 +148,7 @@ public actor WorkExecution {
   }
 
   private func supervise(
-    _ process: JobProcess, _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor,
+    _ process: JobProcess, _ attempt: Attempt, _ assignment: Assignment, stdin: OpenFile?, by executor: ProcessExecutor,
     for source: any WorkSource
   ) async throws(UVError) -> AttemptReport {
     let recording = DelayedTask(after: Self.timeUntilRecorded, on: loop) {
@@ -127,7 +159,7 @@ public actor WorkExecution {
     }
     let (job, seconds) = (assignment.job, assignment.timeoutSeconds)
     let ending = await process.run(
-      input: executor.configuration.payload == .stdin ? Array(job.payload.utf8) : nil,
+      input: executor.configuration.payload == .stdin ? Array(job.payload.utf8) : nil, inputFile: stdin,
       timeout: seconds > 0 ? .milliseconds(Int64((seconds * 1000).rounded(.up))) : nil)
     let spooling = recording.cancel()
     await processes.clear(after: process, of: job.id)

@@ -10,7 +10,7 @@ import Logging
 package actor WorkLoop {
   nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let execution: WorkExecution
+  package nonisolated let execution: WorkExecution
   private let logger: Logger
   /// The leases in force.
   private var terms: [WorkLease: Term] = [:]

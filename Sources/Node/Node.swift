@@ -272,6 +272,7 @@ package actor Node {
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
+    endpoint.serveArtifacts(of: service)
     var options = api.server
     let keys = RequestKeys(
       authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail, scanning: SerialWork(on: loop))

@@ -18,6 +18,7 @@ final class ClusterSnapshot: ExportSource {
   /// For each node with more jobs in the current part: those that have arrived, and where the others begin.
   private var streams: [(node: NodeName, jobs: ArraySlice<WholeJob>, next: ExportPosition?)] = []
   private var nodesWithWebhooks: [NodeName] = []
+  private var nodesWithFiles: [NodeName] = []
   private var keptAt = ContinuousClock.now
 
   init(_ registry: RunnerRegistry, kind: StoreIdentity.Kind, on loop: EventLoop) {
@@ -57,6 +58,7 @@ final class ClusterSnapshot: ExportSource {
     runners = registered.compactMap { latest.removeValue(forKey: $0.name) }
     for index in runners.indices { runners[index].newOwner = nil }
     nodesWithWebhooks = nodes
+    nodesWithFiles = nodes
     return true
   }
 
@@ -87,6 +89,15 @@ final class ClusterSnapshot: ExportSource {
     let page: WholeJobPage = try await registry.perform(call, at: streams[index].node)
     streams[index].jobs = page.jobs[...]
     streams[index].next = page.next
+  }
+
+  func nextFiles() async throws(SupervisorError) -> ExportedFiles? {
+    while let node = nodesWithFiles.first {
+      let line: [ExportedFiles] = try await registry.perform(ExportCall(.files, of: id), at: node)
+      if let files = line.first { return files }
+      nodesWithFiles.removeFirst()
+    }
+    return nil
   }
 
   func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook] {

@@ -20,6 +20,7 @@ enum ExportLine {
   case runner(RegisteredRunner)
   case record(Record)
   case job(WholeJob)
+  case files(ExportedFiles)
   case webhook(PendingWebhook)
   case checkpoint(ExportCheckpoint)
   case end(ExportCheckpoint)
@@ -75,6 +76,7 @@ extension ExportLine {
     case .runner(let runner): return ["runner": .exported(runner)]
     case .record(let record): return ["record": .exported(record)]
     case .webhook(let message): return ["webhook": .exported(message)]
+    case .files(let files): return ["files": files.json]
     case .job(let job): return ["job": .exported(job)]
     case .checkpoint(let checkpoint): return ["checkpoint": checkpoint.json]
     case .end(let checkpoint): return ["end": checkpoint.json]
@@ -92,6 +94,7 @@ extension ExportLine {
     case "runner": self = .runner(try RegisteredRunner(ExportFields(first.value, "the runner")))
     case "record": self = .record(try Record(ExportFields(first.value, "the record")))
     case "webhook": self = .webhook(try PendingWebhook(ExportFields(first.value, "the message")))
+    case "files": self = .files(try ExportedFiles(ExportFields(first.value, "the line of files")))
     case "job": self = .job(try WholeJob(ExportFields(first.value, "the job")))
     case "checkpoint": self = .checkpoint(try ExportCheckpoint(ExportFields(first.value, "the checkpoint")))
     case "end": self = .end(try ExportCheckpoint(ExportFields(first.value, "the end")))

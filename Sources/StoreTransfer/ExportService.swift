@@ -124,6 +124,7 @@ package actor ExportService {
     case .jobs:
       let page: WirePair<ExportPosition, Int> = try call.value()
       return try await existing(snapshots[id]).jobs(from: page.first, maximumBytes: page.second)
+    case .files: return try await existing(snapshots[id]).nextFiles().map { [$0] } ?? [ExportedFiles]()
     case .webhooks: return try await existing(snapshots[id]).nextWebhooks()
     case .keep: _ = try existing(snapshots[id])
     case .close: await close(id)

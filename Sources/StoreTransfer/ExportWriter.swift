@@ -6,6 +6,8 @@ protocol ExportSource: AnyObject {
   var identity: StoreIdentity { get }
   var records: [Record] { get }
   var runners: [RegisteredRunner] { get }
+  /// Returns the next line of the files that jobs use; `nil` at the end.
+  func nextFiles() async throws(SupervisorError) -> ExportedFiles?
   /// Returns the page after the previous one, whose `next` is `position`.
   func jobs(from position: ExportPosition) async throws(SupervisorError) -> WholeJobPage
   /// Returns further undelivered messages; none at the end.
@@ -16,6 +18,8 @@ protocol ExportSource: AnyObject {
 final class ExportWriter {
   private enum Stage {
     case header
+    /// A resumed export repeats this stage, because its snapshot may have new jobs.
+    case files(ExportPosition)
     case jobs(ExportPosition)
     case webhooks, ended
   }
@@ -31,7 +35,7 @@ final class ExportWriter {
     seal = beginning?.seal ?? ExportSeal()
     runnerCount = beginning?.checkpoint.runners ?? source.runners.count
     jobCount = beginning?.checkpoint.jobs ?? 0
-    if let beginning { stage = beginning.checkpoint.position.map(Stage.jobs) ?? .ended }
+    if let beginning { stage = beginning.checkpoint.position.map(Stage.files) ?? .ended }
   }
 
   var isComplete: Bool { if case .ended = stage { true } else { false } }
@@ -45,7 +49,9 @@ final class ExportWriter {
       add(.header(ExportHeader(createdAt: .now, store: source.identity)))
       for record in source.records { add(.record(record)) }
       for runner in source.runners { add(.runner(runner)) }
-      stage = .jobs(.start)
+      stage = .files(.start)
+    case .files(let position):
+      if let files = try await source.nextFiles() { add(.files(files)) } else { stage = .jobs(position) }
     case .jobs(let position):
       let page = try await source.jobs(from: position)
       for job in page.jobs { add(.job(job)) }

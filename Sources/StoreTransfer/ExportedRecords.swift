@@ -47,6 +47,7 @@ extension JSON {
     case nil: break
     }
     members += exported.output?.exportedMembers(result: record.result) ?? []
+    add("artifact_set", exported.artifacts.map { .string($0) })
     if !exported.history.isEmpty { add("history", .string(exported.history)) }
     if !exported.pieces.isEmpty { add("pieces", .array(exported.pieces.map { .exported($0) })) }
     return .object(JSONObject(members: members))
@@ -93,6 +94,7 @@ extension WholeJob {
     self.init(
       record: record, output: status.isFinal ? try JobOutput(fields, result: result) : nil,
       history: try fields.optional("history", fields.text) ?? "")
+    artifacts = try fields.optional("artifact_set", fields.text)
     for piece in try fields.optional("pieces", fields.list) ?? [] { pieces.append(try AttemptPiece(piece)) }
   }
 }

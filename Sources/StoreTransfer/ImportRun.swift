@@ -72,6 +72,7 @@ package struct ImportRun {
       summary.lacksRecords = header.version == 1
     case .record(let record): records = (records.take() ?? []) + [record]
     case .runner(let runner): runners.append(runner)
+    case .files(let files): try await files.write(to: store.jobs)
     case .job(let job):
       batch.append(job)
       batchBytes += job.approximateBytes

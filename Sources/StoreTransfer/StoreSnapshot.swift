@@ -21,6 +21,7 @@ final class StoreSnapshot: ExportSource {
   /// The logs that remain to be read. SQLite's only log has no name.
   private var logs: [(webhook: String, name: NodeName?, position: Int64)]
   private var outboxKey: Int64 = 0
+  private let fileExport = FileExport()
 
   /// - Parameter store: opened with `MovableStore.openForExport`.
   init(_ store: MovableStore, _ files: NodeFiles, webhooks: [WebhookConfiguration]) {
@@ -31,6 +32,10 @@ final class StoreSnapshot: ExportSource {
   }
 
   var identity: StoreIdentity { store.identity }
+
+  func nextFiles() async throws(SupervisorError) -> ExportedFiles? {
+    try await mappingStoreErrors(await fileExport.next(from: store.jobs))
+  }
 
   /// Fixes the instant.
   func pin() async throws(JobStoreError) {
@@ -69,6 +74,7 @@ final class StoreSnapshot: ExportSource {
   func jobs(from position: ExportPosition, maximumBytes: Int) async throws(SupervisorError) -> WholeJobPage {
     var page = try await mappingStoreErrors(
       await store.jobs.wholeJobs(from: position, limit: Self.pageJobs, maximumBytes: maximumBytes))
+    page.jobs = try await mappingStoreErrors(await store.jobs.addingArtifacts(to: page.jobs))
     let part = position.part
     let (start, end) = (position.place.first ?? .min, page.next?.place.first ?? .max)
     let additions = staged.values.filter {

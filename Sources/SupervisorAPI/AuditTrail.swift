@@ -64,7 +64,7 @@ public struct AuditTrail: Sendable {
   }
 
   /// For each method whose changes are audited, the JSON path and kind of every parameter that names a subject. Of the
-  /// other methods, which are the read-only ones, `work.renew` and `work.output`, only refusals are recorded.
+  /// other methods, the read-only ones, `files.put`, `work.renew` and `work.output`, only refusals are recorded.
   private static let subjectsByMethod: [String: [(path: [String], kind: String)]] = [
     "register_runner": [(["name"], "runner"), (["queue"], "queue")],
     "remove_runner": [(["actor_id"], "runner")], "start_runner": [(["actor_id"], "runner")],
@@ -80,7 +80,7 @@ public struct AuditTrail: Sendable {
     "runner.resume": [(["name"], "runner")], "jobs.submit": [(["jobs"], "jobs")], "jobs.start": [(["ids"], "jobs")],
     "jobs.stop": filterSubjects, "jobs.retry": filterSubjects, "jobs.delete": filterSubjects,
     "work.fetch": [(["runner"], "runner"), (["worker"], "worker")], "work.finish": [(["lease"], "job")],
-    "work.release": [(["lease"], "job")],
+    "work.release": [(["lease"], "job")], "files.commit": [(["runner"], "runner"), (["lease"], "job")],
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
     "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],

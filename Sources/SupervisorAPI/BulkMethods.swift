@@ -22,6 +22,8 @@ extension SupervisorAPI {
         var invalid: [Int: JSON] = [:]
         var jobs: [Job] = []
         jobs.reserveCapacity(elements.count)
+        // The members of an array share their uploads.
+        var checked: Set<[String?]> = []
         for (index, element) in elements.enumerated() {
           await registry.yieldBetweenBatches(at: index)
           do throws(JSONRPCError) {
@@ -30,8 +32,13 @@ extension SupervisorAPI {
             }
             let fields = Params(
               object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
-            let job = try fields.asJob().traced(by: call.trace)
+            let job = try fields.asJob().traced(by: call.trace).reading(from: grant.runners)
             try authorize(job, grant)
+            if !job.features.isEmpty {
+              let uploads = [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs]
+              if !checked.contains(uploads) { try await checkAttachments(of: job) }
+              checked.insert(uploads)
+            }
             reportIgnoredFields(ofJob: fields, call)
             jobs.append(job)
           } catch {

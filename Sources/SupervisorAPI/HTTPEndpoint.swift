@@ -3,6 +3,7 @@ import ExactText
 import HTTPServer
 import JSONRPC
 import Supervisor
+import Synchronization
 
 /// Routes a node's HTTP requests: JSON-RPC by POST; probes, metrics, the OpenRPC document and the dashboard by GET.
 public final class HTTPEndpoint: Sendable {
@@ -22,6 +23,8 @@ public final class HTTPEndpoint: Sendable {
   private let notice: @Sendable () async -> String?
   /// Returns the members to which the dashboard may fail over.
   private let members: @Sendable () -> [MemberSite]
+  /// Serves `GET /artifacts`.
+  private let artifacts = Mutex<SupervisorAPI?>(nil)
 
   /// Creates the router.
   /// - Parameters:
@@ -47,6 +50,8 @@ public final class HTTPEndpoint: Sendable {
     self.notice = notice
   }
 
+  package func serveArtifacts(of api: SupervisorAPI) { artifacts.withLock { $0 = api } }
+
   /// Handles a request. An unknown path gets 404, an unsupported HTTP method 405.
   public func answer(_ request: HTTPRequest) async -> HTTPResponse {
     switch (request.method, ExactText(request.path)) {
@@ -59,6 +64,8 @@ public final class HTTPEndpoint: Sendable {
     case (_, "/dashboard/login"), (_, "/dashboard/resume"), (_, "/dashboard/logout"):
       request.method == .post ? await logins?.answer(request) ?? Self.notFound : Self.wrongMethod(allowed: "POST")
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
+    case (.get, "/artifacts"): await artifacts.withLock { $0 }?.download(request) ?? Self.notFound
+    case (_, "/artifacts"): Self.wrongMethod(allowed: "GET")
     case (_, "/rpc"): Self.wrongMethod(allowed: "POST")
     case (_, "/ws"): Self.webSocketOnly
     case (_, "/health"), (_, "/ready"), (_, "/metrics"), (_, "/openrpc.json"): Self.wrongMethod(allowed: "GET, HEAD")

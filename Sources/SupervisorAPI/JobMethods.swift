@@ -8,6 +8,7 @@ extension SupervisorAPI {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
+        if !job.features.isEmpty { try await checkAttachments(of: job) }
         // `creating` maps errors and records the key's name as the cause of the job's events.
         try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
@@ -15,6 +16,7 @@ extension SupervisorAPI {
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
         (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
+        if !job.features.isEmpty { try await checkAttachments(of: job) }
         audit?.accepted("job.run", params, call, authenticator)
         if let seconds = try params.waitSeconds() {
           try await start(job, grant, call)
@@ -27,6 +29,7 @@ extension SupervisorAPI {
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
+        if !job.features.isEmpty { try await checkAttachments(of: job) }
         audit?.accepted("job.run", params, call, authenticator)
         try await start(job, grant, call)
         return .null
@@ -90,7 +93,7 @@ extension SupervisorAPI {
   /// Parses, authorizes and rate-limits a call that creates one job.
   private func acceptJob(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
     let grant = try authenticator.require([.user], params, call)
-    let job = try params.job().traced(by: call.trace)
+    let job = try params.job().traced(by: call.trace).reading(from: grant.runners)
     try authorize(job, grant)
     reportIgnoredFields(params, except: ["secret", "job", "wait_seconds"], call)
     reportIgnoredFields(ofJob: try params.params("job"), call)

@@ -75,7 +75,7 @@ public struct SupervisorAPI: Sendable {
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
-      joinMethods,
+      joinMethods, fileMethods,
       workMethods, applyMethods, discover,
     ]
     // This traps if two methods have the same name.

@@ -128,7 +128,7 @@ extension SupervisorAPI {
     return try fetched.get()
   }
 
-  private static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
+  static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
     guard let lease = value.stringValue.flatMap(WorkLease.init(text:)) else {
       throw .invalidParams(field: field, expected: "a lease returned by work.fetch", got: value)
     }

@@ -34,6 +34,8 @@ enum SafeCalls {
     "webhook.list": .reads, "key.list": .reads,
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,
     "schedule.get": .reads, "schedule.list": .reads,
+    "node.features": .reads, "job.artifacts": .reads, "files.get": .reads, "work.inputs": .reads,
+    "files.put": .idempotent, "files.commit": .idempotent,  // Files are named by their contents.
 
     "jobs.create": .idempotent,  // Creating an identical job again returns its id.
     // A queued or running job is unaffected, and a finished one is rejected, never run again.

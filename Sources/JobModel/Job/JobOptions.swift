@@ -193,7 +193,7 @@ extension JobOptions {
       }, as: UTF8.self)
   }
 
-  fileprivate static func decoded(_ text: some Collection<UInt8>) -> String {
+  package static func decoded(_ text: some Collection<UInt8>) -> String {
     var (bytes, rest): ([UInt8], ArraySlice<UInt8>) = ([], Array(text)[...])
     while let byte = rest.popFirst() {
       guard byte == UInt8(ascii: "%"), let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)

@@ -1,3 +1,5 @@
+import JobFiles
+
 /// The settings that apply to the jobs of all runners of a node.
 public struct JobSettings: Sendable {
   /// This node's name, which jobs see as `HERO_NODE`.
@@ -6,6 +8,9 @@ public struct JobSettings: Sendable {
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
+  package var fileLimits = FileLimits()
+  /// How long an upload is kept for a job to use it.
+  package var uploadTime = Duration.seconds(3600)
   /// The most jobs that the node executes at once. If `nil`, only those of cluster runners are capped, at one per CPU.
   package var slots: Int?
   /// Keeps low priorities from starving: once in this many starts, a queue takes its oldest waiting job, whatever its

@@ -9,6 +9,8 @@ package struct WholeJob: Hashable, Sendable {
   package var history: String
   /// The output of the attempts that `output` does not cover.
   package var pieces: [AttemptPiece]
+  /// The id of the file set with the last attempt's artifacts (`FileStore.addingArtifacts`).
+  package var artifacts: String?
 
   package init(record: JobRecord, output: JobOutput? = nil, history: String = "", pieces: [AttemptPiece] = []) {
     self.record = record
@@ -81,6 +83,7 @@ extension WholeJob: WireValue {
     writer.add(output.map { OutputPiece(number: 0, output: $0) })
     writer.add(history)
     writer.add(pieces)
+    writer.add(artifacts)
   }
   package init(from reader: inout WireReader) throws(MalformedWire) {
     var record: JobRecord = try reader.value()
@@ -90,6 +93,7 @@ extension WholeJob: WireValue {
     self.init(
       record: record, output: try reader.value(OutputPiece?.self)?.output, history: try reader.value(),
       pieces: try reader.value())
+    artifacts = try reader.value(String?.self)
   }
 }
 

@@ -1,5 +1,5 @@
 /// A store whose jobs can be copied to and from another one without loss, while it is in use.
-package protocol WholeJobStore: JobStore {
+package protocol WholeJobStore: JobStore, FileStore {
   /// Reads the jobs after `position`, in the order of `ExportPart`. A page exceeds `maximumBytes` by at most one job.
   func wholeJobs(from position: ExportPosition, limit: Int, maximumBytes: Int) async throws(JobStoreError)
     -> WholeJobPage
@@ -60,6 +60,7 @@ extension WholeJobStore {
         pending.append((index, renamed))
       }
     }
+    try await attachArtifacts(of: jobs, outcomes)
     return outcomes
   }
 }

@@ -47,6 +47,7 @@ actor JobHandover: NodeActor {
     var found = try await firstPage(of: .ended)
     if found.isEmpty, await ownership.giver.entries.isEmpty { found = try await firstPage(of: .created) }
     if found.isEmpty { return false }
+    found = try await files.using { [found] in try await $0.addingArtifacts(to: found) }
     let (jobs, whole) = (found, try wholeJobStore())
     let ages = try await mappingStoreErrors(await whole.ages(ofFinished: jobs.map(\.record.job.id)))
     try await ownership.names.handOver(
@@ -61,6 +62,7 @@ actor JobHandover: NodeActor {
   /// Stores a peer's page durably. The jobs keep their ages, or retention would delete newer jobs in their place.
   func receive(_ jobs: [WholeJob], ages: [Int]) async throws(SupervisorError) {
     let whole = try wholeJobStore()
+    try await files.gather(for: jobs)
     let ids = try await zip(jobs, mappingStoreErrors(await whole.adopt(jobs))).map { job, adoption in
       switch adoption {
       case .added, .present: job.record.job.id

@@ -29,6 +29,7 @@ public actor RunnerRegistry {
   nonisolated let clusterWorker: ClusterWorker
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
+  package nonisolated let files: ClusterFiles
   /// How long calls to other nodes take.
   public nonisolated let peerCalls: Histogram
   package nonisolated var node: NodeName { context.node }
@@ -91,6 +92,7 @@ public actor RunnerRegistry {
     } else {
       routing = EmbeddedRouting(services, router, jobs)
     }
+    files = ClusterFiles(router, routing, limits: context.settings.fileLimits)
     clusterWorker = ClusterWorker(
       context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
   }
@@ -106,6 +108,8 @@ public actor RunnerRegistry {
       return if case .success = try await self.result(id) { .completed } else { .failed }
     }
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
+    await context.execution.work.execution.provideFiles { [weak files] in files?.attempt(of: $0, by: $1) }
+    context.tasks.start { [localJobs] in await localJobs.files.sweepPeriodically() }
     await placement.observeSettings()
     do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
       await local.shutDown(within: .zero)

@@ -55,6 +55,40 @@ public distributed actor NodeSupervisor {
     try await placement.storeCheck.storeView(for: Int64(session))
   }
 
+  // MARK: Files
+
+  distributed func putChunks(_ chunks: [WireBytes], for runner: RunnerName) async throws {
+    try await jobs.files.using { try await $0.put(chunks.map(\.bytes), for: runner) }
+  }
+
+  /// Stores a set, or else returns the chunks that are missing.
+  distributed func commitFiles(_ set: FileSet) async throws -> [String] {
+    try await jobs.files.using { try await $0.commit(set) }
+  }
+
+  distributed func attachFiles(_ id: String, to job: JobID, attempt: Int) async throws {
+    try await jobs.files.using { try await $0.attach(artifacts: id, to: job, attempt: attempt) }
+  }
+
+  distributed func fileSet(_ id: String) async throws -> FileSet? {
+    try await jobs.files.using { try await $0.fileSet(id) }
+  }
+
+  /// Like `fileSet`, but copies the set from a peer if necessary, and keeps it for a job that is about to use it.
+  distributed func gatherFiles(_ id: String, of runner: RunnerName) async throws -> FileSet? {
+    try await jobs.files.gather(id, of: runner) ? fileSet(id) : nil
+  }
+
+  distributed func chunks(_ names: [String], ofSet id: String) async throws -> [WireBytes] {
+    try await jobs.files.chunks(names, ofSet: id)
+  }
+
+  distributed func fileState(_ id: JobID, of scope: JobScope) async throws -> JobFileState {
+    let record = try await jobs.record(id)
+    try scope.check(record.job)
+    return try await jobs.files.state(of: record)
+  }
+
   // MARK: Runners
 
   /// Registers a runner on a queue that this node hosts or is about to host.

@@ -150,6 +150,15 @@ enum PeerCalls {
     query("takeWork(_:)", "work.take") { try await $0.takeWork($1.value()) },
     query("reportWork(_:_:next:)", "work.report") { try await $0.reportWork($1.value(), $1.value(), next: $1.value()) },
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
+    command("putChunks(_:for:)", "files.put") { try await $0.putChunks($1.value(), for: $1.value()) },
+    query("commitFiles(_:)", "files.commit") { try await $0.commitFiles($1.value()) },
+    command("attachFiles(_:to:attempt:)", "files.attach") {
+      try await $0.attachFiles($1.value(), to: $1.value(), attempt: $1.value())
+    },
+    query("fileSet(_:)", "files.list") { try await $0.fileSet($1.value()) },
+    query("gatherFiles(_:of:)", "files.gather") { try await $0.gatherFiles($1.value(), of: $1.value()) },
+    query("chunks(_:ofSet:)", "files.get") { try await $0.chunks($1.value(), ofSet: $1.value()) },
+    query("fileState(_:of:)", "files.state") { try await $0.fileState($1.value(), of: $1.value()) },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },

@@ -175,6 +175,9 @@ extension Runner {
     guard mayUse(job.executor), let executor = execution.executors[job.executor] else {
       throw .executorNotAllowed(job.executor, name, allowed: executors)
     }
+    if case .echo = executor, !job.features.isSubset(of: .secrets) {
+      throw .invalidJob(field: "executor", reason: "\"\(job.executor)\" takes no arguments or files")
+    }
     if case .process(let process) = executor {
       try process.check(job, execution.settings.environment(of: job, process, runner: name))
     }

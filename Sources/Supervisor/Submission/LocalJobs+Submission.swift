@@ -30,6 +30,8 @@ extension LocalJobs {
 
   func create(_ job: Job) async throws(SupervisorError) {
     guard let admission else { return try await runner(ofNew: job).create(job) }
+    // The runner may have had another owner during the upload.
+    if job.features.contains(.files) { try await files.gather(for: [job]) }
     try await admission.admitting([job], starts: false) { (verdicts) async throws(SupervisorError) in
       _ = try await self.write(job, starts: false, verdicts[0])
     }
@@ -39,6 +41,7 @@ extension LocalJobs {
   /// - Throws: `notFound` if the job is unfinished on another node, or moves there. The caller waits for it there.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     guard let admission else { return try await runner(ofNew: job).run(job).outcome }
+    if job.features.contains(.files) { try await files.gather(for: [job]) }
     let ended = try await admission.admitting([job], starts: true) { (verdicts) async throws(SupervisorError) in
       try await self.write(job, starts: true, verdicts[0])
     }
@@ -50,6 +53,7 @@ extension LocalJobs {
   /// - Returns: each job's error, or `nil` if it was accepted.
   func submit(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
     guard let admission else { return await write(jobs, starts: starts, nil) }
+    do throws(SupervisorError) { try await files.gather(for: jobs) } catch { return jobs.map { _ in error } }
     return await admission.admitting(jobs, starts: starts) { await self.write(jobs, starts: starts, $0) }
   }
 
@@ -120,6 +124,7 @@ extension LocalJobs {
     let invalid = await validate(jobs)
     guard invalid.allSatisfy({ $0 == nil }) else { return invalid }
     guard let admission else { return try await writeTogether(jobs, starts: starts) }
+    try await files.gather(for: jobs)
     return try await admission.admitting(jobs, starts: starts) { (verdicts) async throws(SupervisorError) in
       var errors: [SupervisorError?] = verdicts.map { if case .refused(let error) = $0 { error } else { nil } }
       guard errors.allSatisfy({ $0 == nil }) else { return errors }

@@ -203,6 +203,7 @@ actor JobReceiver: NodeActor {
         history: release.histories.isEmpty ? "" : release.histories[index],
         pieces: release.pieces.isEmpty ? [] : release.pieces[index])
     }
+    try await files.gather(for: jobs.map(\.record.job), from: transfer.giver)
     try await staged.add(jobs)
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)

@@ -1,0 +1,77 @@
+import ArgumentParser
+import JSONRPC
+import JobFiles
+import Supervisor
+import Terminal
+
+/// `job artifacts`
+struct JobArtifacts: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "artifacts", abstract: "Download the artifacts of ended jobs; prints their paths.",
+    discussion: """
+      With several jobs, or the context of an array or pipeline, each job gets a
+      directory named after its id, index or step.
+
+      EXAMPLES
+        hero-supervisor job artifacts build-1
+        hero-supervisor job artifacts build-1 --list
+        hero-supervisor job artifacts array-5f2c --output results --force
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The job ids, or one context id.", completion: .jobID) var ids: [String]
+  @Option(
+    name: .shortAndLong, help: ArgumentHelp("Where to save them.", valueName: "directory"), completion: .directory)
+  var output = "."
+  @Flag(help: "Overwrite existing files.") var force = false
+  @Flag(help: "List the artifacts without downloading them.") var list = false
+
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    var rows: [JSON] = []
+    for (id, name) in try await jobs(node) {
+      if list {
+        rows +=
+          try await node.call("job.artifacts", ["job_id": .string(id)])["files"]?.elements.map {
+            ["job_id": .string(id), "path": $0["path"] ?? .null, "size": $0["size"] ?? .null]
+          } ?? []
+        continue
+      }
+      for path in try await node.downloadArtifacts(of: id, declared: nil, to: output, inside: name, force: force) {
+        let saved = output == "." ? path : "\(output)/\(path)"
+        rows.append(["job_id": .string(id), "path": .string(saved)])
+        if !client.json { StandardStreams.out(name: saved) }
+      }
+    }
+    if client.json { return StandardStreams.out(json: .array(rows)) }
+    if rows.isEmpty { return StandardStreams.error("no artifacts\n") }
+    guard list else { return }
+    let table = Table(
+      ["JOB", "BYTES", "PATH"], rightAligned: ["BYTES"], rows: rows.map { $0.cells("job_id", "size", "path") })
+    StandardStreams.out(table: table.rendered)
+  }
+
+  /// The selected jobs, each with the name of its directory if it needs one.
+  private func jobs(_ node: NodeConnection) async throws(CommandFailure) -> [(id: String, name: String?)] {
+    guard ids.count == 1 else { return ids.map { ($0, Self.directoryName($0)) } }
+    do throws(CommandFailure) {
+      _ = try await node.status(ofJob: ids[0])
+      return [(ids[0], nil)]
+    } catch {
+      guard error.code == ErrorCode.notFound else { throw error }
+      var found = JobQueryResults()
+      try await found.fetch(["context_id": .string(ids[0]), "fields": []], from: node)
+      if let text = found.missing.text() { throw CommandFailure(message: text, status: .unreachable) }
+      if found.jobs.isEmpty { throw error }
+      let members = found.jobs.reversed().compactMap { $0["id"]?.stringValue }
+      let prefix = members.allSatisfy { $0.hasPrefix("\(ids[0]).") } ? "\(ids[0])." : ""
+      return members.map { ($0, Self.directoryName(String($0.trimmingPrefix(prefix)))) }
+    }
+  }
+
+  /// Escapes what would make an id more or less than one visible directory.
+  private static func directoryName(_ id: String) -> String {
+    let name = RelativePath.components(id.replacing("%", with: "%25")).joined(separator: "%2F")
+    return name.hasPrefix(".") ? "%2E\(name.dropFirst())" : name
+  }
+}

@@ -1,0 +1,26 @@
+import JSONRPC
+import JobFiles
+import Supervisor
+import SupervisorClient
+
+/// The files of a job that a remote worker has leased.
+struct LeasedFiles: AttemptFiles {
+  private let calls: FileCalls
+
+  init(_ lease: WorkLease, client: SupervisorClient) { calls = FileCalls(client, about: "lease", lease.text) }
+
+  func inputs() async throws -> [InputGroup] {
+    try await calls.call("work.inputs").elements.map {
+      InputGroup(source: $0["source"]?.stringValue ?? "", files: try [FileEntry](json: $0["files"]))
+    }
+  }
+
+  func chunks(_ names: [String], from source: String) async throws -> [[UInt8]] {
+    try await calls.chunks(["source": .string(source), "chunks": JSON(strings: names)])
+  }
+
+  func limits() async throws -> FileLimits { try await calls.client.fileLimits() }
+  func commit(_ files: [FileEntry]) async throws -> FileCommit { try await calls.commit(files) }
+  func put(_ chunks: [[UInt8]]) async throws { try await calls.put(chunks) }
+  func isTransient(_ error: any Error) -> Bool { (error as? ClientError)?.isTransient ?? false }
+}

@@ -1,0 +1,60 @@
+import JSONRPC
+import JobFiles
+import SupervisorClient
+import Terminal
+
+// Uploads and downloads, with a progress line on a terminal.
+
+extension NodeConnection {
+  /// Uploads files for the job's `runner`, and sets its `inputs` and `stdin`.
+  func upload(inputs: [String], stdin: String?, relativeTo base: String = ".", into job: inout JSONObject)
+    async throws(CommandFailure)
+  {
+    if inputs.isEmpty, stdin == nil { return }
+    let (runner, progress) = (job["runner"]?.stringValue ?? "", Self.progress("uploading"))
+    defer { ProgressLine.wipeTerminal() }
+    do {
+      if !inputs.isEmpty {
+        job["inputs"] = .string(
+          try await client.upload(inputs: inputs, relativeTo: base, runner: runner, progress: progress))
+      }
+      if let stdin {
+        job["stdin"] = .string(
+          try await client.upload(stdin: stdin, relativeTo: base, runner: runner, progress: progress))
+      }
+    } catch {
+      throw (error as? ClientError).map { failure($0, calling: "files.commit") } ?? .usage("\(error)")
+    }
+  }
+
+  /// Saves a job's artifacts, and returns their paths below `directory`.
+  /// - Parameter declared: the job's `artifacts`, if this command submitted it.
+  @discardableResult
+  func downloadArtifacts(
+    of id: String, declared: [String]?, to directory: String, inside name: String? = nil, force: Bool
+  ) async throws(CommandFailure) -> [String] {
+    if declared?.isEmpty == true { return [] }
+    defer { ProgressLine.wipeTerminal() }
+    do {
+      return try await client.downloadArtifacts(
+        of: id, declared: declared, to: directory, inside: name, overwrite: force,
+        progress: Self.progress("downloading"))
+    } catch let error as ClientError {
+      throw failure(error, calling: "job.artifacts")
+    } catch {
+      throw .failed(
+        "cannot save the artifacts of job \(id)\(directory == "." ? "" : " in \(directory)"): \(error)",
+        hints: [
+          "run `hero-supervisor job artifacts \(id)` with --output DIR\(force ? "" : ", or with --force to overwrite files")"
+        ])
+    }
+  }
+
+  private static func progress(_ verb: String) -> FileProgress {
+    { done, total in
+      func megabytes(_ bytes: Int) -> String { "\(bytes / 1_000_000).\(bytes / 100_000 % 10)" }
+      var line = ProgressLine()
+      line.show("\(verb): \(megabytes(done)) of \(megabytes(total)) MB (\(done * 100 / max(total, 1)) %)")
+    }
+  }
+}

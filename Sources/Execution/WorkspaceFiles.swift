@@ -1,0 +1,118 @@
+import EventLoop
+import Glibc
+import JobFiles
+import JobModel
+
+/// Places an attempt's inputs in its workspace, and collects its artifacts. Use it on the loop.
+struct WorkspaceFiles: Sendable {
+  /// How long a call is repeated, which covers the restart of a node.
+  private static let patience = Duration.seconds(300)
+
+  private let job: Job
+  private let attempt: Attempt
+  private let service: any AttemptFiles
+  /// Opened before the job runs, since the job can put something else under that name.
+  private let root: OpenFile
+  private let account: ProcessExecutor.Account?
+  private let loop: EventLoop
+  /// The job's standard input.
+  private(set) var stdin: OpenFile?
+
+  /// Downloads the inputs.
+  init(
+    for job: Job, _ attempt: Attempt, in path: String, by executor: ProcessExecutor, from service: (any AttemptFiles)?,
+    on loop: EventLoop
+  ) async throws {
+    guard let service else { throw FileError("this program cannot transfer files") }
+    if let reason = executor.refusalOfStdin(of: job) { throw FileError("stdin \(reason)") }
+    (self.job, self.attempt, self.service, self.loop, account) = (job, attempt, service, loop, executor.account)
+    root = try await loop.blocking { try OpenFile(path, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW) }
+    if job.attachments.hasInputs { stdin = try await download() }
+  }
+
+  private func download() async throws -> OpenFile? {
+    let writer = FileWriter(in: root, owner: account.map { ($0.uid, $0.gid) })
+    var stdin: OpenFile?
+    for group in try await insisting({ try await service.inputs() }) {
+      func fetch(_ names: [String]) async throws -> [[UInt8]] {
+        try await insisting { try await service.chunks(names, from: group.source) }
+      }
+      guard group.source == InputGroup.stdin else {
+        try await writer.write(group.files, on: loop, fetch: fetch)
+        continue
+      }
+      let file = try await loop.blocking { try root.makeTemporary() }
+      for place in group.files.places {
+        for data in try await fetch([place.name]) { try await loop.blocking { try file.append(data[...]) } }
+      }
+      stdin = file
+    }
+    return stdin
+  }
+
+  /// Uploads the artifacts that exist. A problem with one fails a job that succeeded; any other job keeps its error.
+  func collect(after report: inout AttemptReport, mask: OutputMask?) async {
+    guard case .finished(var outcome) = report.end, !job.attachments.artifacts.isEmpty else { return }
+    let problem: String
+    do {
+      guard let missing = try await upload().first, outcome.isSuccess else { return }
+      problem = "artifact \"\(missing)\" does not exist"
+    } catch {
+      if let reason = attempt.stopReason {
+        report.end = .interrupted(reason)
+        return
+      }
+      // The job chose the names in the message.
+      var text = Array("\(error)".utf8)
+      if var mask { text = text.withUnsafeBytes { mask.pass($0) } + mask.finish() }
+      problem = "cannot collect the artifacts: \(String(decoding: text, as: UTF8.self))"
+    }
+    switch outcome.result {
+    case .error(let text): outcome.result = .error("\(text)\n\(problem)")
+    case .success: (outcome.result, report.summary) = (.error(problem), "its artifacts are incomplete")
+    }
+    report.end = .finished(outcome)
+    // The output is no longer implied by the result.
+    if let process = attempt.process { report.unstored = await process.unstoredPieces }
+  }
+
+  /// Returns the paths that do not exist.
+  private func upload() async throws -> [String] {
+    let limits = try await insisting { try await service.limits() }
+    let (scan, missing) = try await loop.blocking {
+      var scan = FileScan(limits: limits)
+      let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
+      let missing = try job.attachments.artifacts.filter { try !scan.add(artifact: $0, in: workspace) }
+      return (scan, missing)
+    }
+    _ = try await scan.upload(to: self, on: loop)
+    return missing
+  }
+
+  private func insisting<Value>(_ call: () async throws -> Value) async throws -> Value {
+    let deadline = ContinuousClock.now + Self.patience
+    while true {
+      if let reason = attempt.stopReason { throw FileError(reason) }
+      do { return try await call() } catch {
+        guard service.isTransient(error), ContinuousClock.now < deadline else { throw error }
+      }
+      try await loop.sleep(for: .milliseconds(500))
+    }
+  }
+}
+
+extension WorkspaceFiles: UploadTarget {
+  func commit(_ files: [FileEntry]) async throws -> FileCommit {
+    try await insisting { try await service.commit(files) }
+  }
+  func put(_ chunks: [[UInt8]]) async throws { try await insisting { try await service.put(chunks) } }
+}
+
+extension ProcessExecutor {
+  /// Why the job cannot have a standard input; it completes the sentence "stdin …".
+  func refusalOfStdin(of job: Job) -> String? {
+    guard configuration.payload == .stdin, job.attachments.stdin != nil else { return nil }
+    return
+      "cannot be used with executor \"\(configuration.name)\", which takes its payload there; pass the file as an input"
+  }
+}

@@ -1,0 +1,52 @@
+import EventLoop
+
+/// Where files are uploaded to. Both calls may be repeated.
+package protocol UploadTarget: Sendable {
+  /// Stores a list of files, unless some of their chunks are missing.
+  func commit(_ files: [FileEntry]) async throws -> FileCommit
+  func put(_ chunks: [[UInt8]]) async throws
+}
+
+package enum FileCommit: Sendable {
+  case stored(id: String)
+  case missing([String])
+}
+
+/// Receives the bytes done so far, and their total.
+public typealias FileProgress = @Sendable (_ done: Int, _ total: Int) -> Void
+
+extension FileScan {
+  /// Chunks are missing again if the runner changes its owner during an upload.
+  private static let maximumRounds = 5
+
+  /// Sends the chunks that `target` lacks, and returns the id of the file set.
+  package func upload(to target: any UploadTarget, on loop: EventLoop, progress: FileProgress = { _, _ in })
+    async throws -> String
+  {
+    var entries = files
+    try entries.checkDistinct()
+    for index in entries.indices {
+      entries[index].chunks = stride(from: 0, to: entries[index].size, by: Chunk.bytes).map { _ in "" }
+    }
+    for batch in entries.places.batches {
+      let names = try await loop.blocking { try batch.map { Chunk.name(of: try read($0)) } }
+      for (place, name) in zip(batch, names) { entries[place.file].chunks[place.offset / Chunk.bytes] = name }
+    }
+    for _ in 0..<Self.maximumRounds {
+      switch try await target.commit(entries) {
+      case .stored(let id): return id
+      case .missing(let names):
+        let places = entries.places.once(names)
+        let total = places.reduce(0) { $0 + $1.size }
+        var done = 0
+        for batch in places.batches {
+          try await target.put(try await loop.blocking { try batch.map { try read($0) } })
+          done += batch.reduce(0) { $0 + $1.size }
+          progress(done, total)
+        }
+      }
+    }
+    throw FileError(
+      "the uploaded data expired or moved before it was complete; try again, or raise jobs.upload_seconds")
+  }
+}

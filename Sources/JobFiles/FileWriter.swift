@@ -1,0 +1,109 @@
+import EventLoop
+import Glibc
+
+/// Writes files below a directory. It follows no link, and a file gets its name only when it is complete.
+package final class FileWriter: @unchecked Sendable {
+  // @unchecked: `write` lends it to one thread at a time.
+  private let root: OpenFile
+  private let overwrites: Bool
+  private let owner: (uid: uid_t, gid: gid_t)?
+  private var partial: (file: OpenFile, parent: OpenFile, name: String)?
+
+  package init(in root: OpenFile, overwrites: Bool = false, owner: (uid: uid_t, gid: gid_t)? = nil) {
+    (self.root, self.overwrites, self.owner) = (root, overwrites, owner)
+  }
+
+  deinit { if let partial { unlinkat(partial.parent.descriptor, partial.name, 0) } }
+
+  /// Writes nothing if something is in the way of any file.
+  /// - Parameter fetch: returns the contents of chunks.
+  package func write(
+    _ files: [FileEntry], on loop: EventLoop, progress: FileProgress = { _, _ in },
+    fetch: ([String]) async throws -> [[UInt8]]
+  ) async throws {
+    try await loop.blocking { [self] in
+      for file in files { try checkWay(of: file) }
+      for file in files where file.size == 0 {
+        if file.kind == .directory {
+          _ = try directory(of: file, creates: true)
+        } else {
+          try append([], to: file, at: 0)
+        }
+      }
+    }
+    let total = files.totalBytes
+    var done = 0
+    for batch in files.places.batches {
+      let chunks = try await fetch(batch.map(\.name))
+      guard chunks.map(\.count) == batch.map(\.size) else {
+        throw FileError("\"\(files[batch[0].file].path)\" arrived incomplete")
+      }
+      try await loop.blocking { [self] in
+        for (place, data) in zip(batch, chunks) { try append(data, to: files[place.file], at: place.offset) }
+      }
+      done += batch.reduce(0) { $0 + $1.size }
+      progress(done, total)
+    }
+  }
+
+  private func checkWay(of file: FileEntry) throws(FileError) {
+    try RelativePath.check(file.path)
+    guard let parent = try directory(of: file, creates: false), file.kind != .directory,
+      let type = Self.type(of: RelativePath.components(file.path).last!, in: parent)
+    else { return }
+    if type == S_IFDIR { throw FileError("\"\(file.path)\" is a directory") }
+    if !overwrites { throw FileError("\"\(file.path)\" already exists") }
+  }
+
+  /// Opens a file's parent, or a directory itself; `nil` if it does not exist.
+  private func directory(of file: FileEntry, creates: Bool) throws(FileError) -> OpenFile? {
+    var current = root
+    for name in RelativePath.components(file.path).dropLast(file.kind == .directory ? 0 : 1) {
+      let type = Self.type(of: name, in: current)
+      if type == S_IFLNK { throw FileError("\"\(file.path)\" would be written through the link \"\(name)\"") }
+      if type == nil {
+        guard creates else { return nil }
+        guard mkdirat(current.descriptor, name, 0o777) == 0 || errno == EEXIST else {
+          throw .system("create", file.path)
+        }
+      }
+      current = try OpenFile(name, in: current, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW, label: file.path)
+      if type == nil { try assignOwner(current) }
+    }
+    return current
+  }
+
+  private func append(_ data: [UInt8], to entry: FileEntry, at offset: Int) throws(FileError) {
+    if offset == 0, let parent = try directory(of: entry, creates: true) {
+      let name = OpenFile.temporaryName()
+      let mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
+      partial = (
+        try OpenFile(name, in: parent, flags: O_WRONLY | O_CREAT | O_EXCL, mode: mode, label: entry.path), parent, name
+      )
+    }
+    let (file, parent, temporary) = partial!
+    try file.append(data[...])
+    guard offset + data.count == entry.size else { return }
+    try assignOwner(file)
+    let (name, directory) = (RelativePath.components(entry.path).last!, parent.descriptor)
+    // A link never replaces a file, but not every file system has links.
+    if !overwrites, linkat(directory, temporary, directory, name, 0) == 0 {
+      unlinkat(directory, temporary, 0)
+    } else {
+      try checkWay(of: entry)
+      guard renameat(directory, temporary, directory, name) == 0 else { throw .system("create", entry.path) }
+    }
+    partial = nil
+  }
+
+  private func assignOwner(_ file: OpenFile) throws(FileError) {
+    if let owner, fchown(file.descriptor, owner.uid, owner.gid) != 0 {
+      throw .system("change the owner of", file.label)
+    }
+  }
+
+  private static func type(of name: String, in directory: OpenFile) -> mode_t? {
+    var status = stat()
+    return fstatat(directory.descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT : nil
+  }
+}

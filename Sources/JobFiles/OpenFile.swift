@@ -1,0 +1,94 @@
+import Glibc
+
+/// An open file or directory, closed with its last reference. Its methods block.
+package final class OpenFile: Sendable {
+  /// `O_PATH`, which Glibc does not export: it locates a file without the side effects of opening it.
+  static let locating: Int32 = 0o10000000
+
+  package let descriptor: Int32
+  /// The path for messages.
+  let label: String
+
+  package init(_ path: String, in directory: OpenFile? = nil, flags: Int32, mode: mode_t = 0, label: String? = nil)
+    throws(FileError)
+  {
+    let opened = openat(directory?.descriptor ?? AT_FDCWD, path, flags | O_CLOEXEC, mode)
+    guard opened >= 0 else { throw .system(flags & O_CREAT == 0 ? "open" : "create", label ?? path) }
+    descriptor = opened
+    self.label = label ?? path
+  }
+
+  deinit { close(descriptor) }
+
+  package static func directory(_ path: String) throws(FileError) -> OpenFile {
+    try OpenFile(path, flags: locating | O_DIRECTORY)
+  }
+
+  /// Opens a directory, creating it and its parents if necessary.
+  package static func makingDirectory(_ path: String) throws(FileError) -> OpenFile {
+    let names = RelativePath.components(path)
+    for count in 1...names.count where !names[count - 1].isEmpty {
+      let parent = names[..<count].joined(separator: "/")
+      guard mkdir(parent, 0o777) == 0 || errno == EEXIST else { throw .system("create", parent) }
+    }
+    return try directory(path)
+  }
+
+  /// Creates a file without a name on this directory's file system.
+  package func makeTemporary() throws(FileError) -> OpenFile {
+    let name = Self.temporaryName()
+    let file = try OpenFile(name, in: self, flags: O_RDWR | O_CREAT | O_EXCL, mode: 0o600, label: "\(label)/\(name)")
+    unlinkat(descriptor, name, 0)
+    return file
+  }
+
+  static func temporaryName() -> String { ".hero-\(String(UInt64.random(in: 0...(.max)), radix: 16)).part" }
+
+  var status: stat {
+    var status = stat()
+    fstat(descriptor, &status)
+    return status
+  }
+
+  /// A path that leads to this very file, whatever has happened to its name.
+  var handle: String { "/proc/self/fd/\(descriptor)" }
+
+  /// Where the file is now, with all links resolved.
+  func location() throws(FileError) -> String {
+    var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
+    let count = readlink(handle, &buffer, buffer.count)
+    guard count > 0 else { throw .system("resolve", label) }
+    return String(decoding: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+  }
+
+  /// Returns fewer than `count` bytes only at the end of the file.
+  package func read(_ count: Int, at offset: Int) throws(FileError) -> [UInt8] {
+    var (bytes, filled) = ([UInt8](repeating: 0, count: count), 0)
+    while filled < count {
+      let got = bytes.withUnsafeMutableBytes {
+        pread(descriptor, $0.baseAddress! + filled, count - filled, offset + filled)
+      }
+      guard got >= 0 else { throw .system("read", label) }
+      if got == 0 { return Array(bytes[..<filled]) }
+      filled += got
+    }
+    return bytes
+  }
+
+  package func append(_ bytes: ArraySlice<UInt8>) throws(FileError) {
+    var rest = bytes
+    while !rest.isEmpty {
+      let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+      guard count > 0 else { throw .system("write", label) }
+      rest = rest.dropFirst(count)
+    }
+  }
+}
+
+extension FileError {
+  /// Describes `errno`.
+  static func system(_ verb: String, _ path: String) -> FileError {
+    let reason = String(cString: strerror(errno))
+    return FileError("cannot \(verb) \"\(path)\": \(reason)")
+  }
+}

@@ -1,0 +1,31 @@
+import JobModel
+import JobStoreSupport
+
+extension PostgresJobStore: FileTables {
+  package static let fileDialect = FileDialect(
+    now: "CAST(extract(epoch FROM now()) AS BIGINT)", list: "SELECT unnest($1)", jobKey: "id", jobTables: ["jobs"])
+
+  package func select<Value: Sendable>(_ query: FileStatement, _ decode: @escaping @Sendable (any StoredRow) -> Value)
+    async throws(JobStoreError) -> [Value]
+  {
+    try await pool.read([Statement(query)], within: SessionSettings.readTimeout)[0].rows.map { decode($0) }
+  }
+
+  package func change(_ statements: [FileStatement]) async throws(JobStoreError) {
+    _ = try await committer.write(statements.map { Statement($0) })
+  }
+}
+
+extension Statement {
+  fileprivate init(_ statement: FileStatement) {
+    let parameters: [Parameter] = statement.values.map { value in
+      switch value {
+      case .text(let text): .text(text)
+      case .texts(let texts): .texts(texts)
+      case .bytes(let bytes): .data(bytes)
+      case .number(let number): .int(Int64(number))
+      }
+    }
+    self.init(sql: statement.sql.split { $0 == "@" }.joined(separator: "hero_"), parameters: parameters)
+  }
+}

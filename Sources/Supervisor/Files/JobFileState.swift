@@ -1,0 +1,33 @@
+import Cluster
+
+/// What a call about a job's files needs to know about the job.
+package struct JobFileState: Sendable {
+  /// A node whose store has the job.
+  let node: NodeName
+  let runner: RunnerName
+  let status: JobStatus
+  let attempt: Int
+  let lease: UInt64?
+  package let attachments: JobAttachments
+  /// The id of the set with the artifacts, once the job has ended.
+  let artifacts: String?
+}
+
+extension JobFileState: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(node)
+    writer.add(runner)
+    writer.add(status)
+    writer.add(attempt)
+    writer.add(lease)
+    writer.add(attachments.columns)
+    writer.add(artifacts)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    self.init(
+      node: try reader.value(), runner: try reader.value(), status: try reader.value(), attempt: try reader.value(),
+      lease: try reader.value(), attachments: JobAttachments(columns: try reader.value()), artifacts: try reader.value()
+    )
+  }
+}

@@ -1,0 +1,123 @@
+import JSONRPC
+import JobFiles
+import Supervisor
+import TLS
+
+// Methods that transfer files, one batch of chunks in each call.
+
+extension SupervisorAPI {
+  var fileMethods: [String: Method<APICall>] {
+    [
+      "node.features": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.admit(Scope.allCases, params, call)
+        let limits = registry.files.limits
+        return [
+          "features": JSON(strings: await registry.features.names), "max_file_bytes": .int(Int64(limits.bytes)),
+          "max_files": .int(Int64(limits.count)),
+        ]
+      },
+      "files.put": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        let target = try await uploadTarget(params, call, field: "chunks")
+        let expected = "at most \(Chunk.maximumCount) chunks in base64, of at most \(Chunk.bytes) bytes together"
+        let chunks = try params.list("chunks", count: 1...Chunk.maximumCount, expected: expected) {
+          $0.stringValue.flatMap(Base64.decode)
+        }
+        guard let chunks, chunks.reduce(0, { $0 + $1.count }) <= Chunk.bytes else {
+          throw params.invalid("chunks", expected: expected)
+        }
+        try await mapFileErrors { try await target.put(chunks) }
+        return .null
+      },
+      "files.commit": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        let target = try await uploadTarget(params, call, field: "files")
+        let files = try params.checking("files") { () throws(FileError) in try entries(params.optional("files")) }
+        switch try await mapFileErrors({ try await target.commit(files) }) {
+        case .stored(let id): return ["id": .string(id), "missing": []]
+        case .missing(let names): return ["id": .null, "missing": JSON(strings: names)]
+        }
+      },
+      "files.get": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        // A chunk, its base64 and the response.
+        try call.reserve(4 * Chunk.bytes)
+        defer { call.release(4 * Chunk.bytes) }
+        return JSON(strings: try await chunks(params, call).map { Base64.encode($0) })
+      },
+      "job.artifacts": Method(parameters: ["params"], shorthandField: "job_id") {
+        (params, call) async throws(JSONRPCError) in
+        let job = try await endedJob(params, call, fields: [])
+        let files = try await mapFileErrors { try await registry.files.artifacts(of: job) }
+        return ["declared": JSON(strings: job.attachments.artifacts), "files": files.json]
+      },
+      "work.inputs": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        let attempt = try attempt(params, call, fields: [])
+        let groups = try await mapFileErrors { try await attempt.inputs() }
+        return .array(groups.map { ["source": .string($0.source), "files": $0.files.json] })
+      },
+    ]
+  }
+
+  /// Throws unless the cluster supports the attachments of a new job, and has its uploads.
+  func checkAttachments(of job: Job) async throws(JSONRPCError) {
+    try await mapFileErrors {
+      try await registry.requireProtocol(6, for: "a job with arguments, files or secrets")
+      try await registry.files.checkUploads(of: job)
+    }
+  }
+
+  func endedJob(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError) -> JobFileState {
+    let grant = try authenticator.admit(.jobReading, params, call)
+    try params.refuseOthers(than: ["secret", "job_id"] + fields)
+    let id: JobID = try params.name("job_id")
+    return try await mapFileErrors { try await registry.files.ended(id, of: grant.jobs) }
+  }
+
+  private func entries(_ json: JSON?) throws(FileError) -> [FileEntry] {
+    try registry.files.limits.check(bytes: 0, count: json?.arrayValue?.count ?? 0)
+    let files = try [FileEntry](json: json)
+    try registry.files.limits.check(bytes: files.totalBytes, count: files.count)
+    guard files.allSatisfy({ $0.chunks.allSatisfy(Chunk.isName) }) else {
+      throw FileError("a chunk is named by its SHA-256 in lowercase hexadecimal")
+    }
+    return files
+  }
+
+  private func chunks(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> [[UInt8]] {
+    func wanted() throws(JSONRPCError) -> [String] {
+      guard let names = params.optional("chunks")?.strings, (1...Chunk.maximumCount).contains(names.count) else {
+        throw params.invalid("chunks", expected: "an array of 1 to \(Chunk.maximumCount) names of chunks")
+      }
+      return names
+    }
+    guard params.optional("lease") != nil else {
+      let (job, names) = (try await endedJob(params, call, fields: ["chunks"]), try wanted())
+      return try await mapFileErrors { try await registry.files.artifactChunks(names, of: job) }
+    }
+    let attempt = try attempt(params, call, fields: ["source", "chunks"])
+    let (source, names) = (try params.string("source"), try wanted())
+    return try await mapFileErrors { try await attempt.chunks(names, from: source) }
+  }
+
+  private func uploadTarget(_ params: Params, _ call: APICall, field: String) async throws(JSONRPCError)
+    -> any UploadTarget
+  {
+    if params.optional("lease") != nil { return try attempt(params, call, fields: [field]) }
+    let grant = try authenticator.require([.user], params, call, fields: ["secret", "runner", field])
+    let runner: RunnerName = try params.name("runner")
+    try grant.require(runner)
+    try await mapFileErrors { try await registry.requireProtocol(6, for: "a file") }
+    return registry.files.uploads(for: runner)
+  }
+
+  private func attempt(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError) -> any AttemptFiles {
+    let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease"] + fields)
+    let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
+    return registry.files.attempt(of: lease.job, by: lease)
+  }
+}
+
+/// Like `mapErrors`, for calls that may also throw a `FileError`.
+func mapFileErrors<Value>(_ body: () async throws -> Value) async throws(JSONRPCError) -> Value {
+  do { return try await body() } catch let error as SupervisorError { throw JSONRPCError(error) } catch {
+    throw .wrongState("\(error)", data: ["reason": .string("\(error)")])
+  }
+}

@@ -1,0 +1,47 @@
+import JSONRPC
+import JobFiles
+
+// An older node ignores the fields that it does not know, and would run a job without its arguments.
+
+extension SupervisorClient {
+  private static let featuresByField = [
+    "args": "args", "stdin": "files", "inputs": "files", "artifacts": "files", "input_from": "files",
+    "secret_env": "secrets",
+  ]
+
+  /// Throws unless the cluster supports all fields of the jobs that a call creates.
+  func confirmSupport(for method: String, _ params: JSON) async throws(ClientError) {
+    guard method == "jobs.create" || method == "job.run" || method == "jobs.submit" else { return }
+    let fields = params.callFields
+    for job in fields["jobs"]?.arrayValue ?? [fields["job"] ?? .null] {
+      for (field, feature) in Self.featuresByField where job[field]?.isNull == false {
+        _ = try await require(feature, for: field, secret: fields["secret"])
+      }
+    }
+  }
+
+  /// The limits on a job's files. Throws if the cluster does not support files.
+  package func fileLimits() async throws(ClientError) -> FileLimits {
+    let support = try await require("files", for: "files", secret: .none)
+    var limits = FileLimits()
+    if let bytes = support["max_file_bytes"]?.intValue { limits.bytes = Int(bytes) }
+    if let count = support["max_files"]?.intValue { limits.count = Int(count) }
+    return limits
+  }
+
+  private func require(_ feature: String, for field: String, secret: JSON?) async throws(ClientError) -> JSON {
+    func isSupported() -> Bool { support["features"]?.strings?.contains(feature) ?? false }
+    if isSupported() { return support }
+    var params = JSONObject()
+    params["secret"] = secret
+    do throws(ClientError) {
+      support = try await plainAnswer(to: "node.features", .object(params), timeout: nil).result
+    } catch {
+      guard case .rpc(ErrorCode.methodNotFound, _, _) = error else { throw error }
+    }
+    if isSupported() { return support }
+    throw .rpc(
+      code: ErrorCode.wrongState,
+      message: "A node is too old for jobs with \(field); upgrade every member to 0.2.0 or later", data: .none)
+  }
+}

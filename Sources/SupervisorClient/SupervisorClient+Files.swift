@@ -1,0 +1,102 @@
+import EventLoop
+import JSONRPC
+import JobFiles
+import TLS
+
+// These methods throw `ClientError`, or `FileError` for a problem with local files.
+
+extension SupervisorClient {
+  /// Uploads files and directories, and returns the value for the field `inputs` of the runner's jobs.
+  ///
+  /// A relative path without `..` keeps its directories in the workspace; any other is placed under its last name.
+  public func upload(
+    inputs paths: [String], relativeTo base: String = ".", runner: String, progress: FileProgress = { _, _ in }
+  ) async throws -> String {
+    try await upload(for: runner, progress) { for path in paths { try $0.add(input: path, relativeTo: base) } }
+  }
+
+  /// Uploads a file, or standard input for `-`, and returns the value for the field `stdin` of the runner's jobs.
+  public func upload(
+    stdin path: String, relativeTo base: String = ".", runner: String, progress: FileProgress = { _, _ in }
+  ) async throws -> String {
+    try await upload(for: runner, progress) { try $0.add(stdin: path, relativeTo: base) }
+  }
+
+  /// Saves the artifacts of a job that has ended, and returns their paths below `directory`, which it creates.
+  /// - Parameter declared: the only paths that may be written; by default, the job's `artifacts` as the node has them.
+  /// - Parameter name: a subdirectory for this job, which must not be a link.
+  @discardableResult
+  public func downloadArtifacts(
+    of job: String, declared: [String]? = nil, to directory: String = ".", inside name: String? = nil,
+    overwrite: Bool = false,
+    progress: FileProgress = { _, _ in }
+  ) async throws -> [String] {
+    let calls = FileCalls(self, about: "job_id", job)
+    let listing = try await calls.call("job.artifacts")
+    var files = try [FileEntry](json: listing["files"])
+    try files.check(declared: declared?.map(RelativePath.normalized) ?? listing["declared"]?.strings ?? [])
+    if files.isEmpty { return [] }
+    if let name { for index in files.indices { files[index].path = "\(name)/\(files[index].path)" } }
+    let root = try await loop.blocking { try OpenFile.makingDirectory(directory) }
+    try await FileWriter(in: root, overwrites: overwrite).write(files, on: loop, progress: progress) { names in
+      let chunks = try await calls.chunks(["chunks": JSON(strings: names)])
+      guard chunks.map(Chunk.name) == names else { throw FileError("an artifact does not match its checksum") }
+      return chunks
+    }
+    return files.map(\.path)
+  }
+
+  private func upload(
+    for runner: String, _ progress: FileProgress, _ find: @escaping @Sendable (inout FileScan) throws -> Void
+  ) async throws -> String {
+    let limits = try await fileLimits()
+    let scan = try await loop.blocking {
+      var scan = FileScan(limits: limits)
+      try find(&scan)
+      return scan
+    }
+    return try await scan.upload(to: FileCalls(self, about: "runner", runner), on: loop, progress: progress)
+  }
+}
+
+/// The calls about the files of one runner, job or lease.
+package struct FileCalls: UploadTarget {
+  private static let maximumTries = 20
+
+  package let client: SupervisorClient
+  private let subject: (key: String, value: JSON)
+
+  package init(_ client: SupervisorClient, about field: String, _ name: String) {
+    self.client = client
+    subject = (field, .string(name))
+  }
+
+  package func commit(_ files: [FileEntry]) async throws -> FileCommit {
+    let result = try await call("files.commit", ["files": files.json])
+    return result["id"]?.stringValue.map { .stored(id: $0) } ?? .missing(result["missing"]?.strings ?? [])
+  }
+
+  package func put(_ chunks: [[UInt8]]) async throws {
+    _ = try await call("files.put", ["chunks": JSON(strings: chunks.map { Base64.encode($0) })])
+  }
+
+  package func chunks(_ fields: JSONObject) async throws -> [[UInt8]] {
+    let chunks = try await call("files.get", fields).strings?.compactMap(Base64.decode)
+    guard let chunks, chunks.count == fields["chunks"]?.arrayValue?.count else {
+      throw FileError("the node sent invalid chunks")
+    }
+    return chunks
+  }
+
+  /// Waits when the node asks for that, since a large file takes enough calls to reach a key's rate limit.
+  package func call(_ method: String, _ fields: JSONObject = [:]) async throws -> JSON {
+    let params = JSON.object(JSONObject(members: [subject] + fields.members))
+    for _ in 1..<Self.maximumTries {
+      do throws(ClientError) { return try await client.call(method, params) } catch {
+        guard case .rpc(ErrorCode.unavailable, _, _) = error else { throw error }
+      }
+      try await client.loop.sleep(for: .milliseconds(250))
+    }
+    return try await client.call(method, params)
+  }
+}
