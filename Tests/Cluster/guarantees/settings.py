@@ -79,6 +79,19 @@ class Outcomes(Feature):
         assert self.skipped in self.runs()
 
 
+class Applied(Feature):
+    title = "Owners of applied files"
+
+    def arrange(self):
+        schedule = {"name": self.runner, "every_seconds": 86400, "job": {"runner": self.runner, "payload": "true"}}
+        self.file = {"name": "file", "runners": [{"name": self.runner, "concurrency": 3}], "schedules": [schedule]}
+        assert len(self.scene.owner.call("config.apply", **self.file)["changes"]) == 2
+
+    def check(self):
+        # Without their owner, both would be adopted.
+        assert self.call("config.apply", **self.file, dry_run=True)["changes"] == []
+
+
 class Firings(Feature):
     title = "One job for each firing"
 
