@@ -50,7 +50,7 @@ struct JobRun: AsyncParsableCommand {
   func run() async throws {
     if let group = try await several.group(fields, client) {
       if detach { return try await group.detach(client) }
-      return try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, force: false)
+      return try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, force: force)
         .run()
     }
     if detach { return try await fields.submit(client) }

@@ -31,11 +31,14 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     var filter = filter
-    if ids.count == 1, try await calls.node.isGroup(ids[0]) {
-      filter.contextID = ids[0]
-    } else if !ids.isEmpty {
-      guard dryRun else { return try await calls.apply(action, to: ids) }
-      return show(try await calls.lookUp(ids), client)
+    if !ids.isEmpty {
+      do throws(CommandFailure) {
+        guard dryRun else { return try await calls.apply(action, to: ids) }
+        return show(try await calls.lookUp(ids), client)
+      } catch {
+        guard await calls.node.isGroup(ids, after: error) else { throw error }
+        filter.contextID = ids[0]
+      }
     }
     let (jobs, missing) = try await calls.matching(filter, in: states)
     missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")

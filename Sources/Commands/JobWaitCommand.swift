@@ -34,7 +34,13 @@ struct JobWaitCommand: AsyncParsableCommand {
   func run() async throws {
     let node = try NodeConnection.open(client)
     if let context { return try await wait(for: context, node) }
-    if ids.count == 1, try await node.isGroup(ids[0]) { return try await wait(for: ids[0], node) }
+    // `job.result` would wait for a member that is down, in case it has a job of this name.
+    do throws(CommandFailure) {
+      if ids.count == 1 { _ = try await node.status(ofJob: ids[0]) }
+    } catch {
+      if await node.isGroup(ids, after: error) { return try await wait(for: ids[0], node) }
+      guard error.isTransient else { throw error }
+    }
     var allCompleted = true
     try await withThrowingTaskGroup(of: (id: String, status: String).self) { group in
       var rest = ids[...]

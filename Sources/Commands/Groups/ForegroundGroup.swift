@@ -96,7 +96,16 @@ final class ForegroundGroup: Sendable {
       if group.pipelineFile != nil { console.notice("step \(member.name): \(output.status)\n") }
       output.print(to: console)
     }
-    let problems = output.problem.map { [$0] } ?? []
+    var problems = output.problem.map { [$0] } ?? []
+    if let declared = member.template["artifacts"]?.elements, !declared.isEmpty, output.status != "deleted" {
+      console.clearProgress()
+      do throws(CommandFailure) {
+        try await group.node.downloadArtifacts(
+          of: member.id, declared: declared.map(\.cell), to: ".", inside: member.name, force: force)
+      } catch {
+        problems.append(error)
+      }
+    }
     for problem in problems { console.notice(problem.rendered) }
     return problems.isEmpty
   }

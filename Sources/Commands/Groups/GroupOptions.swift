@@ -30,9 +30,10 @@ struct GroupOptions: ParsableArguments {
     if count == 1, fields.flags.unique != nil {
       throw ValidationError("--unique would admit only one of the jobs; use --id to prevent a repeat")
     }
-    if eachLine == "-", fields.payload == "-" {
-      throw ValidationError("--each-line and the payload cannot both read standard input")
+    if eachLine == "-" || pipeline == "-", fields.payload == "-" || fields.files.stdin == "-" {
+      throw ValidationError("only one argument can read standard input")
     }
+    if pipeline != nil, fields.files.stdin == "-" { throw ValidationError("with --pipeline, --stdin needs a file") }
     guard pipeline != nil else { return try fields.requireRunnerAndPayload() }
     if fields.payload != nil || fields.flags.file != nil { throw ValidationError("--pipeline takes no payload") }
   }
@@ -45,10 +46,11 @@ struct GroupOptions: ParsableArguments {
     let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     var group = JobGroup(
       node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix)
-    let template = try fields.job()
+    var template = try fields.job()
     if let steps {
       try await steps.add(to: &group, template, fields)
     } else {
+      try await fields.upload(into: &template, on: group.node)
       for (index, item) in items ?? [] {
         group.add(
           "\(index)", template.fields, variables: ["HERO_INDEX": .string("\(index)"), "HERO_ITEM": .string(item)])

@@ -121,14 +121,11 @@ extension CommandFailure {
 }
 
 extension NodeConnection {
-  /// Whether an argument is the context of an array or a pipeline, and not a job's id. Other contexts, such as `cli`,
-  /// may hold unrelated jobs, so they need `--context`.
-  func isGroup(_ name: String) async throws(CommandFailure) -> Bool {
-    do throws(CommandFailure) { _ = try await status(ofJob: name) } catch {
-      guard error.status == .refused else { throw error }
-      let page = try? await call("jobs.query", ["context_id": .string(name), "fields": ["status"]])
-      return page?["jobs"]?.elements.contains { $0[cell: "id"].hasPrefix("\(name).") } == true
-    }
-    return false
+  /// Whether a lone argument that failed as a job's id is the context of an array or a pipeline. Other contexts, such
+  /// as `cli`, may hold unrelated jobs, so they need `--context`.
+  func isGroup(_ arguments: [String], after failure: CommandFailure) async -> Bool {
+    guard arguments.count == 1, [ErrorCode.notFound, ErrorCode.unreachable].contains(failure.code) else { return false }
+    let page = try? await call("jobs.query", ["context_id": .string(arguments[0]), "fields": ["status"]])
+    return page?["jobs"]?.elements.contains { $0[cell: "id"].hasPrefix("\(arguments[0]).") } == true
   }
 }

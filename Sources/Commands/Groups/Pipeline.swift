@@ -51,6 +51,7 @@ struct Pipeline {
       if defaults[runner] == nil {
         var job = template
         job.fields["runner"] = runner
+        try await options.upload(into: &job, on: group.node)
         defaults[runner] = job.fields
       }
       var job = step.job(over: defaults[runner] ?? [:], in: group)
@@ -58,6 +59,7 @@ struct Pipeline {
         let path = script.hasPrefix("/") ? script : directory + script
         job["payload"] = .string(try PayloadFile.read(path, executor: job["executor"]?.cell ?? "shell"))
       }
+      try await group.node.upload(inputs: step.inputs, stdin: step.stdin, relativeTo: directory, into: &job)
       group.add(step.name, job, variables: ["HERO_STEP": .string(step.name)])
     }
   }
