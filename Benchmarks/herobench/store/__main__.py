@@ -13,7 +13,7 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import beanstalk, bulk, growth, queues, refusals, scaling, servers, transactions, workers
+from . import arrays, beanstalk, bulk, growth, large, queues, refusals, scaling, servers, tasks, transactions, workers
 
 PARTS = {
     "transactions": transactions.measure,
@@ -21,6 +21,9 @@ PARTS = {
     "beanstalkd": beanstalk.measure,
     "workers": workers.measure,
     "bulk": bulk.measure,
+    "tasks": tasks.measure,
+    "arrays": arrays.measure,
+    **{f"large-{store}": functools.partial(large.measure, store) for store in ("sqlite", "postgres")},
     "refusals": refusals.measure,
     **{f"scaling-{dimension.name}": dimension.measure for dimension in scaling.DIMENSIONS},
     "growth-sqlite": growth.measure_sqlite,
@@ -42,6 +45,11 @@ class Run:
     @functools.cached_property
     def postgres(self):
         return servers.Postgres(self.home, self._stack)
+
+    @functools.cached_property
+    def redis(self):
+        # Celery's app keeps the first address that it is given.
+        return servers.redis(self.home, self.libraries, self._stack)
 
 
 def main():

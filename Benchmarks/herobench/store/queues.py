@@ -19,7 +19,7 @@ from ..figures import row
 from ..load import Load, Target, in_turn, job, job_run, load_in_turn
 from ..processor_time import Stopwatch
 
-from . import nodes, procrastinate_app, rq_app, servers, workers
+from . import nodes, procrastinate_app, rq_app, workers
 
 IN_FLIGHT = 64
 
@@ -39,8 +39,7 @@ def measure(run, stack):
     }
     remote = nodes.start(run.binary, nodes.postgres(run.postgres.create("queues_workers")), stack, workers="remote")
     targets["remote workers"] = workers.target(remote)
-    redis = servers.redis(run.home, run.libraries, stack)
-    celery, rq = Celery(*redis), RQ(*redis)
+    celery, rq = Celery(*run.redis), RQ(*run.redis)
     procrastinate = Procrastinate(run.postgres.create("procrastinate"), run.postgres.pid)
     count = 1000 if run.is_quick else 2000
     ways = {peer: best(peer, count // 2) for peer in (celery, rq, procrastinate)}
