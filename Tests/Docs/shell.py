@@ -5,6 +5,7 @@ import json
 import os
 import random
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -94,7 +95,14 @@ def compare(steps: list[Step], results: Path) -> list[str]:
     return problems
 
 
-def failed_examples(page: str, binary: Path) -> list[str]:
+def copy_example(source: Path, work: Path) -> None:
+    """Leaves out what an earlier run by hand has created, which the example's .gitignore lists."""
+    listing = source / ".gitignore"
+    ignored = [name.strip("/") for name in listing.read_text().split()] if listing.exists() else []
+    shutil.copytree(source, work, ignore=shutil.ignore_patterns(*ignored), dirs_exist_ok=True)
+
+
+def failed_examples(page: str, binary: Path, files: Path | None = None) -> list[str]:
     written = {API, *LOOPBACK.findall(page)}
     addresses = dict(zip(written, free_addresses(len(written)), strict=True))
     examples = parse(LOOPBACK.sub(lambda found: addresses[found[0]], page))
@@ -105,6 +113,8 @@ def failed_examples(page: str, binary: Path) -> list[str]:
         results = Path(directory)
         work = results / "work"
         work.mkdir()
+        if files:
+            copy_example(files, work)
         (work / ".node.json").touch(0o600)
         (work / ".node.json").write_text(json.dumps(examples.config))
         execute(steps, binary, work, results)

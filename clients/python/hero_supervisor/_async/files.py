@@ -96,7 +96,10 @@ class Submissions:
     async def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
         await self.confirm(call, {"inputs": paths})
         manifest = _files.Manifest(self._support)
-        for path in [Path(paths)] if isinstance(paths, (str, os.PathLike)) else map(Path, paths):
+        for given in [paths] if isinstance(paths, (str, os.PathLike)) else paths:
+            if not given:
+                raise FileError("the path of an input is empty")
+            path = Path(given)
             await offload(manifest.add, path, _files.input_name(path), Path(os.path.realpath(path)))
         return await upload(call, {"runner": runner}, manifest)
 

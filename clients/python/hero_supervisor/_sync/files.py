@@ -97,7 +97,10 @@ class Submissions:
     def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
         self.confirm(call, {"inputs": paths})
         manifest = _files.Manifest(self._support)
-        for path in [Path(paths)] if isinstance(paths, (str, os.PathLike)) else map(Path, paths):
+        for given in [paths] if isinstance(paths, (str, os.PathLike)) else paths:
+            if not given:
+                raise FileError("the path of an input is empty")
+            path = Path(given)
             offload(manifest.add, path, _files.input_name(path), Path(os.path.realpath(path)))
         return upload(call, {"runner": runner}, manifest)
 
